@@ -129,7 +129,7 @@ package struct RESPSettings: Sendable {
     package mutating func serve(as sentinel: Sentinel) {
         self.sentinel = sentinel
         commandBytesMax = unauthenticatedBytesMax
-        // A question may wait for the next master, which does not make it a slow request.
+        // Turn the slow log off, because a sentinel query may deliberately wait until there is a master again.
         slowNanoseconds = 0
     }
 

@@ -66,7 +66,7 @@ package final class RESPShared: Sendable {
     /// The settings at startup; `current` has the present values of those that can change.
     package let settings: RESPSettings
     private let changedSettings: Mutex<RESPSettings>
-    /// The two changing settings that every command reads, and so must read without a lock.
+    /// The two live settings that every command reads; they are atomic so that reading them needs no lock.
     let slowNanoseconds: Atomic<UInt64>
     let requestsInFlightMax: Atomic<Int>
     let limits: RequestLimits
@@ -232,7 +232,8 @@ package final class RESPShared: Sendable {
 
     /// The interval for `refreshClusterMap`.
     ///
-    /// A status costs time for each replica. Without redirections, only INFO in scripts needs it, so it may be older.
+    /// Fetching the node's status takes time for each replica. If the listener does not redirect clients, only INFO
+    /// inside scripts uses the status, so it can be refreshed less often.
     package var refreshSeconds: Int { settings.isRedirecting ? 1 : min(15, 1 + (latestStatus?.groups.count ?? 0) / 20) }
 
     package func refreshClusterMap() { service.status { [self] in note($0) } }

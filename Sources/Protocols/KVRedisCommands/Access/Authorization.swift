@@ -6,11 +6,13 @@ import Synchronization
 
 /// Refuses the commands that the client's user may not run.
 ///
-/// Every path that runs a command asks here: the dispatcher, EXEC, KV.SESSION, scripts, and blocked commands whose user
-/// changes. The keys of users with grants are checked later, by `ClientSession`.
+/// Every path that runs a command uses this check: the dispatcher, EXEC, KV.SESSION, scripts, and blocked commands
+/// whose user changes. The keys of users with grants are checked later, by `ClientSession`.
 struct Authorization: SessionPart {
     struct State {
-        /// The generation of the users for which the other fields are current; this saves a lock for each command.
+        /// The generation of the user table from which the other fields were derived.
+        ///
+        /// Caching them avoids taking a lock for each command.
         fileprivate var generation: UInt64 = 0
         fileprivate var role = Role.locked
         fileprivate var permit: Permit?
@@ -46,14 +48,13 @@ struct Authorization: SessionPart {
         case .free: state = State(generation: generation, role: .free)
         case .locked: state = State(generation: generation, role: .locked)
         case .limited(let principal):
-            // Selectors describe the commands of the store. Any user may run those of a sentinel.
+            // Selectors apply only to the store's commands. On a sentinel listener, any user may run any command.
             let permit = shared.settings.sentinel == nil ? principal.permit : nil
             state = State(generation: generation, role: permit == nil ? .grants : .selectors, permit: permit)
         }
     }
 
-    /// Answers a command that arrives from the client with an error if the user may not run it, and returns whether it
-    /// did.
+    /// Sends an error if the user may not run a newly arrived command, and returns whether the command was refused.
     @inline(__always)
     func refuses(_ index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
         switch role {
@@ -108,7 +109,8 @@ struct Authorization: SessionPart {
         guard let denial = denial(of: index, arguments, in: hasStoredKeys ? .first : database) else { return nil }
         shared.reject(.keyDenied)
         if context != .lua {
-            // The log describes the client as CLIENT LIST does, which would otherwise show its previous command.
+            // Record the command first. ACL LOG describes the client as CLIENT LIST does, and would otherwise show the
+            // client's previous command.
             let part = arguments.count > 1 ? shared.table.commands[index].indexOfSubcommand(arguments[1]) : nil
             info.usage.command.store(CommandTable.Index(index), ordering: .relaxed)
             info.usage.part.store(UInt8(part ?? Int(UInt8.max)), ordering: .relaxed)

@@ -39,7 +39,8 @@ struct RuleCheck: Sendable {
             return next
         }
         let entries = table.described.map {
-            // KV.SESSION only wraps other commands, which are checked themselves. kv's clients send their writes in it.
+            // KV.SESSION is allowed unless a rule names it, because it only wraps other commands, which get their own
+            // check. kv's clients wrap their writes in it.
             CommandCatalog.Entry($0.name, categories: $0.categories, isImplied: $0.name == "kv.session")
         }
         let absent = CommandGroup.all.flatMap(\.refused).flatMap(\.names) + unsupportedGroups.flatMap(\.commands)
@@ -97,7 +98,7 @@ struct RuleCheck: Sendable {
             }
         }
         guard keys.movable?.keyLayout == .sort else { return nil }
-        // Every key that a pattern of SORT produces starts with the part before its `*`.
+        // Every key that a SORT pattern produces starts with the text before the pattern's `*`.
         for index in SortKeys(count: arguments.count - 1, { arguments[$0 + 1] }).patterns {
             let pattern = arguments[index + 1]
             guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { continue }

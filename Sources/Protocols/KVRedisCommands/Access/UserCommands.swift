@@ -44,7 +44,7 @@ struct UserCommands: CommandHandlers {
         _ write: @escaping @Sendable (_ removedCount: Int, inout ByteBuffer) -> Void
     ) throws(RESPError) {
         guard let changeUsers = shared.settings.changeUsers else { throw .line("ERR this server cannot change users") }
-        // The earlier commands still run under the old rules.
+        // Submit the earlier commands first, so that they still run under the old rules.
         session.pipeline.submitBatch()
         let sequence = session.dispatcher.beginExclusive()
         changeUsers(command) { result in

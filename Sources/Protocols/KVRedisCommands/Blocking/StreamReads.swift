@@ -121,9 +121,9 @@ struct StreamReads: CommandHandlers {
 
     // MARK: Idle consumers
 
-    // An XREADGROUP that finds no entry does not update the consumer's last-seen time. That cannot be changed, because
-    // a logged command must have the same effect in all versions. We therefore also send an XCLAIM for the impossible
-    // id 0-0, which does update the time.
+    // An XREADGROUP that finds no entry does not update the consumer's last-seen time. This behavior cannot be changed,
+    // because a logged command must have the same effect in all versions. We therefore also send an XCLAIM for the
+    // impossible id 0-0, which does update the time.
 
     /// A tag that matches no reply slot, so the replies are dropped.
     private static let unansweredTag = UInt64.max

@@ -7,7 +7,8 @@ extension ShardLayout {
 
     /// Whether a request that uses these slots should go straight to the coordinator.
     ///
-    /// An outdated answer only costs time: the coordinator runs any request, and leaders pass on what they cannot run.
+    /// An outdated answer only costs time: the coordinator runs any request, and leaders forward the requests that they
+    /// cannot run.
     @inline(__always)
     func needsCoordinator(for slots: @autoclosure () -> some Sequence<Slot>) -> Bool {
         guard coordinates else { return false }

@@ -3,7 +3,9 @@ import KVRequests
 
 // Commands on collections share one handler, which passes their arguments unchanged to `KVCollections`.
 
-/// The commands for which Redis's `@fast` differs from `isQuick`; an ACL rule must cover the same commands in both.
+/// The commands whose `@fast` category in Redis differs from `isQuick`.
+///
+/// An ACL rule must cover the same commands here as in Redis.
 private let ratedOtherwiseByRedis: Set<CollectionCommand> = [
     .lpop, .rpop, .spop, .zpopmin, .zpopmax, .xautoclaim, .lindex, .lset, .lmove, .rpoplpush, .pfcount, .geoadd,
     .geodist, .geohash, .geopos,

@@ -3,7 +3,7 @@ import KVBase
 import KVService
 import NIOCore
 
-// ACL shows and changes the same users as `kvctl user`. docs/operations/acl.md
+// The ACL command shows and changes the same users as `kvctl user`. See docs/operations/acl.md.
 
 extension CommandGroup {
     /// ACL, which COMMAND DOCS lists as a server command.

@@ -75,7 +75,8 @@ struct ClientCommands: CommandHandlers {
         } else if arguments.matches(1, "SETINFO") {
             try setClientInfo(arguments)
         } else if arguments.matches(1, "CAPA") {
-            // Valkey's only capability lets a replica redirect writes. Here, a node forwards them instead.
+            // Ignore the capability. The only one that Valkey defines lets a replica redirect writes, and here a node
+            // forwards them instead.
             replyOK()
         } else if arguments.matches(1, "INFO") {
             tell(of: [info])

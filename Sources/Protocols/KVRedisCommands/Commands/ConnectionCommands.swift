@@ -192,7 +192,7 @@ struct ConnectionCommands: CommandHandlers {
     /// Programs that are configured with a password therefore work with a server that requires none.
     private var isDefaultOpen: Bool {
         guard let control = shared.authenticator?.control else { return true }
-        // If that user has ACL rules and no login is required, then it has the rule `nopass`.
+        // If no login is required and `default` has ACL rules, those rules include `nopass`.
         return !control.isRequired && control.user("default").map { $0.rules != nil } != false
     }
 

@@ -83,7 +83,7 @@ struct PubSubCommands: CommandHandlers {
 
     private func checkMessage(_ arguments: Arguments) throws(RESPError) {
         try session.subscriber.checkLength(ofChannel: arguments[1])
-        // A user's selectors have been checked already.
+        // A user with ACL selectors needs no check here, because the channel was checked before the handler ran.
         guard service.mayWrite(arguments[1]) || service.permit != nil else { throw .channelDenied }
         let limit = shared.limits.valueBytesMax
         guard arguments[2].count <= limit else {

@@ -5,7 +5,7 @@ import KVRequests
 struct ConditionalWrites: CommandHandlers {
     let session: RedisSession
 
-    /// Each key can need a check and a write.
+    /// The maximum number of keys; each key can need two requests, a check and a write.
     private static let keysMax = SessionLimits.transactionRequestsMax / 2
 
     // MARK: Comparisons

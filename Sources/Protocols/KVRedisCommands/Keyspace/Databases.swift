@@ -2,7 +2,7 @@ import KVBase
 import KVRequests
 import Synchronization
 
-/// A SELECT inside a transaction, which counts only if the transaction takes effect.
+/// A SELECT inside a transaction, which is kept only if the transaction takes effect.
 final class TentativeSelection: Sendable {
     let previous: Database
     let isConfirmed = Atomic(false)

@@ -19,7 +19,7 @@ struct WriteOptions {
     }
 
     var condition = Condition.none
-    /// IFEQ or one of its kin, and the position of that option; if it is repeated, the last one wins.
+    /// The comparison option (IFEQ, IFNE, IFDEQ or IFDNE) and its position; if it is repeated, the last one wins.
     var comparison: (kind: ValueComparison, index: Int)?
     var returnsPrevious = false
     var keepsExpiry = false

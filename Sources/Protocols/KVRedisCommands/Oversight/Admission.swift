@@ -31,7 +31,7 @@ struct Admission: SessionPart {
         return true
     }
 
-    /// Whether `isRefusedByDataLimit` must be asked.
+    /// Whether a data limit applies, so that writes must be checked with `isRefusedByDataLimit`.
     @inline(__always)
     var hasDataLimit: Bool { shared.oversight.dataLimit.mayRefuse }
 

@@ -34,7 +34,8 @@ struct Auditor: SessionPart {
     func audit(_ arguments: Arguments) {
         var words = (0..<min(32, arguments.count)).map { arguments.shown($0, bytesMax: 128) }
         if arguments.matches(0, "CONFIG") {
-            // A setting that only Redis has, such as requirepass, may carry a secret.
+            // Hide the values of unknown settings. A setting that only Redis has, such as requirepass, may carry a
+            // secret.
             let known = Set(
                 ConfigCommands(session: session).configuration(asked: words.map { $0.lowercased() }).map(\.0)
             )

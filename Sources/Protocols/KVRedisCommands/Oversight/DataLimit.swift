@@ -4,7 +4,7 @@ import KVService
 import NIOCore
 import Synchronization
 
-/// Knows whether Redis clients may add data, according to this node's `maxmemory` and the cluster's eviction rules.
+/// Tracks whether Redis clients may add data, according to this node's `maxmemory` and the cluster's eviction rules.
 ///
 /// The node's data is measured once a second, and only while it has a limit. Without limits, writes only check a flag.
 final class DataLimit: Sendable {
@@ -30,7 +30,7 @@ final class DataLimit: Sendable {
     var mayRefuse: Bool { isWatching.load(ordering: .relaxed) }
     /// This node's own limit, or 0 for no limit.
     var nodeBytesMax: UInt64 { state.withLock { $0.nodeBytesMax } }
-    /// The value of `maxmemory`, which is the cluster's limit under an evicting policy.
+    /// The value of `maxmemory`: the cluster's limit if the policy evicts keys, and otherwise this node's limit.
     var bytesMax: UInt64 { state.withLock { $0.eviction.rules[.general]?.bytesMax ?? $0.nodeBytesMax } }
     var eviction: EvictionStatus { state.withLock { $0.eviction } }
 
@@ -49,7 +49,7 @@ final class DataLimit: Sendable {
             : "Database \(database.number) has its own limit; delete keys, raise the limit, or choose an evicting policy."
     }
 
-    /// The limit of the database's rule, if a value of this size would exceed it all by itself.
+    /// The size limit of the database's eviction rule if a single value of `bytes` would exceed it; otherwise nil.
     func ruleLimit(below bytes: Int, in database: Database) -> UInt64? {
         guard bytes > smallestRule.load(ordering: .relaxed) else { return nil }
         let rules = eviction.rules
@@ -86,7 +86,7 @@ final class DataLimit: Sendable {
         change { $0.isNodeFull = status.storage.dataBytes > $0.nodeBytesMax }
     }
 
-    /// Takes the cluster's rules; an evicting `maxmemory-policy` replaces this node's own limit.
+    /// Applies the cluster's eviction rules; a `maxmemory-policy` that evicts keys replaces this node's own limit.
     func follow(_ eviction: EvictionStatus) {
         let timer = change { state -> RepeatedTask? in
             state.eviction = eviction

@@ -1,14 +1,14 @@
 import KVBase
 import KVService
 
-/// The names and values with which CONFIG reads and changes limits and eviction policies; it decides, and does nothing.
+/// Translates between CONFIG's settings and the size limits and eviction policies, without side effects.
 ///
-/// Under `noeviction`, `maxmemory` is the limit of one node (`DataLimit`). Under any other policy, it belongs to the
-/// cluster's rules. If the policy changes from one kind to the other, the limit goes with it.
+/// Under `noeviction`, `maxmemory` is the limit of one node (`DataLimit`). Under any other policy, it is part of the
+/// cluster's eviction rules. If the policy changes between these two kinds, the limit's value is carried over.
 struct EvictionSettings: Sendable {
     static let limitName = "maxmemory"
     static let policyName = "maxmemory-policy"
-    /// The policy of a database that has no rule of its own.
+    /// The policy name that CONFIG uses for a database without a rule of its own.
     private static let inherited = "default"
 
     private struct Change {
@@ -40,7 +40,7 @@ struct EvictionSettings: Sendable {
             }
     }
 
-    /// Takes one setting of CONFIG SET; returns false if it is none of these settings.
+    /// Records one setting of CONFIG SET; returns false if it is not an eviction setting.
     mutating func take(_ name: String, _ value: String) throws(RESPError) -> Bool {
         func failure(_ reason: String) -> RESPError {
             .line("ERR CONFIG SET failed (possibly related to argument '\(name)') - \(reason)")
@@ -103,7 +103,7 @@ struct EvictionSettings: Sendable {
         return change.bytesMax ?? rules[.general]?.bytesMax
     }
 
-    /// Says for the log which limit applies to a scope.
+    /// Describes, for the log, which limit applies to a scope.
     static func description(of scope: EvictionScope, _ rules: EvictionRules) -> String {
         let subject = scope.database.map { "database \($0.number)" } ?? "the databases without a rule of their own"
         guard let rule = rules[scope] else {

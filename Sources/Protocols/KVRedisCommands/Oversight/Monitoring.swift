@@ -76,7 +76,8 @@ struct Monitoring: SessionPart {
         // As in Redis, administrative commands stay hidden.
         let command = shared.table.commands[index]
         guard !command.flags.contains(.admin) || command.flags.contains(.write) else { return nil }
-        // ACL has no such flag, because anyone may run some of its subcommands. The others can carry passwords.
+        // The ACL command lacks the `admin` flag, because anyone may run some of its subcommands. Hide its
+        // administrative and unknown subcommands, because they can carry passwords.
         if command.name == "acl", arguments.count > 1,
             command.subcommand(arguments[1])?.categories.contains(.admin) != false
         {

@@ -8,7 +8,7 @@ enum ScriptInterruption: Error, Equatable {
     case needsLeader([UInt8])
     /// A Redis Cluster client has accessed keys in more than one slot.
     case crossSlot
-    /// The leader has met a lock, a moving shard or another group's key, and undoes the run.
+    /// The leader undoes the run, because the key is locked, is in a moving shard, or belongs to another group.
     case undone(ServiceError)
 }
 

@@ -304,7 +304,8 @@ final class ScriptCall: @unchecked Sendable {
         }
         var batch = RequestBatch()
         do throws(RESPError) {
-            // DBSIZE and `KEYS *` name no key. Selectors decide about them, and the script keeps its brief limits.
+            // DBSIZE and `KEYS *` name no key. For a user with ACL selectors, the selectors authorize these commands,
+            // so no key is checked here. The script then keeps the lower limits of `ScriptSettings.brief`.
             let namesNoKey = session.service.permit != nil && Database.name(of: key).isEmpty
             let named = keys.isEmpty && !namesNoKey ? [key] : keys
             let program = try session.scripts.program(order, using: named, withSource: hasSource, answerBytesMax: offer)
@@ -326,7 +327,8 @@ final class ScriptCall: @unchecked Sendable {
     }
 
     private func noteSeveralGroups(routedBy key: [UInt8]) {
-        // If the declared keys explain it, then the same script may stay within one group when it gets other keys.
+        // Do not remember a call whose declared keys span groups. With other keys, the same script may stay within one
+        // group.
         guard !session.service.shardLayout.needsCoordinator(for: keys.lazy.map { Slot(key: $0) }) else { return }
         session.shared.spanningScripts.note(order.call(routedBy: key), now: session.shared.settings.now())
     }

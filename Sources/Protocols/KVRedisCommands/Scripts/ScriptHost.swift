@@ -27,7 +27,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
 
     private(set) var keys: Keys
     private(set) var tally = CallTally()
-    /// The side effects so far; if this is nil, they happen immediately.
+    /// Collects the side effects that only operators see; if this is nil, they happen immediately.
     var traces: ScriptTraces?
     private(set) var isOutOfTime = false
     private let watched: WatchedScript?

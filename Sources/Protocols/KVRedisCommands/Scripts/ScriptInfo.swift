@@ -4,7 +4,9 @@ import KVBase
 import KVRequests
 import NIOCore
 
-/// Answers DBSIZE and INFO inside a script, which cannot wait for the node as their usual handlers do.
+/// Answers DBSIZE and INFO inside a script.
+///
+/// Their usual handlers wait for the node asynchronously, which a script cannot do.
 struct ScriptInfo: SessionPart {
     let session: RedisSession
 

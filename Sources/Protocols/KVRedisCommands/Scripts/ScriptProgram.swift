@@ -38,8 +38,8 @@ struct ScriptOrder: Sendable {
 //   flags   1 read-only · 2 RESP3 · 4 one slot · 8 brief limits · 16 has source · 32 reports reads ·
 //           64 over the data limit · 128 too few replicas
 //
-// Each text has a varint length before it. Either the digest or the source is enough, so the other field can hold the
-// room for the answer as a varint, which earlier versions ignore.
+// Each text has a varint length before it. Only one of the digest and the source is needed, so the other field can hold
+// the answer's size limit as a varint. Earlier versions ignore that limit.
 
 /// A script, together with everything that the leader needs to run it on the client's behalf.
 struct ScriptProgram {

@@ -17,7 +17,7 @@ final class ScriptRunner: ProgramRunner {
     ///
     /// It is separate from the listener's cache, because clients can observe which scripts the listener has cached.
     private let scripts = ScriptCache()
-    /// Sessions between two runs; there is one for each worker that has run scripts at the same time.
+    /// A pool of idle sessions, which grows to the largest number of scripts that have run concurrently.
     private let idleSessions = Mutex<[RedisSession]>([])
     /// A sequence of seeds for `math.random`, which saves a system call for each script.
     private let lastSeed = Atomic(UInt64.random(in: .min ... .max))
@@ -68,14 +68,15 @@ final class ScriptRunner: ProgramRunner {
     }
 
     private func run(_ program: ScriptProgram, on keys: any ProgramKeys) -> ScriptOutcome {
-        // If no login is required, an unknown user would otherwise get the rights of an anonymous client.
+        // Refuse a user that this node does not know. If no login is required, the script would otherwise run with the
+        // rights of an anonymous client.
         if let user = program.user, let control = shared.authenticator?.control, !control.isRequired,
             control.renewed(user) == nil
         {
             return .failure("TRYAGAIN the node that runs the script does not know this login, so nothing was done")
         }
         let session = takeSession(for: program.user)
-        // A pass leaves its inputs in the session.
+        // Do not reuse the session after a pass at the coordinator, because it keeps that pass's clock and seed.
         defer { if keys.seed == nil { idleSessions.withLock { $0.append(session) } } }
         let (view, seed) = (LeaderKeys(keys, session.service, program.order), keys.seed)
         if let seed { session.destination.beginPass(PassInputs(time: keys.time, seed: seed)) }
@@ -84,7 +85,7 @@ final class ScriptRunner: ProgramRunner {
         host.traces = ScriptTraces()
         let outcome = host.run(scripts.engine, seed: seed ?? nextSeed())
         switch outcome {
-        // These runs will be repeated, so they leave no traces.
+        // In the next two cases the run will be repeated, so its statistics and `ScriptTraces` are dropped.
         case .answer(let answer, _) where answer.count > program.answerBytesMax ?? .max: return outcome
         case .interrupted(.undone(let error)):
             if error == ScriptUpgrade.refusal {

@@ -4,8 +4,9 @@ import KVService
 
 /// Keeps a script from logging a command that older replicas cannot apply.
 ///
-/// The router checks the feature level of a request, but a script reveals its commands only while it runs. So the
-/// leader refuses the script and has the level raised, and the client's node sends the script again.
+/// The router checks the feature level of a request, but a script reveals its commands only while it runs. If a command
+/// needs a higher level, the leader refuses the script and asks the cluster to raise the level. The client's node then
+/// sends the script again.
 enum ScriptUpgrade {
     static let level = FeatureLevel.installations
     /// The code is not `unavailable`, because a forwarding node would silently retry that until the request times out.
@@ -22,7 +23,7 @@ enum ScriptUpgrade {
         return request.operation.isWrite && request.featureLevel >= level
     }
 
-    /// Has the level raised, by sending a write that needs the level and changes nothing.
+    /// Asks the cluster to raise its feature level, by sending a write that needs the new level but changes nothing.
     static func request(from service: any KeyValueService) {
         var batch = RequestBatch()
         batch.expire(.empty, .none, rule: .ifNone, tag: 0)

@@ -9,7 +9,7 @@ import Synchronization
 package final class Sentinel: Sendable {
     let masterName: String
     let service: any SentinelService
-    /// This hub has no peers, so the sentinel's channels and those of the store never mix.
+    /// This hub is not connected to other nodes, so the sentinel's channels never mix with the store's channels.
     let hub = MessageHub()
     private let events: Mutex<SentinelEvents>
     private let masterID: Gauge
@@ -43,7 +43,7 @@ struct SentinelEvents {
     }
 
     private let masterName: String
-    /// The last view that had a master; clients act only on events that name one.
+    /// The last view that had a master; views without one are skipped, because clients act only on a new master.
     private var announced: SentinelView?
 
     init(masterName: String) { self.masterName = masterName }

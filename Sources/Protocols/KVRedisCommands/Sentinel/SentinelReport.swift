@@ -20,7 +20,8 @@ struct SentinelReport {
         let own: Fields = [
             ("role-reported", "master"), ("role-reported-time", "0"), ("info-refresh", "0"),
             ("config-epoch", String(view.switchCount)), ("num-slaves", String(view.replicas.count)),
-            // As in Redis, sentinels that are down count too, so `min_other_sentinels` holds during a failure.
+            // As in Redis, count the sentinels that are down too. A client's `min_other_sentinels` is then still met
+            // during a failure.
             ("num-other-sentinels", String(otherSentinels.count)), ("quorum", "1"),
             ("failover-timeout", String(view.patienceMilliseconds)), ("parallel-syncs", "1"),
         ]

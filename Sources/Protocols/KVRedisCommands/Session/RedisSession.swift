@@ -78,7 +78,8 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         self.shared = shared
         self.loop = loop
         self.info = info
-        // Selectors do not apply to a sentinel's commands, so they cannot have allowed an administrative one.
+        // A sentinel's commands are not checked against ACL selectors, so having selectors must not count as permission
+        // for an administrative command.
         let checksCommands = shared.settings.sentinel == nil
         service = ClientSession(
             shared.service,
@@ -225,7 +226,8 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     /// Closes the connection once its commands are answered, so that the client asks a sentinel for another node.
     ///
     /// A blocked client gets no error, because job queues reconnect after a closed connection but exit after an error.
-    /// - Returns: false if the client stays, because it reads stale data, which a node that is cut off still serves.
+    /// - Returns: false if the connection stays open. That happens if the client reads stale data, because even a
+    ///   cut-off node can serve such reads.
     package func dismiss(_ dismissal: ClientDismissal) -> Bool {
         guard !isClosed, dismissal == .drained || consistency != .stale else { return false }
         blocking.interruptSilently()

@@ -23,7 +23,9 @@ struct CommandTimes {
 
     var isEmpty: Bool { entries.isEmpty }
 
-    /// Starts to time a command, unless `countMax` are being timed; only commands without a reply slot can get there.
+    /// Starts timing a command, unless `countMax` commands are already being timed.
+    ///
+    /// Only commands without a reply slot can reach that limit.
     mutating func append(_ entry: Entry, countMax: Int) { if entries.count < countMax { entries.append(entry) } }
 
     /// Marks the most recent command as a blocking command, whose wait is intentional.

@@ -2,10 +2,11 @@ import KVAccess
 import KVBase
 import KVRequests
 
-/// Sends an EXEC again that the node has refused because the cluster got its second group meanwhile.
+/// Resends an EXEC that was refused because the cluster gained its second group while the EXEC was in flight.
 ///
-/// With one group, a simple EXEC is a *chain* of one transaction for each slot. With several groups, nodes refuse a
-/// chain that spans shards, and none of it takes effect. It then goes to the leader executor as one request.
+/// With one group, a simple EXEC is sent as a *chain*: one transaction for each slot. With several groups, nodes refuse
+/// a chain that spans shards, and none of it takes effect. The EXEC is then resent to the leader executor as one
+/// request.
 struct DividedChains: SessionPart {
     /// The requests of a chain, each with its length before it.
     struct Requests {
@@ -26,7 +27,7 @@ struct DividedChains: SessionPart {
         "the cluster was divided into groups during the transaction, so nothing was done; send it again"
     )
 
-    /// Keeps a failed chain unanswered if it can be sent again; returns false if the caller should answer it.
+    /// Leaves a failed chain unanswered if it can be resent; returns false if the caller should answer it.
     func takes(_ chain: Aggregate) -> Bool {
         guard chain.capture?.chain != nil, chain.writes == 0, chain.errorLine == RequestBatch.dividedError.respLine,
             service.shardLayout.hasCoordinator
@@ -47,7 +48,8 @@ struct DividedChains: SessionPart {
         else { return false }
         let laterWrites = (sequence + 1..<end).map { session.replies[$0] }.filter { $0.access == .write }
             .map { $0.aggregate?.capture?.chain }
-        // The transaction must not take effect after a later write. Later chains are probably refused too.
+        // The transaction must not take effect after a later write, so it fails if there is one. Later chains are the
+        // exception: they are probably refused too, so wait for their outcome.
         let isOvertaken = laterWrites.contains { $0 == nil }
         guard isOvertaken || laterWrites.allSatisfy({ $0?.isRefused == true }) else { return false }
         let detail = Aggregate(parts: 1, keepsValues: false)

@@ -1,7 +1,9 @@
 import KVBase
 import KVRequests
 
-/// Checks that all keys of a transaction are in one group, while a member is too old for requests across groups.
+/// Checks that all keys of a transaction are in one group.
+///
+/// This is needed only while some member is too old to support requests across groups.
 ///
 /// The check runs as each command is queued, because some clients hide an error that EXEC returns. The leader repeats
 /// the check.

@@ -5,7 +5,7 @@ import KVBase
 //   summary   u8 format 1 · varint flushed at · varint size
 //   bucket    u8 format 1 · varint flushed at · repeated: varint length · digest · varint length · source
 //
-// They are strings, because FLUSHALL removes the pages of all collections.
+// Both are stored as strings rather than collections, because FLUSHALL removes the pages of all collections.
 
 private let format: UInt8 = 1
 

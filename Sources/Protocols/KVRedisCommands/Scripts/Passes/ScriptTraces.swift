@@ -1,7 +1,9 @@
 import KVBase
 import KVTelemetry
 
-/// The side effects of a script's run that only operators see, held back until the run is known to count.
+/// The side effects of a script's run that only operators see, such as MONITOR output and log lines.
+///
+/// They are held back until it is certain that the run will not be discarded.
 struct ScriptTraces {
     static let logLinesMax = 1_024
 
@@ -11,7 +13,7 @@ struct ScriptTraces {
     var isOverrun = false
 
     mutating func add(monitorLine line: [UInt8]) {
-        // A longer backlog disconnects the monitors anyway.
+        // Drop further lines, because a longer backlog disconnects the monitors anyway.
         if monitorLines.count <= Monitors.backlogBytesMax { monitorLines += line }
     }
 

@@ -1,9 +1,9 @@
 import KVBase
 import Synchronization
 
-/// Remembers the script calls that recently used several groups although their declared keys are in one.
+/// Remembers the script calls that recently used several groups although their declared keys are in one group.
 ///
-/// Such calls go straight to the coordinator, which saves a futile run at their group's leader.
+/// Such calls go straight to the coordinator, which avoids a wasted run at their group's leader.
 final class SpanningScripts: Sendable {
     struct Call: Hashable {
         let digest: String
@@ -24,7 +24,7 @@ final class SpanningScripts: Sendable {
 
     func note(_ call: Call, now: UInt64) {
         seenAt.withLock { seenAt in
-            // Frequent calls return to the table after one futile run each.
+            // If the table is full, clear it. A frequent call is added again after one wasted run.
             if seenAt.count >= Self.countMax, seenAt[call] == nil { seenAt.removeAll(keepingCapacity: true) }
             seenAt[call] = now
         }

@@ -27,7 +27,7 @@ final class Capture {
     var changesNothing = false
     /// Whether one of the commands is known to use several groups.
     var spansGroups = false
-    /// Set while the requests are under way as a chain that a node could refuse.
+    /// The requests of a chain in flight, kept so that `DividedChains` can resend them if a node refuses the chain.
     var chain: DividedChains.Requests?
     /// The closures to run after the commands have taken effect.
     var actions: [@Sendable () -> Void] = []

@@ -236,7 +236,8 @@ struct Destination: SessionPart {
     }
 
     private func spansGroups(from first: Int, in layout: ShardLayout?) -> Bool {
-        // A script without keys is routed by the empty key, which says nothing about the groups that it uses.
+        // Ignore scripts without keys. They are routed by the empty key, whose slot 0 says nothing about the groups
+        // that they use.
         (layout ?? service.shardLayout).needsCoordinator(
             for: batch.items[first...].lazy.filter { $0.operation != .program || $0.slot.rawValue != 0 }.map { $0.slot }
         )

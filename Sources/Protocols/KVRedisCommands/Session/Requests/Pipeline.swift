@@ -105,8 +105,8 @@ struct Pipeline: SessionPart {
 
     // MARK: Lone commands
 
-    // Two kinds of command run alone: blocking commands, and commands for the leader executor or the coordinator.
-    // Neither keeps its commands in order with other writes, or with each other.
+    // Two kinds of command run alone: blocking commands, and commands for the leader executor or the coordinator. The
+    // node does not keep such commands in order with other writes, or with each other.
 
     /// Whether new commands must wait for an unanswered `LoneCommand`.
     @inline(__always)
@@ -182,7 +182,8 @@ struct Pipeline: SessionPart {
             }
         }
         guard entry.flags.contains(.write) else { return .now }
-        // FLUSHALL, FLUSHDB and KV.SESSION CLOSE bypass the batch, and would overtake a write that waits for memory.
+        // FLUSHALL, FLUSHDB and KV.SESSION CLOSE bypass the batch. They must wait for the writes in flight, or they
+        // could overtake a write that is waiting for memory.
         let bypasses =
             entry.flags.contains(.alone)
             || (entry.flags.contains(.transaction) && arguments.count == 3 && arguments.matches(1, "CLOSE"))
