@@ -95,7 +95,9 @@ package struct RDBOrigin: Equatable, Sendable {
     package var isClusterNode = false
     /// Whether this is the base file of an AOF directory, whose other files hold the later changes.
     package var isAppendOnlyBase = false
-    /// The database that the replication stream has selected; a replica that passes a stream on does not repeat it.
+    /// The database that is selected in the replication stream after this snapshot.
+    ///
+    /// It is needed because a replica that relays its master's stream does not repeat the SELECT.
     package var streamDatabase: UInt64 = 0
 
     mutating func note(property name: [UInt8], value: [UInt8]) {

@@ -13,7 +13,9 @@ package struct ClusterView: Equatable, Sendable {
         /// The configuration epoch, which grows when a node takes over slots.
         package let epoch: UInt64
         package private(set) var slots: [ClosedRange<Int>] = []
-        /// The id of the receiver of each slot whose keys this node is migrating; a node tells only of its own.
+        /// For each slot that this node is migrating, the id of the destination node.
+        ///
+        /// Only the node that gave the reply reports its migrations.
         package private(set) var migrations: [Int: String] = [:]
 
         /// Parses a line with the fields id, address, flags, master, ping, pong, epoch, link state and slots.

@@ -17,12 +17,15 @@ package struct KeyspaceNotification: Equatable, Sendable {
             rest.dropFirst(digits.count).starts(with: "__:".utf8)
         else { return nil }
         let tail = Array(rest.dropFirst(digits.count + 3))
-        // Reading an absent key causes this event. A follower that read the key again would cause the next one.
+        // Ignore `keymiss`, which Redis sends when an absent key is read. A subscriber that reacted by reading the key
+        // would cause the same event again, in an endless loop.
         guard !(namesEvent ? tail : message).elementsEqual("keymiss".utf8) else { return nil }
         (self.database, key) = (database, namesEvent ? message : tail)
     }
 
-    /// The pattern that receives every change under a value of `notify-keyspace-events`; nil if some changes are silent.
+    /// The channel pattern that receives every change, given the value of `notify-keyspace-events`.
+    ///
+    /// It is nil if some changes cause no notification under that setting.
     package static func pattern(setting: String) -> String? {
         guard setting.contains("A") || "g$lshzxet".allSatisfy({ setting.contains($0) }) else { return nil }
         return setting.contains("E") ? eventPattern : setting.contains("K") ? keyPattern : nil

@@ -4,9 +4,9 @@ import KVBase
 struct RDBOutput {
     private static let pieceBytes = 1 << 20
 
-    /// The bytes that have not been passed on.
+    /// The bytes that have not been passed to `sink` yet.
     var bytes: [UInt8] = []
-    /// Nil keeps all bytes in memory.
+    /// Receives the output in pieces; if it is nil, all bytes stay in memory.
     private let sink: (([UInt8]) throws -> Void)?
     private var checksum = CRC64()
 

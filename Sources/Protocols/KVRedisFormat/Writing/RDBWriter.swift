@@ -6,7 +6,10 @@ package enum RDBTarget: String, CaseIterable, Sendable {
     case redis8 = "redis-8"
     case valkey9 = "valkey-9"
 
-    /// Redis 8 gets the version of 7.4, because newer versions add nothing that kv stores, and Redis 8.0 refuses them.
+    /// The file's signature and format version.
+    ///
+    /// Redis 8 gets the format of Redis 7.4, because newer formats add nothing that kv stores, and Redis 8.0 refuses
+    /// them.
     var header: String { self == .valkey9 ? "VALKEY080" : "REDIS0012" }
 
     var expiringHash: RDBValueType { self == .valkey9 ? .valkeyExpiringHash : .expiringHash }

@@ -12,7 +12,7 @@ struct StreamWriter<Source: StreamSource> {
     private var nodeCount = 0
     private var entryCount = 0
     private var firstID: StreamID?
-    /// The first field or value whose length servers encode in two ways.
+    /// The first field or value with a length that servers encode differently; see `PackedEntries.hasTwoForms`.
     private(set) var ambiguity: (id: StreamID, byteCount: Int)?
 
     /// `padsSizes` chooses the form of those lengths; see `Listpack`.
@@ -58,7 +58,7 @@ struct StreamWriter<Source: StreamSource> {
         try append(node, to: &output)
     }
 
-    /// Appends a node unless it is empty; entries with the first entry's field names share them.
+    /// Appends a stream node unless it is empty; an entry omits its field names if they match the first entry's.
     private func append(_ node: Node, to output: inout RDBOutput) throws {
         guard let (base, shared) = node.first else { return }
         let names = stride(from: 0, to: shared.count, by: 2)
