@@ -18,7 +18,7 @@ final class HandshakeWatch: ChannelInboundHandler, @unchecked Sendable {
     private let firstBytes: FirstBytes?
     /// Rewords an error for operators.
     private let explain: ((any Error, any Channel) -> any Error)?
-    /// Called at most once.
+    /// Reports a failed handshake; it is called at most once.
     private var report: ((HandshakeFailure) -> Void)?
     private var timer: ConnectionTimer?
     private var isDone = false

@@ -10,7 +10,8 @@ import Synchronization
 /// If `reload` finds unusable files, such as a half-written one or a mismatched key, it logs that and keeps the old
 /// contexts. A connection keeps the context that it started with.
 ///
-/// Peers authenticate each other with certificates from the configured CA. Only etcd clients can be asked for one too.
+/// Peers authenticate each other with certificates from the configured CA. Among clients, only those of the etcd
+/// listener can be required to present a certificate.
 ///
 /// TLS 1.2 and 1.3 are supported, and BoringSSL refuses renegotiation. Thread-safe.
 package final class TLSContexts: Sendable {
@@ -237,7 +238,7 @@ package final class TLSContexts: Sendable {
     }
 
     private func reporter(for channel: any Channel) -> (HandshakeFailure) -> Void {
-        // A closed channel no longer knows its addresses.
+        // Read the addresses now, because a closed channel no longer has them.
         let (client, port) = (channel.remoteAddress, channel.localAddress?.port ?? 0)
         return { [notices] failure in
             notices.log("a TLS handshake failed on port \(port): \(failure.cause)", from: client, error: failure.code)
@@ -294,7 +295,8 @@ package final class TLSContexts: Sendable {
         var http2Clients = clients
         http2Clients.applicationProtocols = ["h2"]
         var etcdClients = clients
-        // The JSON gateway speaks only HTTP/1.1. Its clients may offer both protocols, but gRPC clients offer only h2.
+        // Prefer HTTP/1.1, the only protocol that the JSON gateway speaks. Its clients may offer both protocols,
+        // whereas gRPC clients offer only h2.
         etcdClients.applicationProtocols = ["http/1.1", "h2"]
         // A pooled HTTP/1 client does not answer close_notify, and would delay the node's stop by the default of 5 s.
         etcdClients.shutdownTimeout = .seconds(1)
