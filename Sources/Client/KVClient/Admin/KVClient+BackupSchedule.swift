@@ -2,7 +2,9 @@ import FoundationEssentials
 
 extension KVClient {
     private static let schedulePath = "/admin/v1/backups/schedule"
-    /// The nodes wait up to 20 seconds for the destination, twice.
+    /// How long to wait for a node to accept a schedule.
+    ///
+    /// The nodes first test the destination, which can take two waits of up to 20 seconds each.
     private static let probeLimit = Duration.seconds(60)
 
     /// Reads the state of the scheduled backups.
@@ -11,7 +13,7 @@ extension KVClient {
         try Self.status(in: try await order("GET", "/admin/v1/backups", nil).answer)
     }
 
-    /// Makes the cluster back itself up, in place of any earlier schedule.
+    /// Sets the schedule on which the cluster backs itself up, replacing any earlier schedule.
     /// - Throws: `ClientError`; `.httpStatus(409, …)` if a node cannot use the destination.
     public func scheduleBackups(_ schedule: BackupSchedule) async throws(ClientError) -> BackupScheduleStatus {
         let fields: [String: String?] = [

@@ -10,7 +10,7 @@ extension KVClient {
         try await keyspaceList("/admin/v1/etcd" + (number.map { "?keyspace=\($0)" } ?? ""))
     }
 
-    /// The numbers of the used etcd keyspaces in which this client's user may read.
+    /// The numbers of the etcd keyspaces that are in use and in which this client's user may read keys.
     package func readableEtcdKeyspaces() async throws(ClientError) -> [Int] {
         try await keyspaceList("/v1/browse/keyspaces")
     }

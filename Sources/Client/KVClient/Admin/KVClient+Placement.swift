@@ -2,13 +2,17 @@ import FoundationEssentials
 
 /// A request to change which nodes hold which groups.
 public enum PlacementChange: Sendable, Equatable {
-    /// Turns placement on permanently, or changes the replica count; nil keeps the current count, capped at 5.
+    /// Turns placement on permanently, or changes the replica count.
+    ///
+    /// If `replicas` is nil, the current count is kept, but capped at 5.
     case turnOn(replicas: Int?)
-    /// Keeps the driver from beginning new steps.
+    /// Keeps the placement driver from beginning new steps.
     case pause
     /// Ends a pause.
     case resume
-    /// Allows the driver to divide groups even if they have served multi-slot requests, which then get slower.
+    /// Allows the placement driver to divide groups that have served multi-slot requests.
+    ///
+    /// Such requests get slower afterwards.
     case agreeToDivide
     /// Moves one replica of a group to another node, and pins the group.
     case move(group: String, from: String, to: String)

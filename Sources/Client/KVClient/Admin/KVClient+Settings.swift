@@ -33,7 +33,8 @@ extension KVClient {
 
     /// Stores a live setting for all present and future members, or removes the stored value if `value` is nil.
     ///
-    /// The members follow within moments, and `settingsOfMembers` shows whether each can use the value.
+    /// The members apply the change shortly afterwards. `settingsOfMembers` shows whether each member can use the
+    /// value.
     /// - Returns: the stored value in its canonical form, such as `1s` for `1000ms`.
     @discardableResult
     public func storeSetting(_ name: String, as value: String?) async throws(ClientError) -> String? {

@@ -85,7 +85,7 @@ extension KVClient {
     public func splitShard(_ shard: String, isDryRun: Bool = false) async throws(ClientError) -> ShardHalves {
         let plan = try await orderSplit(["shard": shard, "dryRun": "true"])
         if isDryRun { return plan }
-        // Name the cut, so that a retry does not split the lower half again.
+        // Send the slot to cut at, so that a retry does not split the lower half again.
         return try await orderSplit(["shard": shard, "cut": String(plan.cut)])
     }
 

@@ -82,7 +82,7 @@ extension KVClient {
         let path = "/admin/v1/log?group=\(group)&from=\(index)"
         let bytes: [UInt8]
         do { bytes = try await checked(path + "&splits=true", endpoint, limit) } catch {
-            // A node from before splits refuses the parameter.
+            // A node that is too old to support shard splits refuses the parameter.
             guard case .httpStatus(400, _) = error else { throw error }
             bytes = try await checked(path, endpoint, limit)
         }
@@ -95,7 +95,7 @@ extension KVClient {
         return LogPiece(last: number(0), applied: number(8), bytes: Array(bytes[16...]))
     }
 
-    /// Reads the users, lasting settings and eviction rules for a backup; nil if the node is too old to supply them.
+    /// Reads the users, stored settings and eviction rules for a backup; nil if the node is too old to supply them.
     ///
     /// `stale` reads the node's own copy, which works without a majority.
     /// - Throws: `ClientError`; `.httpStatus(503, …)` if the node cannot reach a majority of group 0.

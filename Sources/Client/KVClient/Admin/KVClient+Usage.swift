@@ -53,7 +53,8 @@ extension KVClient {
         path += "&prefix=\(HTTPAccess.percentEncoded(query.prefix))"
         path += "&delimiter=\(HTTPAccess.percentEncoded(query.delimiter))"
         if let database = query.database { path += "&database=\(database)" }
-        // One slow answer from a busy cluster must not waste a long scan. Every answer has all results so far.
+        // Retry after a timeout, so that one slow answer from a busy cluster does not waste a long scan. A missed
+        // answer loses nothing, because every answer has all results so far.
         var retriesLeft = 0
         while !Task.isCancelled {
             let report: BigKeys
@@ -74,7 +75,7 @@ extension KVClient {
 
     /// Returns the first answer, and skips nodes that are down or too old.
     private func askAnyNode<Value: Decodable>(_ path: String, about topic: String) async throws(ClientError) -> Value {
-        // A node may take two seconds to answer, because it waits for the others.
+        // A node may take two seconds to answer, because it waits for the other nodes.
         let limit = max(configuration.requestTimeout, .seconds(3))
         var failure = ClientError.noHTTPEndpoint
         for endpoint in http.ordered(configuration.httpEndpoints) {

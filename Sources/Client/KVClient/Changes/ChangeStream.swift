@@ -10,8 +10,9 @@ public enum ChangeUpdate: Sendable, Equatable {
     ///
     /// If you keep reading, the stream resumes without a gap.
     case interrupted(ClientError)
-    /// The next changes are no longer kept, and the stream ends. List the keys again, and watch from the listing's
-    /// position.
+    /// The changes that would come next are no longer kept, so the stream ends.
+    ///
+    /// List the keys again, and watch from the listing's position.
     case compacted(oldest: ChangePosition)
 }
 

@@ -64,7 +64,7 @@ final class HTTPAccess: Sendable {
         health.withLock { $0.ordered(endpoints, at: .now) }
     }
 
-    /// Notes the address that a member advertises, unless it is one of the given endpoints.
+    /// Records the address that a member advertises, unless it is one of the configured endpoints.
     func noteMember(_ id: String, addresses: [String: String]) {
         guard let endpoint = addresses["http"].flatMap({ Endpoint($0) }), !endpoints.contains(endpoint) else { return }
         members.withLock { $0.note(id, at: endpoint) }
@@ -109,7 +109,7 @@ final class HTTPAccess: Sendable {
             let gateway = ordered(endpoints).first
         else { return direct }
         let prefix = "/admin/v1/members/\(Self.percentEncoded(Array(member.utf8)))/relay"
-        // Bypass health tracking: a timeout here may be the member's fault rather than the gateway's.
+        // Bypass health tracking: a timeout here may be the member's fault rather than the relaying endpoint's.
         let answer = try? await request("GET", prefix + "/livez", nil, [], gateway, limit)
         return answer?.status == 200 ? MemberRoutes.Route(endpoint: gateway, prefix: prefix) : direct
     }

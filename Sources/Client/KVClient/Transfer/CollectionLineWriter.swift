@@ -14,7 +14,7 @@ package struct CollectionLineWriter {
         }
     }
 
-    /// If any lines were written, appends an empty first part, which makes an import delete the key.
+    /// Cancels the lines written so far, if any, by appending an empty part 1, which makes an import delete the key.
     package mutating func retract(_ type: KeyType, to out: inout [UInt8]) {
         guard partCount > 0 else { return }
         partCount = 0
