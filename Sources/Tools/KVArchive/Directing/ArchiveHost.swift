@@ -39,10 +39,10 @@ package struct ArchiveHost: Sendable {
         }
     }
 
-    /// For deadlines, in milliseconds.
+    /// The monotonic clock in milliseconds, for deadlines.
     var steadyMs: UInt64 { clock.monotonicNanoseconds / 1_000_000 }
 
-    /// Has a node, which may be this one, do a job.
+    /// Runs a job on a node, which may be this one.
     func call<Answer: Document>(_ job: ArchiveJob, on node: String) async throws -> Answer {
         guard let id = UInt64(node) else { throw ServiceError(.internalError, "'\(node)' is not a node id") }
         let question = try job.encoded()

@@ -1,6 +1,8 @@
 package import KVAdminModel
 
-/// A question to a node; none carries data, because each node writes to the destination itself.
+/// A request to a node.
+///
+/// No job carries backup data, because each node writes to the destination itself.
 enum ArchiveJob: Document {
     /// Checks that the node can use a destination; the answer is `Done`.
     case probe(claim: Claim)

@@ -12,16 +12,19 @@ struct BackupKeeper {
     private static let auditMsPerObject: UInt64 = 15
     private static let auditRetryMs: UInt64 = 5_000
     private static let retryMsMax: UInt64 = 120_000
+    /// How many attempts, one second apart, may fail because a shard is moving before the failure is reported.
+    ///
     /// Dividing a group takes about half a minute, and no snapshot can be taken meanwhile.
     private static let quietAttemptsMax = 60
 
     private let director: Director
     private var uploader: BackupUploader
-    /// A backup whose files are stored, and which waits for the log.
+    /// A backup whose files are stored, but which is not restorable until more of the log has been shipped.
     private var uploaded: (stamp: Stamp, record: BackupRecord)?
     private var auditDueMs: UInt64 = 0
     private var backupAllowedMs: UInt64 = 0
-    /// The backups that were begun since an audit found that none was needed.
+    /// The number of failed or useless backups since an audit last found that no backup was needed; it sets the
+    /// backoff.
     private var attemptCount: UInt64 = 0
     private var quietCount = 0
     private var host: ArchiveHost { director.host }
@@ -116,7 +119,7 @@ struct BackupKeeper {
         director.ledger.withLock { $0.wantsAudit = true }
     }
 
-    /// The next attempt shares the tables that this one has stored.
+    /// Gives up the current backup; the next attempt reuses the tables that were already uploaded.
     private mutating func abandon(_ error: (any Error)?) {
         if let error { director.note(.backup, error) }
         uploaded = nil

@@ -6,7 +6,10 @@ import KVRequests
 /// Has nodes take snapshots that cover every shard, and store the files that the destination lacks.
 struct BackupUploader {
     private static let filesPerNode = 2
-    /// Another replica shares no table with the earlier backups, so one failure is no reason to change.
+    /// How many failures of a node are tolerated before another node supplies its groups.
+    ///
+    /// Switching is expensive: another replica shares no table with the earlier backups, so everything is uploaded
+    /// again.
     private static let failuresTolerated = 1
 
     private let director: Director
@@ -80,7 +83,9 @@ struct BackupUploader {
         return chosen
     }
 
-    /// Waits for all nodes, so that the snapshots of the others can be released if one fails.
+    /// Asks the nodes for snapshots, and waits for every answer.
+    ///
+    /// If one node fails, the caller can then release the snapshots that the other nodes took.
     private func capture(_ chosen: [String: [UInt32]], _ stamp: Stamp) async throws -> [Result<HeldSnapshot, any Error>]
     {
         try await chosen.ordered { $0.key < $1.key }.map(inParallel: .max) { [director] node, groups in

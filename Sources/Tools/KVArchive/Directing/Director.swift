@@ -6,8 +6,8 @@ import Synchronization
 
 /// Directs the backups to one destination while this node leads group 0 in one term.
 ///
-/// Its three activities run side by side, so the log is shipped while a large backup is written. A deposed director
-/// may still write for a while. That does no harm, because every object is immutable and true whoever wrote it.
+/// Its three activities run concurrently, so the log is shipped while a large backup is written. A deposed director may
+/// still write for a while. That does no harm, because objects are immutable, and valid whichever director wrote them.
 final class Director: Sendable {
     /// How often an idle activity looks for work.
     static let tick = Duration.milliseconds(250)
@@ -64,7 +64,7 @@ final class Director: Sendable {
         return ClusterPicture(await host.status(), map)
     }
 
-    /// Has a node do a job, and names the node if that fails.
+    /// Runs a job on a node; if the job fails, the error names the node.
     func order<Answer: Document>(_ job: ArchiveJob, on node: String) async throws -> Answer {
         do { return try await host.call(job, on: node) } catch let error as ServiceError {
             throw JobFailure(node: node, cause: error)

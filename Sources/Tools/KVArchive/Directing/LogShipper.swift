@@ -4,21 +4,24 @@ import KVRequests
 import KVService
 import Logging
 
-/// Ships the log in rounds: one object from each source node, and then a mark that links to the round before.
+/// Ships the log in rounds.
+///
+/// A round stores one object from each source node, and then a mark that links to the previous round. Linked rounds
+/// form a chain.
 struct LogShipper {
     /// When the next round is due.
     enum Pace: Equatable {
         case immediately
-        /// After this many milliseconds, or sooner if something moves or waits.
+        /// After this many milliseconds, or sooner if a replica or shard moves, or another activity waits for a round.
         case normally(UInt64)
         /// After this many milliseconds, whatever happens.
         case retry(UInt64)
     }
 
-    /// A replica may be deleted soon after a move, and its log with it.
+    /// The interval between rounds after a move, because the old replica and its log may soon be deleted.
     private static let hurriedMs: UInt64 = 500
     private static let hurryLastsMs: UInt64 = 5_000
-    /// Under heavy writes, the nodes keep only seconds of the log.
+    /// The interval between rounds under heavy writes, when the nodes keep only seconds of the log.
     private static let (heavyMs, heavyBytesMin): (UInt64, Int) = (1_000, 4 << 20)
     private static let (busyMs, idleMs): (UInt64, UInt64) = (5_000, 10_000)
 
@@ -28,7 +31,7 @@ struct LogShipper {
     private var previous: Stamp?
     /// The latest stamp, which is never used again even if its round was abandoned.
     private var latest: Stamp?
-    /// The users and settings that the chain has; a new director stores them again.
+    /// The users and settings that were last stored in the chain; a new director stores them again.
     private var state: [UInt8]?
     private var picture = ClusterPicture()
     private var hurriesUntilMs: UInt64 = 0
@@ -51,7 +54,8 @@ struct LogShipper {
         } catch {
             if let failure = error as? JobFailure { planner.noteFailure(of: failure.node) }
             failureCount += 1
-            // Unless the storage is at fault, one failure is usual: a node has stopped, and another takes over.
+            // Do not report a first failure unless the storage is at fault. Usually a node has stopped, and another
+            // node takes over in the next round.
             if failureCount > 1 || (error as? JobFailure)?.cause.code == .conflict || error is ObjectStoreError {
                 director.note(.log, error)
             }
@@ -88,7 +92,8 @@ struct LogShipper {
     private mutating func attemptRound() async throws -> Pace {
         let store = try await director.store()
         if !director.ledger.withLock({ $0.hasResumed }) { try await resume(store) }
-        // The time comes first: every write before it is in a group that the confirmed picture has.
+        // Read the clock before confirming leadership and fetching the picture. Every write before the round's time is
+        // then in a group that the picture lists.
         director.ledger.withLock { $0.beginRound() }
         let stamp = Stamp(term: director.term, nowMs: host.clock.wallMilliseconds, after: latest)
         latest = stamp

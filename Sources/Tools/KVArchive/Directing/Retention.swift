@@ -1,22 +1,23 @@
 import KVObjectStore
 
-/// Deletes what no restore within the retention needs, according to a survey.
+/// Deletes the objects that, according to a survey, no restore within the retention period needs.
 struct Retention {
-    /// No upload takes this long, so its writer is gone.
+    /// An unfinished upload of this age is deleted, because no live writer takes this long.
     private static let abandonedAge = Duration.seconds(86_400)
 
     private let director: Director
     private let survey: Survey
-    /// The base of a backup that has no record yet.
+    /// The base round of the backup in progress, which has no record yet; the log from this round on must be kept.
     private let protected: Stamp?
 
     init(_ director: Director, _ survey: Survey, protecting protected: Stamp?) {
         (self.director, self.survey, self.protected) = (director, survey, protected)
     }
 
-    /// Returns whether anything was deleted.
+    /// Deletes the expired objects, and returns whether there were any.
     ///
-    /// Records go first, so an interruption leaves unused objects rather than a backup that lacks some.
+    /// Backup records are deleted first, so an interruption leaves unused objects rather than a backup with missing
+    /// objects.
     func apply() async throws -> Bool {
         let (record, lost) = director.ledger.withLock { ($0.record, $0.report.lostRecords.map(\.stamp)) }
         let horizonMs = record.horizonMs(at: director.host.clock.wallMilliseconds)
@@ -31,7 +32,8 @@ struct Retention {
         director.ledger.withLock { $0.report.timeline.backups.removeAll { $0.stamp < oldestKept } }
         try await delete(expired)
         let kept = backups.filter { $0.stamp >= oldestKept }
-        // A lost or damaged record may need any file that is not newer, and the log from an unknown round.
+        // If a backup's record is lost or damaged, its needs are unknown. It may use any file that is not newer than
+        // the backup, and the log from any round on.
         let unreadable = kept.filter { $0.base == nil }.map(\.stamp) + lost
         let tables = survey.tables.unused(keeping: oldestKept).filter { table in
             unreadable.allSatisfy { table.stamp > $0 }
@@ -58,7 +60,9 @@ struct Retention {
         return hasDeleted
     }
 
-    /// Leadership is confirmed after the listing, so no later director had written anything that the listing shows.
+    /// Deletes listed objects, after confirming that this node still leads.
+    ///
+    /// The confirmation follows the listing, so none of the listed objects can come from a later director.
     private func delete(_ names: [ArchiveName]) async throws {
         for start in stride(from: 0, to: names.count, by: ObjectPage.countMax) {
             let batch = names[start...].prefix(ObjectPage.countMax).map(\.description)

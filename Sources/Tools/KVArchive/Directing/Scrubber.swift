@@ -13,7 +13,10 @@ struct Scrubber {
 
     private let director: Director
     private var page: (store: any ObjectStore, objects: ArraySlice<StoredObject>)?
-    /// The last round of this pass; a log that grows faster than it is read must not keep the tables waiting forever.
+    /// The round at which this pass stops reading the log.
+    ///
+    /// Without this limit, a log that grows faster than it is read would keep the scrubber from ever reaching the
+    /// tables.
     private var lastRound: Stamp?
 
     init(_ director: Director) { self.director = director }

@@ -11,7 +11,7 @@ enum ArchiveFormat {
     static let backupsPrefix = "backups/"
     static let tablesPrefix = "tables/"
     static let logPrefix = "log/"
-    /// An empty object of this prefix and another object's name marks that object as damaged.
+    /// To mark an object as damaged, an empty object is stored under this prefix plus the damaged object's name.
     static let damagedPrefix = "damaged/"
     static let probesPrefix = "probes/"
 
@@ -21,7 +21,7 @@ enum ArchiveFormat {
     static let folderTimeDigits = 7
 
     static let logMagic = Array("KVL1".utf8)
-    /// Marks an object with a split, which older releases would take for a damaged entry.
+    /// Marks an object that contains a split, which older releases would mistake for a damaged entry.
     static let logMagicWithSplits = Array("KVL2".utf8)
     static let logCompressionLevel: Int32 = 1
 

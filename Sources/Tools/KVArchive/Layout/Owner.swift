@@ -5,7 +5,7 @@ import KVObjectStore
 /// The object that says which cluster may write and delete at a destination.
 struct Owner: Document, Equatable {
     let cluster: String
-    /// A random number that tells this destination from any other of the cluster, and from itself once it is emptied.
+    /// A random number that distinguishes the cluster's destinations; an emptied destination gets a new one.
     let token: UInt64
 
     private static let sizeMax = 64 << 10
@@ -27,20 +27,21 @@ struct Owner: Document, Equatable {
     func claim(_ store: any ObjectStore, owned: OwnedDestinations) async throws -> Owner {
         try await store.prepare()
         if try await Self.read(from: store) == nil {
-            // Somebody may have deleted the owner's object, and left that cluster's backups.
+            // The owner object may have been deleted while another cluster's backups remain.
             if let other = try await Self.clusterOfBackups(in: store), other != cluster || owned.tokens.isEmpty {
                 throw taken(store, by: other)
             }
             do { try await store.putIfAbsent(ArchiveFormat.ownerName, encoded()) } catch let error as ObjectStoreError
                 where error.kind == .exists
             {
-                // The next lines find out who was first.
+                // Another writer was faster. The code below reads and checks its owner object.
             }
         }
         guard let owner = try await Self.read(from: store) else { throw absence(store) }
         guard owner.cluster == cluster else { throw taken(store, by: owner.cluster) }
         if owner == self || owned.tokens.contains(owner.token) { return owner }
-        // If no round was ever stored, the owner is left from an attempt that failed.
+        // The token is unknown. If no round was ever stored, the owner object is left over from a failed attempt, and
+        // can be used.
         let log = try await store.list(prefix: ArchiveFormat.logPrefix, after: nil, countMax: 1)
         guard log.objects.isEmpty else { throw taken(store, by: owner.cluster) }
         return owner

@@ -1,6 +1,7 @@
 /// Identifies a backup or a round of log shipping.
 ///
-/// A term of group 0 has one director, so stamps are unique, and a newer director's are greater whatever its clock says.
+/// Each term of group 0 has one director, so stamps are unique. A newer director's stamps are greater, even if its
+/// clock is behind.
 package struct Stamp: Hashable, Comparable, Codable, Sendable, CustomStringConvertible {
     let term: UInt64
     /// When the work began, in milliseconds since 1970.

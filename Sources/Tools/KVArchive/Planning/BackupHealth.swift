@@ -1,9 +1,9 @@
 package import KVAdminModel
 import KVBackup
 
-/// One node's judgement of the scheduled backups.
+/// One node's assessment of the scheduled backups.
 ///
-/// It rests on the node's own clock and on the last report that it has, so the alarm needs no working director.
+/// It uses only the node's own clock and the last report that the node received, so the alarm works without a director.
 package struct BackupHealth: Sendable {
     private static let backupsShown = 20
 
@@ -29,7 +29,8 @@ package struct BackupHealth: Sendable {
         (status.storedBytes, status.problems) = (report.storedBytes, report.problems)
 
         func age(_ timeMs: UInt64) -> UInt64 { (nowMs - min(nowMs, max(timeMs, record.sinceMs))) / 1_000 }
-        // After a restart of all nodes, nobody knows the span until the destination has been listed.
+        // After a restart of all nodes, the restorable span is unknown until an audit has listed the destination. Until
+        // then, count the lag from this process's start.
         status.lagSeconds = age(span?.upperBound ?? (report.isAudited ? 0 : startMs))
         let limit = record.schedule.alarmAfterSeconds
         if status.lagSeconds > limit {
@@ -37,7 +38,8 @@ package struct BackupHealth: Sendable {
                 status.restorableUntil.map { "nothing after \($0) can be restored" } ?? "no complete backup is known"
             status.alarm = "\(fact): \(Self.cause(report, hasDirector: director != nil))"
         } else if let endMs = span?.upperBound, endMs > nowMs &+ limit &* 1_000 {
-            // The schedule waits for that time, and a restore of the present would end too early.
+            // The backups are dated in the future. No scheduled backup starts until then, and a restore to the present
+            // time would end too early.
             status.alarm =
                 "the backups carry times up to \(backupTimeText(endMs)), which is ahead of this node's clock: correct"
                 + " the clock. If the backups' times are wrong, schedule another folder or prefix"
@@ -54,7 +56,7 @@ package struct BackupHealth: Sendable {
             return "the leader of group 0 directs the backups, and this node cannot reach it; see 'kvctl status'"
         }
         if let failure = report.lastError, !failure.resolved { return failure.message }
-        // If the log continues an earlier backup, the span does not wait for the running one.
+        // A running backup explains the lag only if the log does not continue an earlier, restorable backup.
         if let running = report.running, !report.timeline.backups.contains(where: { $0.isOpen && $0.span != nil }) {
             return "a backup is being written (\(running.doneBytes >> 20) of \(running.totalBytes >> 20) MiB):"
                 + " wait, or raise --rate in 'kvctl snapshot schedule'"

@@ -2,15 +2,17 @@ import DequeModule
 
 /// Follows the links of listed rounds in bounded memory, to find out how far the log continues each backup.
 ///
-/// A chain forks if two directors overlap, or if the answer to a mark's write is lost. Every branch is true.
+/// A chain forks if two directors overlap, or if the answer to a mark's write is lost. Every branch is valid.
 struct ChainTracer {
-    /// A round links to a recent one, unless a deposed director wrote this many rounds in between.
+    /// How many recent rounds are remembered.
+    ///
+    /// A round links to an older one only if a deposed director wrote this many rounds in between.
     private static let rememberedMax = 4096
 
     private(set) var timeline: Timeline
-    /// The positions of the backups that start at a round.
+    /// For each round, the indexes in `timeline.backups` of the backups that start at it.
     private var bases: [Stamp: [Int]] = [:]
-    /// The positions of the backups that a round continues.
+    /// For each round, the indexes in `timeline.backups` of the backups that it continues.
     private var continued: [Stamp: [Int]] = [:]
     private var remembered = Deque<Stamp>()
     private let oldestBase: Stamp?

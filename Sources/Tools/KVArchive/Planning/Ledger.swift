@@ -12,7 +12,7 @@ struct Ledger: Sendable {
     /// The stage of the backup that is being written, as far as the log is concerned.
     enum Draft: Equatable, Sendable {
         case capturing
-        /// The snapshots exist, and need a whole round with a higher number.
+        /// The snapshots exist, and need a whole round that is numbered above `afterRound`.
         case captured(afterRound: Int)
         /// The backup is complete once a whole round has reached `fromMs`.
         case sealed(first: LogMark, fromMs: UInt64)
@@ -91,7 +91,8 @@ struct Ledger: Sendable {
 
     /// The bytes per second for a node that has `bytes` to upload in all; 0 is no limit.
     ///
-    /// While the log continues the previous backup and no operator waits, a burst would only slow the clients down.
+    /// A routine backup is slowed down, because a burst would delay clients. It is not urgent: the log still continues
+    /// the previous backup, and no operator is waiting.
     func uploadRate(forBytes bytes: UInt64) -> UInt64 {
         let limit = record.schedule.bytesPerSecond
         guard cause(nowMs: .max)?.reason == Timeline.scheduledReason else { return limit }
@@ -120,7 +121,10 @@ struct Ledger: Sendable {
         report.problems = survey.problems + report.lostRecords.prefix(Survey.problemsMax).map { "\($0) is missing" }
     }
 
-    /// No listing shows that a record was deleted, so it is remembered until the next backup reaches the horizon.
+    /// The backup records that were known earlier, but are missing from `found`.
+    ///
+    /// A listing cannot show that a record was deleted. So a lost record is remembered until it would have expired,
+    /// which is when the next backup is as old as `horizonMs`.
     private func lostRecords(given found: [ArchiveName], since horizonMs: UInt64) -> [ArchiveName] {
         let lost = (report.lostRecords + report.timeline.backups.map(\.name)).filter { !found.contains($0) }
         let anchor = (found + lost).map(\.stamp).filter { $0.timeMs <= horizonMs }.max()

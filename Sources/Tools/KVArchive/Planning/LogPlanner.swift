@@ -29,7 +29,7 @@ struct LogPlanner {
 
     init(at position: LogPosition? = nil) { self.position = position }
 
-    /// The orders for each node.
+    /// The logs that each node must ship in the next round.
     func plan(_ picture: ClusterPicture, nowMs: UInt64) throws(Gap) -> [String: [LogRead]] {
         try checkRemovedGroups(picture)
         var replicas: [BackupSources.Replica] = []
@@ -111,11 +111,13 @@ struct LogPlanner {
         let known = position?.epochs ?? []
         let changed = zip(known, picture.epochs).filter { $0 != $1 }
         guard let lowest = changed.map(\.0).min() else { return false }
-        // A new shard was split off one of the changed shards, which took one epoch.
+        // Each new shard was split off one of the changed shards. The split itself used one epoch, so allow one more.
         return changed.contains { $1 > $0 &+ 1 } || picture.epochs.dropFirst(known.count).contains { $0 > lowest &+ 2 }
     }
 
-    /// A removed group's log is gone, which is harmless only if none of the rest was about a shard.
+    /// Throws if a group was removed while its unshipped entries may have concerned a shard.
+    ///
+    /// The log of a removed group is gone, so those entries can no longer be shipped.
     private func checkRemovedGroups(_ picture: ClusterPicture) throws(Gap) {
         guard let position else { return }
         let unseen = (position.nextGroup..<max(position.nextGroup, picture.nextGroup)).map(cursor)

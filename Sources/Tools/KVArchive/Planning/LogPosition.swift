@@ -26,7 +26,7 @@ package struct LogPosition: Document, Equatable {
     }
 }
 
-/// An order to ship a group's log.
+/// A request to ship a group's log.
 struct LogRead: Codable, Equatable, Sendable {
     let group: UInt32
     /// The last entry that is stored; nil only asks where the log ends.
@@ -35,7 +35,7 @@ struct LogRead: Codable, Equatable, Sendable {
 
 /// The outcome of a `LogRead`.
 enum LogProgress: Codable, Equatable, Sendable {
-    /// The entries through `last` are stored, and `end` covers every write that was acknowledged before the order.
+    /// The entries through `last` are stored; `end` covers every write that was acknowledged before the request.
     case shipped(last: UInt64, end: UInt64, recoveries: UInt64, entryTimeMs: UInt64)
     /// The replica no longer has the next entry, or never had it.
     case lacking

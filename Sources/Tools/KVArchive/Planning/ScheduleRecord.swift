@@ -25,10 +25,10 @@ struct Claim: Codable, Equatable, Sendable {
 }
 
 extension BackupSchedule {
-    /// Every audit reads each backup's record.
+    /// The number of kept backups is limited, because every audit reads each backup's record.
     private static let backupCountMax: UInt64 = 1000
     private static let secondsMax: UInt64 = 100 * 365 * 86_400
-    /// An idle cluster ships its log every ten seconds.
+    /// A shorter alarm delay would cause false alarms, because an idle cluster ships its log only every ten seconds.
     private static let alarmSecondsMin: UInt64 = 20
     private static let bytesPerSecondMin: UInt64 = 64 << 10
 

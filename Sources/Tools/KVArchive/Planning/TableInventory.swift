@@ -1,10 +1,9 @@
 /// The tablets' files at a destination, and the rules for sharing and deleting them.
 ///
-/// Two rules keep one director from deleting a file that another is about to use, without relying on clocks. Both
-/// refer to the newest backup at the destination:
+/// Two rules keep one director from deleting a file that another is about to use, without relying on clocks:
 ///
-/// 1. A file is deleted only if it is not newer than that backup, and no backup that is kept uses it.
-/// 2. A new backup shares only files that this backup uses, or that an unfinished later backup has left.
+/// 1. A file is deleted only if it is not newer than the newest backup, and no retained backup uses it.
+/// 2. A new backup shares only the files that the newest backup uses, and those left by an unfinished later backup.
 struct TableInventory: Sendable {
     private struct Item {
         let isIntact: Bool

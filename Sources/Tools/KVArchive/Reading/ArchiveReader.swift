@@ -111,7 +111,7 @@ package struct ArchiveReader: Sendable {
         do {
             if let owner = try await Owner.read(from: store) { return owner.cluster }
         } catch  where error.isLoss {
-            // The backups are usable without that object, unless the key is wrong for them too.
+            // The owner object is unreadable. The backups are usable without it, unless the key is wrong for them too.
             guard let cluster = try await Owner.clusterOfBackups(in: store) else { throw error }
             return cluster
         }

@@ -20,7 +20,7 @@ package final class ArchiveService: BackupScheduling {
         var directing: (director: Director, task: Task<Void, Never>)?
         /// The newest report that this node has seen.
         var report: DirectorReport?
-        /// The node that answered the latest question for a report.
+        /// The node that answered the latest request for a report.
         var reporter: String?
     }
 
@@ -130,7 +130,7 @@ package final class ArchiveService: BackupScheduling {
         guard state.withLock({ $0.record != nil }) else { return }
         let leader = await host.status().controller?.leader
         var report: DirectorReport?
-        // Without an answer, the old report ages, and the alarm follows.
+        // If the director does not answer, the old report stays, and its age eventually raises the alarm.
         if let leader {
             report = try? await within(Self.reportPatience) { [host] in try await host.call(.report, on: leader) }
         }
@@ -142,7 +142,8 @@ package final class ArchiveService: BackupScheduling {
 
     private static func keep(_ report: DirectorReport, in state: inout State) {
         guard report.owner == state.record?.claim.owner, report.term >= state.report?.term ?? 0 else { return }
-        // A director that has just restarted may know less than this node, while the destination is down.
+        // A restarted director cannot audit while the destination is down, so it may know less than this node. Keep the
+        // audited report, and take only the failures.
         guard report.isAudited || state.report?.isAudited != true else {
             state.report?.failures = report.failures
             return

@@ -8,7 +8,7 @@ import Synchronization
 
 /// Does the director's jobs on one node.
 final class ArchiveWorker: Sendable {
-    /// One director sends up to three jobs at a time; the rest is for directors that were deposed.
+    /// One director sends up to three jobs at a time; the remaining capacity is for jobs of deposed directors.
     private static let jobsMax = 8
     private static let pieceBytes = 1 << 20
 
@@ -41,7 +41,9 @@ final class ArchiveWorker: Sendable {
         }
     }
 
-    /// Keeps one snapshot at most, so that directors that die do not use up the few that a node allows.
+    /// Takes a snapshot, and releases the previous one.
+    ///
+    /// A node allows only a few snapshots, and directors that die must not use them up.
     func capture(_ groups: [UInt32], for backup: Stamp) async throws -> HeldSnapshot {
         let outdated = ServiceError(.unavailable, "a newer backup has begun")
         let isNewest = state.withLock { state in

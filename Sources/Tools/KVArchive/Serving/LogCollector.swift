@@ -7,9 +7,11 @@ import Synchronization
 
 /// Reads, verifies and compresses this node's part of one round.
 final class LogCollector: Sendable {
-    /// The node encodes each page on its home scheduler, so a larger one would delay clients.
+    /// The node encodes each page on its home scheduler, so a larger page would delay clients.
     private static let pageBytes = 512 << 10
-    /// Once the compressed pages reach this size, groups that have a page stop, and the next round follows immediately.
+    /// The target size of a round's compressed pages.
+    ///
+    /// Once it is reached, each group stops after at least one page, and the next round follows immediately.
     private static let objectBytes = 16 << 20
     private static let parallelGroups = 16
 
@@ -27,7 +29,7 @@ final class LogCollector: Sendable {
 
     func collect(_ reads: [LogRead]) async throws -> (LogObject, Shipment) {
         let parts = try await reads.map(inParallel: Self.parallelGroups) { await self.read($0) }
-        // The terms are taken last, so that they show a recovery during the reads.
+        // Fetch the terms after the reads, so that they reveal a forced recovery that happened during the reads.
         let replicas = await host.status().groups
         var (object, shipment) = (LogObject(), Shipment())
         for (read, var part) in zip(reads, parts) {
@@ -51,7 +53,7 @@ final class LogCollector: Sendable {
         var part = Part(progress: .lacking)
         do {
             var piece = try await read(order.group, from: order.after.map { $0 &+ 1 } ?? .max)
-            // The first answer fixes the goal. Under steady writes, the log's end would keep moving away.
+            // Read only up to the end that the first answer reports. Under steady writes, the log's end keeps moving.
             let end = piece.applied
             var (last, timeMs) = (order.after ?? end, UInt64(0))
             part.progress = .shipped(last: last, end: end, recoveries: 0, entryTimeMs: 0)
@@ -68,7 +70,7 @@ final class LogCollector: Sendable {
                 piece = try await read(order.group, from: last + 1)
             }
         } catch {
-            // After some pages, the next round meets the failure again.
+            // If some pages were read, ship them. The next round will meet the failure again and report it.
             guard part.pages.isEmpty else { return part }
             let code = (error as? ServiceError)?.code
             part.progress = code == .notFound || code == .corruption || error.isLoss ? .lacking : .failed(error.text)

@@ -3,8 +3,8 @@ import Synchronization
 
 /// The tokens of the destinations that this cluster has used, which group 0 keeps even if the schedule is off.
 ///
-/// A cluster's id is derived from its configuration. These tokens tell the cluster from a namesake, such as an empty
-/// cluster that was founded on the same hosts after a disaster.
+/// A cluster's id is derived from its configuration. These tokens distinguish the cluster from another with the same
+/// id, such as an empty cluster that was founded on the same hosts after a disaster.
 struct OwnedDestinations: Document {
     private static let countMax = 1_000
 
@@ -13,7 +13,7 @@ struct OwnedDestinations: Document {
 
     static func read(from cluster: any ClusterService) async throws -> Self {
         let found = Mutex<[UInt8]>([])
-        // A change that changes nothing is not logged, and proves that the record is current.
+        // Read through a change that returns the same bytes. It is not logged, but proves that the record is current.
         try await cluster.change(record: ArchiveFormat.ownedRecordName) { bytes in
             found.withLock { $0 = bytes }
             return bytes

@@ -23,7 +23,8 @@ struct ScheduleEditor {
             (store, claim) = (opened, Claim(destination: destination, owner: owner))
         } catch { throw Self.refusal(by: status.node, error.text) }
         do { try await probe(claim) } catch {
-            // Nothing was scheduled, so another cluster may have the destination. If this fails, it stays reserved.
+            // Nothing was scheduled, so release the destination for other clusters. If the deletion fails, the
+            // destination stays reserved.
             if claim.owner == candidate { try? await store.delete([ArchiveFormat.ownerName]) }
             throw error
         }
