@@ -1,7 +1,7 @@
 package import KVAdminModel
 import KVBase
 
-// From the snapshots that nodes hold to the contents of a manifest.
+// Builds the contents of a manifest from the snapshots that nodes hold.
 
 extension BackupManifest {
     /// Lists one copy of each slot, without a tail.

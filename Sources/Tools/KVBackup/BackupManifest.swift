@@ -132,7 +132,6 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     package var node: String
     /// The incarnation of `node`; empty if several nodes supplied the backup.
     package var incarnation: String
-    /// How many shards the backup has.
     package var shardCount: Int
     /// How many shards the cluster had when it was created; nil if no captured shard had been split.
     package var initialShardCount: Int?
@@ -230,7 +229,8 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         let listed = groups.map(\.group) + (tail?.groups ?? []).map(\.group)
         guard Set(listed).count == listed.count else { return "a group is listed twice" }
         var shards: Set<UInt32> = []
-        // A group may have been captured before its split, and another group after a later one.
+        // Shard numbers may have gaps: one group may have been captured before its split, and another group after a
+        // later split.
         let numberEnd = initialShardCount == nil ? shardCount : ShardRanges.countMax
         for group in groups {
             guard group.group != 0, group.index > 0, group.term > 0 else { return "group \(group.group) has no index" }

@@ -48,7 +48,7 @@ struct BackupReader {
         let path = folder + "/tablet"
         let directory = WorkingTablet.firstFolder(at: path)
         try fileSystem.createDirectory(directory)
-        // If this fails, the folder goes with the caller's scratch folder.
+        // If this fails, the folder is removed later with the caller's scratch folder.
         defer { try? fileSystem.removeTree(folder) }
         for file in shard.tablet.files {
             let name = shard.path(of: file.name)
@@ -66,7 +66,7 @@ struct BackupReader {
         try body(tablet.offline)
     }
 
-    /// Applies the writes of the round that holds the shard, as the node's `LockResolver` would.
+    /// Applies the writes of the round that has locked the shard, as the node's `LockResolver` would.
     ///
     /// A round without a decision has written nothing, so its lock can stay.
     private func finishRound(in offline: OfflineTablet, _ shard: ShardID, decidedIn: Tablet) throws {

@@ -35,9 +35,9 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     }
 
     static let formatNumber = 1
-    /// Older releases take a log for damaged unless it starts right after a group of the manifest.
+    /// Older releases treat a log as damaged unless it starts right after the index of a group in the manifest.
     static let formatWithOtherLogs = 2
-    /// Older releases would take a split for a damaged entry.
+    /// Older releases would mistake a split for a damaged entry.
     static let formatWithSplits = 3
     package static let fileName = "log.json"
 

@@ -24,7 +24,7 @@ package struct BackupTail: Sendable {
     /// The saved files; nil if the backup needs no log.
     package private(set) var files: [BackupLogIndex.File]?
     private var completeCount = 0
-    /// The end of the current group's log at its first read.
+    /// The index to read up to: the end of the current group's log when it was first read.
     private var goal: LogIndex?
 
     package init(_ snapshots: [HeldSnapshot], isStale: Bool, for writer: BackupWriter, bugs: PlantedBugs = []) {
@@ -77,7 +77,8 @@ package struct BackupTail: Sendable {
     private mutating func cut() throws {
         let log = SavedLog(folder, files ?? [])
         let routes = ShardRoute.all(of: outline, try log.orders())
-        // The shard may already serve in a group that was not captured, and other snapshots may depend on that.
+        // A frozen shard may already be serving in a group that was not captured, and other snapshots may depend on its
+        // writes there.
         if let route = routes.first(where: { $0.last.freeze != nil }) {
             throw Interruption(description: "shard \(route.shard) moved during the backup")
         }

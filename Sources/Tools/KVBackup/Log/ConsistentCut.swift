@@ -56,7 +56,7 @@ struct ConsistentCut {
 
     private typealias Step = (epoch: Epoch, command: RoundCommand)
 
-    /// A committed round is decided within the cut if and only if it is not newer than this one.
+    /// The newest closed round; a committed round is decided within the cut if and only if it is not newer.
     private(set) var closed: RoundID
     /// The latest time among the entries that were read into the cut.
     private(set) var timeMs: UInt64 = 0
@@ -159,13 +159,15 @@ struct ConsistentCut {
             switch command.step {
             case .finish(.some):
                 guard coordinator != nil else { return false }
-                // The decision is earlier in shard 0's own logs, even if it followed an ignored freeze.
+                // This is the log of shard 0, so the decision precedes this entry, even if it followed an ignored
+                // freeze.
                 newest = command.round
             case .resolve where isServed: newest = command.round
             case .decide(let shares) where coordinator != nil:
-                // Older rounds are over, even if this decision has to wait. Its locks may be behind their writes.
+                // Close the older rounds even if this decision has to wait. In other logs, this round's locks may
+                // follow the older rounds' writes, which would otherwise wait too.
                 if isServed, newest == closed { closed = max(closed, command.round.previous) }
-                // Shards that the round only read count too, because its writes depend on their data.
+                // Wait also for the shards that the round only read, because the round's writes depend on their data.
                 let hasWrites = shares.contains { $0.writes != nil }
                 guard !hasWrites || shares.allSatisfy({ hasLocks($0, of: command.round) }) else { return false }
                 // Shard 0 may have refused this decision. The round is closed either way.

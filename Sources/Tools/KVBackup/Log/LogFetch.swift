@@ -19,7 +19,7 @@ package struct LogFetch {
     private let recoveries: UInt64
     /// The candidates for the oldest usable index, until it is found.
     private var search: ClosedRange<LogIndex>?
-    /// The end of the group's log at the first read.
+    /// The index to read up to: the end of the group's log when it was first read.
     private var goal: LogIndex?
     private var pages: [[UInt8]] = []
     private var savedIndex: LogIndex = 0
@@ -90,7 +90,7 @@ package struct LogFetch {
         _ piece: LogPiece?
     ) throws(BackupError) {
         var isUsable = piece != nil
-        // A replay cannot pass a recovery, so the entries before it are of no use.
+        // A replay cannot continue across a forced recovery, so the entries before the recovery are of no use.
         if let piece, !piece.bytes.isEmpty, let first = try RetainedLog.entries(piece.bytes, GroupID(group)).first {
             isUsable = RecoveryTerms.recoveries(before: first.term) >= recoveries
         }

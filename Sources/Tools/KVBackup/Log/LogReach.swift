@@ -51,7 +51,7 @@ struct LogReach {
         return max(freeze.timeMs, isLost(route) ? 0 : record?.completeMs ?? 0)
     }
 
-    /// Whether the shard went on in a log that is missing, and not just after the logs were last saved.
+    /// Whether the shard continued in a log that is missing, as opposed to moving after the logs were last saved.
     private func isLost(_ route: ShardRoute) -> Bool {
         guard route.last.freeze == nil || record?.completeMs != nil else { return true }
         guard let sequel = route.sequel, let savedMs = record?.notedMs(of: sequel.group) else { return false }

@@ -20,7 +20,8 @@ struct ShardRoute {
         private(set) var end = LogIndex.max
         /// The *freeze* that no *resume* follows.
         ///
-        /// A locked shard ignores *freeze*, and its leader then logs it again. So this is the last of its epoch.
+        /// A locked shard ignores *freeze*, and its leader then logs the step again. So this is the last *freeze* of
+        /// its epoch.
         private(set) var freeze: LoggedOrder?
         /// The first *split* of each epoch, in log order.
         private(set) var splits: [LoggedOrder] = []
@@ -81,7 +82,7 @@ struct ShardRoute {
     let births: [ShardSplit]
     /// Never empty.
     let stays: [Stay]
-    /// The earliest saved step that proves that the shard went on beyond its last stay.
+    /// The earliest saved step which proves that the shard continued elsewhere after its last stay.
     let sequel: LoggedOrder?
 
     /// The routes of all shards, in the order of their numbers, which may have gaps.

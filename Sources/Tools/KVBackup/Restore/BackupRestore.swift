@@ -178,7 +178,7 @@ package struct BackupRestore {
         func isSealed(_ directory: RestoreDirectory) throws -> Bool {
             try directory.isSealed(by: describe(job, for: directory.node))
         }
-        // A run that was interrupted while it removed the marks has finished the members without one.
+        // If an earlier run was interrupted while removing the marks, the members without a mark are complete.
         let wasEnding = try directories.contains(where: isSealed)
         let marked = try directories.filter { try !wasEnding || $0.isMarked || !$0.hasIdentity() }
         for directory in marked { try directory.checkIsFree() }

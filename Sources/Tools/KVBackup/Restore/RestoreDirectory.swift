@@ -76,7 +76,8 @@ struct RestoreDirectory {
         } else if try fileSystem.readAll(marker) == job {
             return try fileSystem.synchronizeDirectory(path)
         } else {
-            // The other restore must not resume with files that are half deleted.
+            // The marker belongs to another restore. Empty it first, so that this other restore cannot resume with
+            // half-deleted files.
             try fileSystem.replace(marker, with: [])
         }
         for name in try fileSystem.list(path) where name != Self.markerName && !Self.mayStay(name) {

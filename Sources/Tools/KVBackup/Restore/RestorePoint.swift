@@ -115,7 +115,9 @@ struct RestorePoint {
         }
     }
 
-    /// The steps of all shard moves, also after `end`, without those in damaged files that begin after `end`.
+    /// The steps of all shard moves, including those after `end`.
+    ///
+    /// A damaged file is skipped if it begins after `end`.
     private static func orders(
         in log: SavedLog,
         for end: WALReplay.ReplayEnd

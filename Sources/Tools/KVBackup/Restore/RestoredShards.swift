@@ -4,8 +4,8 @@ import KVStorage
 
 /// The ranges and numbers of a restored cluster's shards.
 ///
-/// A restore point may have one group's split, and lack another group's earlier one. A cluster's numbers have no gaps,
-/// so the later shards then get lower numbers.
+/// A restore point may include one group's split but not an earlier split in another group, which leaves a gap in the
+/// shard numbers. A cluster cannot have such gaps, so the later shards get lower numbers.
 struct RestoredShards {
     static let fault = "the shards do not cover each slot exactly once"
 
@@ -13,7 +13,7 @@ struct RestoredShards {
     /// The new number of each shard, by its number in the old cluster.
     private let numbers: [UInt32: ShardID]
 
-    /// Takes the slots of each shard; nil unless splits of `initialCount` shards lead to exactly these.
+    /// Takes the slots of each shard; nil unless splitting `initialCount` shards can produce exactly these ranges.
     init?(initialCount: Int, _ slots: [UInt32: Range<Int>?]) {
         let shards = slots.ordered { $0.key < $1.key }
         let cuts = shards.filter { $0.key >= initialCount }.compactMap { $0.value?.lowerBound }
@@ -27,7 +27,7 @@ struct RestoredShards {
     /// The number that a shard of the old cluster gets.
     func number(of shard: UInt32) -> ShardID { numbers[shard] ?? ShardID(shard) }
 
-    /// The writes that file shard 0's decisions under the shards' new numbers; nil if no number changes.
+    /// The writes that move shard 0's decision rows to the shards' new numbers; nil if no number changes.
     func renumberingDecisions(in coordinator: Tablet) throws(StorageError) -> WriteBatch? {
         let changed = numbers.filter { $0 != $1.rawValue }.ordered { $0.key < $1.key }
         guard !changed.isEmpty else { return nil }

@@ -58,7 +58,9 @@ final class WorkingTablet {
         try OfflineTablet(environment, directory: folder, mark: TabletMark(), creates: false, shared: shared)
     }
 
-    /// A shard keeps its first slot for ever, so the mark shows which shard of the route the tablet has become.
+    /// Prepares the replay for the shard that the tablet currently represents on its route.
+    ///
+    /// A shard's first slot never changes, so the slots in the tablet's mark identify that shard.
     private static func replay(of offline: OfflineTablet, _ route: ShardRoute) -> TabletReplay {
         let birth = route.births.first { $0.cut == offline.tablet.mark.slots?.lowerBound }
         let (shard, epoch) = (birth?.upper ?? ShardID(route.tablet.shard), Epoch(route.tablet.epoch))
@@ -84,7 +86,7 @@ final class WorkingTablet {
         offline.pool.runAll()
     }
 
-    /// Makes a split that the shard ignored because it was locked, if the cut ends before the leader logs it again.
+    /// Performs a split that the shard ignored while it was locked, if the cut ends before the split is logged again.
     func completeSplit() throws {
         var mark = offline.tablet.mark
         guard let slots, mark.slots != slots else { return }
@@ -135,7 +137,7 @@ final class WorkingTablet {
         // Drop the change history: the new cluster starts with the change stream off, and old positions are invalid.
         mark.dropHistory(in: &batch)
         try offline.write(batch, mark: mark)
-        // The revision changes only in the result, so that a resumed restore does not advance it twice.
+        // Advance the revision only in the final copy, so that a resumed restore does not advance it twice.
         mark.revision = Revisions.next(after: mark.revision, from: versionsFrom)
         (mark.appliedIndex, mark.appliedTerm, mark.epoch) = (position.index, position.term, RestoreLayout.firstEpoch)
         mark.flags.remove(.frozen)
