@@ -1,7 +1,9 @@
 import KVBase
 import KVEtcd
 
-/// The key of an etcd keyspace's row, decoded without the value, which a deletion or a table's bound lacks.
+/// The decoded key of an etcd keyspace's row.
+///
+/// Decoding needs no value, because deletions and the key bounds of tables have none.
 package struct EtcdRowName: Equatable, Sendable {
     let kind: EtcdRowFormat.Kind
     private let stored: [UInt8]

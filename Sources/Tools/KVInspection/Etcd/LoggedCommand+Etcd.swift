@@ -1,6 +1,7 @@
 import KVEtcd
 
-// Describes the commands of etcd keyspaces. An etcd key is the detail `name`, so that no search for a key finds it.
+// Describes the commands of etcd keyspaces. An etcd key is shown as the detail `name` and not as the command's key, so
+// that a search for an ordinary key never matches it.
 
 extension LoggedCommand {
     mutating func note(etcd bytes: UnsafeRawBufferPointer) {
@@ -9,7 +10,7 @@ extension LoggedCommand {
         }
     }
 
-    /// A command in the same shard as this blank one.
+    /// Returns a copy of this still blank command, with the same shard and the given contents.
     private func named(
         _ operation: String,
         _ details: [(String, JSONValue)] = [],

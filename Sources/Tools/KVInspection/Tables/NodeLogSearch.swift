@@ -109,7 +109,7 @@ extension NodeLogSearch {
         guard let directory = target.directory, let applied = target.manifest?.mark.appliedIndex else { return 0 }
         let group = fileName(of: parentDirectory(of: directory))
         return commands.count {
-            // A decision names the key too, but only the finish in the key's own shard writes it.
+            // A transaction's decision names the key too, but only its *finish* step in the key's own shard writes it.
             guard let epoch = $0.command.epoch, !$0.command.isDecision else { return false }
             return $0.index > applied && "\($0.group)" == group
                 && fileName(of: directory).hasPrefix("\($0.command.shard)-\(epoch)-")

@@ -38,7 +38,7 @@ struct SSTableTarget {
     /// The tablet's manifest; nil if the target is a single table.
     let manifest: ManifestReport?
     let tables: [SSTableLook]
-    /// The slots of the upper halves next to this tablet, if the node stopped before it flushed their splits here.
+    /// The slots that splits gave to other tablets of the group, if the node stopped before this tablet flushed that.
     var cededSlots: [Range<Int>] = []
 
     var findings: [InspectionFinding] { (manifest?.findings ?? []) + tables.flatMap(\.findings) }
