@@ -88,7 +88,7 @@ package struct Destination: Codable, Sendable, Equatable, CustomStringConvertibl
             }
             path = url.path
         } else if text.prefix(while: { $0 != "/" }).hasSuffix(":") {
-            // The text is not repeated, because a URL may contain a password.
+            // Do not quote the text in the error, because a URL may contain a password.
             throw ObjectStoreError(
                 .invalid,
                 "the destination is neither a folder nor s3://BUCKET/PREFIX; give a server's URL with --s3-endpoint"

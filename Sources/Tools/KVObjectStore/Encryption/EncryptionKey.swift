@@ -35,7 +35,10 @@ package struct EncryptionKey: Sendable, CustomStringConvertible, CustomReflectab
         id = Array(Digest.hmac(Array(SealFormat.keyIDLabel.utf8), key: bytes).prefix(SealFormat.keyIDSize))
     }
 
-    /// Random keys have about 30 different bytes and steps; fewer than 16 have a chance below 1 in 10^12.
+    /// Whether the bytes are clearly not random.
+    ///
+    /// A random key has about 30 distinct bytes, and about as many distinct differences between adjacent bytes. The
+    /// chance of fewer than 16 is below 1 in 10^12.
     private static func isWeak(_ bytes: [UInt8]) -> Bool {
         bytes.allSatisfy { (0x20...0x7e).contains($0) || $0 == 10 || $0 == 13 } || Set(bytes).count < 16
             || Set(zip(bytes, bytes.dropFirst()).map { $1 &- $0 }).count < 16

@@ -23,7 +23,9 @@ enum SealFormat {
         withUnsafeBytes(of: index.littleEndian, Array.init) + [0, 0, 0, isLast ? 1 : 0]
     }
 
-    /// The plain size of an object that takes `size` bytes; a download reports a size that cannot occur.
+    /// The plaintext size of an encrypted object of `size` bytes.
+    ///
+    /// An impossible `size` is not an error here; downloading the object reports it.
     static func plainSize(ofSealed size: UInt64) -> UInt64 {
         let body = size - min(size, UInt64(headerSize))
         let (chunks, rest) = body.quotientAndRemainder(dividingBy: UInt64(chunkSize + tagSize))

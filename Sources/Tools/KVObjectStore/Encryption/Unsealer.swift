@@ -45,7 +45,8 @@ package struct Unsealer {
             "\(location)/\(name) is not encrypted, but a key was given; \(ObjectStoreError.KeyRemedy.omit.rawValue)"
         )
         guard pending.count >= SealFormat.headerSize else { throw hasMagic ? damaged("it is truncated") : notEncrypted }
-        // With the expected magic in its place, the checksum also tells a damaged magic from a plain object.
+        // Compute the checksum over the expected magic instead of the stored one. If it matches, the object is
+        // encrypted even if its magic is damaged.
         let checksum = CRC32C.checksum(magic + pending[magic.count..<SealFormat.checksumRange.lowerBound])
         let isIntact = checksum == number(at: SealFormat.checksumRange)
         guard hasMagic || isIntact else { throw notEncrypted }

@@ -6,7 +6,9 @@ import Synchronization
 /// A call on a dead NFS server can block for hours and cannot be interrupted. The caller therefore stops waiting after a
 /// timeout, and the call ends whenever it can.
 struct BlockingQueue: Sendable {
-    /// Each abandoned call holds a thread, so further calls for its path fail without being started.
+    /// The limit on timed-out calls that are still running for one path.
+    ///
+    /// Each holds a thread, so at this limit further calls for the path fail without being started.
     static let abandonedMax = 8
     private static let abandoned = Mutex<[String: Int]>([:])
 

@@ -23,7 +23,7 @@ struct FolderListing {
 
     /// Visits a folder, whose name is empty or ends with a slash.
     private mutating func visit(_ folder: String) throws {
-        // With its slash, a folder sorts among its neighbours as its files do.
+        // Append a slash to each folder's name, so that the folder sorts where the full names of its files do.
         let names = (try SystemCalls.entries(of: "\(root)/\(folder)") ?? []).compactMap { entry -> String? in
             let name = folder + entry.name + (entry.isFolder ? "/" : "")
             let isWanted = name.hasPrefix(prefix) && (name > start || (entry.isFolder && start.hasPrefix(name)))

@@ -74,7 +74,7 @@ package struct FolderStore: ObjectStore {
                     while folder.utf8.count > location.utf8.count, rmdir(folder) == 0 || errno == ENOENT {
                         folder = SystemCalls.parent(of: folder)
                     }
-                    // A concurrent deletion may have removed the folder, and then syncs its parent.
+                    // A concurrent deletion may have removed the folder. That deletion then syncs the parent.
                     do { try SystemCalls.syncFolder(folder) } catch let error as SystemFailure where error.isMissing {}
                 }
             }

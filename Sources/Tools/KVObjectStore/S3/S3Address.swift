@@ -7,7 +7,7 @@ struct S3Location: Sendable, CustomStringConvertible {
     let prefix: String
 
     init(_ text: String) throws(ObjectStoreError) {
-        // The text is not repeated, because people put credentials into URLs.
+        // Do not quote the text in the error, because a URL may contain credentials.
         func refusal(_ reason: String) -> ObjectStoreError {
             ObjectStoreError(.invalid, "the destination is not s3://BUCKET/PREFIX: \(reason)")
         }
@@ -59,7 +59,7 @@ struct S3Endpoint: Sendable {
                 "the S3 endpoint is not https://HOST[:PORT] or http://HOST[:PORT]; omit any bucket, path and credentials"
             )
         }
-        // Cloud hosts serve their own credentials at such addresses.
+        // Refuse link-local addresses, because cloud hosts serve their instance credentials there.
         guard address.map(Self.isLinkLocal) != true else {
             throw ObjectStoreError(.invalid, "the S3 endpoint \(host) is link-local; give the storage's own address")
         }

@@ -88,7 +88,8 @@ final class S3Client: Sendable {
             } catch let failure as S3Download.ReceiverFailure {
                 throw failure.error
             } catch {
-                // A large object may need more attempts than a request has, as long as each brings a good part.
+                // Reset the attempts if this one made good progress, because a large object may need more than the
+                // usual number.
                 if download.offset - offset >= OpenFile.pieceSize { attempts = Attempts() }
                 let changed = (error as? S3Failure)?.status == 412
                 try await recover(from: changed ? S3Download.replaced : error, &attempts, signing, credentials, action)
@@ -124,7 +125,8 @@ final class S3Client: Sendable {
     private static func answer(_ response: HTTPClientResponse, expecting root: String?) async throws -> Answer {
         var answer = Answer(entityTag: response.headers.first(name: "etag"))
         answer.uploadMark = response.headers.first(name: S3Upload.markHeader)
-        // An unread body would close the connection, but a server that ignores a range may send a large one.
+        // Drain the body, because leaving it unread would close the connection. Limit the size, because a server that
+        // ignores a range may send the whole object.
         guard let root else {
             _ = try? await response.body.collect(upTo: 64 << 10)
             return answer

@@ -39,7 +39,8 @@ struct S3Download {
         guard offset == 0 || response.headers.first(name: "content-range")?.hasPrefix("bytes \(offset)-") == true else {
             throw S3Failure(.network, "the download was interrupted, and the server did not resume it")
         }
-        // HTTP reports a body that is shorter than its declared length. Only the time spent on the network counts.
+        // The HTTP client itself reports a body that is shorter than its declared length. `waited` counts only the time
+        // spent on the network, and not the time in `receive`.
         let length = response.headers.first(name: "content-length").flatMap { Int($0) }
         var (piece, received, waited) = ([UInt8](), 0, Duration.zero)
         var resumed = ContinuousClock.now

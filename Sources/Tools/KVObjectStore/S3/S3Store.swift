@@ -77,7 +77,7 @@ struct S3Store: ObjectStore {
         try await translating {
             for start in stride(from: 0, to: names.count, by: Self.deletionCountMax) {
                 let keys = names[start...].prefix(Self.deletionCountMax).map { prefix + $0 }
-                // A request for one key is retried and explained like any other.
+                // Delete the remaining keys one by one, which gives each the usual retries and error messages.
                 for key in try await deleteTogether(keys) {
                     do {
                         try await client.send(
@@ -113,7 +113,7 @@ struct S3Store: ObjectStore {
         }
     }
 
-    /// Returns the keys that remain.
+    /// Deletes the keys in one request, and returns those that were not deleted.
     private func deleteTogether(_ keys: [String]) async throws -> [String] {
         let objects = keys.map { "<Object>\(S3Document.element("Key", $0))</Object>" }.joined()
         var request = S3Request(method: "POST", query: ["delete": ""], answer: "DeleteResult")

@@ -17,7 +17,7 @@ final class S3Transport: Sendable {
         options.timeout.connect = TimeAmount(limits.idleTimeout / 2)
         options.timeout.read = TimeAmount(limits.idleTimeout)
         options.connectionPool.retryConnectionEstablishment = false
-        // A request that waits for a connection would use up the timeout for connecting.
+        // Allow many connections, because waiting for a free one counts against the connect timeout.
         options.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = 64
         // AWS closes idle connections after about 20 seconds.
         options.connectionPool.idleTimeout = .seconds(15)

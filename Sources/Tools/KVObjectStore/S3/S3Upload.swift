@@ -100,7 +100,7 @@ struct S3Upload {
         } catch let failure as S3Client.Failure where failure.last.code == "NoSuchUpload" {}
     }
 
-    /// Dates an upload on SeaweedFS, whose list of uploads has no times.
+    /// Finds an upload's age from its first part, because SeaweedFS lists uploads without their times.
     private static func timeOfFirstPart(
         _ client: S3Client,
         key: String,
