@@ -14,7 +14,8 @@ struct Authority {
 
     /// Creates the CA of a cluster.
     ///
-    /// The random part of its name tells it from the CA that it replaces, while clients trust both.
+    /// The name has a random part, which distinguishes the old and the new CA while clients trust both during a
+    /// rotation.
     static func create(cluster: String, key: String, now: Int64) throws(SetupError) -> Authority {
         let name = "\(cluster) CA \(hexadecimal(UInt64.random(in: 0...(.max))).prefix(8))"
         let made = kv_certificate_create_authority(name, key, validity(days: days, now: now))

@@ -22,7 +22,7 @@ extension ClusterPlan {
         if let path = extra.map(\.key).first(where: fixed.contains) {
             throw SetupError("--set \(path) is not allowed, because this setting follows from the hosts")
         }
-        // As flags, wrong settings are reported with the operator's own words.
+        // Validate the `--set` values as flags first, so that an error quotes them as the operator typed them.
         try validate(Self.yaml(own), flags: extra.map { "\($0.key)=\($0.value)" })
         let text =
             "# Node \(node.id) of the cluster \(name). 'kvnode --config FILE --print-config' lists every setting.\n"

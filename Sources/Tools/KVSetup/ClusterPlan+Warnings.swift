@@ -18,7 +18,7 @@ extension ClusterPlan {
             let subject = unplaced.count == hosts.count ? "any host" : unplaced.map(\.address).joined(separator: ", ")
             found.append("no zone is given for \(subject), so the cluster assumes that each such host fails alone")
         }
-        // Zones contain no spaces, so these names cannot clash with one.
+        // A node without a zone gets one of its own. Real zone names contain no spaces, so they cannot clash.
         let zones = critical(nodes.map { $0.host.zone ?? "of node \($0.id)" })
         if !zones.isEmpty {
             found.append(
@@ -40,7 +40,9 @@ extension ClusterPlan {
         return choice == "all" ? nodes.count : min(nodes.count, choice.flatMap { Int($0) } ?? automatic)
     }
 
-    /// The domains that can hold half of a group's replicas even if these are spread evenly; each node names its domain.
+    /// The failure domains that can hold at least half of a group's replicas, even if the replicas are spread evenly.
+    ///
+    /// `domains` has one element for each node.
     private func critical(_ domains: [String]) -> [String] {
         let sizes = Dictionary(grouping: domains) { $0 }.mapValues(\.count)
         var share = 1

@@ -67,7 +67,7 @@ package struct Host: Codable, Equatable, Sendable {
         HostPort(host: address, port: ports[listener.rawValue] ?? listener.defaultPort)
     }
 
-    /// The address to bind; a wildcard also works if the host's public address is translated.
+    /// The address to bind; the default is a wildcard, which also works behind NAT.
     func socket(_ listener: Listener) -> HostPort {
         let own = address == "localhost" ? "127.0.0.1" : address
         let wildcard = address.contains(":") ? "::" : "0.0.0.0"
@@ -76,10 +76,10 @@ package struct Host: Codable, Equatable, Sendable {
 
     package var isLoopback: Bool { endpoint(.peer).isLoopback }
 
-    /// The same text for hosts that are known to be one machine.
+    /// Identifies the host's machine; all loopback addresses give the same text.
     var machine: String { isLoopback ? "localhost" : address }
 
-    /// Checks what parsing and decoding have in common.
+    /// Validates the host, whether it was parsed from an argument or decoded from a plan.
     func check() throws(SetupError) {
         guard HostName.canonical(address) == address, !endpoint(.peer).isWildcard else {
             throw SetupError("nobody can connect to '\(address)'; give the host's own name or IP address")
@@ -133,7 +133,7 @@ package struct Host: Codable, Equatable, Sendable {
 }
 
 extension [Host] {
-    /// Gives the zones in turn to the hosts that have none; `list` separates them with commas.
+    /// Assigns the comma-separated zones in `list` round-robin to the hosts that have no zone.
     package mutating func deal(zones list: String) throws(SetupError) {
         let zones = list.split(separator: ",").map { String(Host.trimmed($0)) }
         let open = indices.filter { self[$0].zone == nil }

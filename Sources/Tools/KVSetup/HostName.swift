@@ -10,7 +10,7 @@ enum HostName {
         guard plain.utf8.allSatisfy({ (0x21..<0x7f).contains($0) }) else { return nil }
         if let address = address(plain, AF_INET6) { return address }
         guard !isBracketed, !plain.contains(":") else { return nil }
-        // Resolvers would read 010.0.0.1 as octal, so only inet_pton decides about such text.
+        // Without letters, the text must be an address that inet_pton accepts. Resolvers would read 010.0.0.1 as octal.
         guard plain.contains(where: \.isLetter) else { return address(plain, AF_INET) }
         return HostPort("\(plain.lowercased()):1").map { String($0.plainHost) }
     }
@@ -34,7 +34,7 @@ enum HostName {
     /// The DNS name that binds a certificate to one node.
     static func binding(_ id: Int) -> String { bindingPrefix + String(id) }
 
-    /// The node that peers would take a certificate with this name for.
+    /// The id of the node to which this name in a certificate binds; the inverse of `binding`.
     static func node(namedBy name: String) -> Int? {
         name.hasPrefix(bindingPrefix) ? Int(name.dropFirst(bindingPrefix.count)) : nil
     }

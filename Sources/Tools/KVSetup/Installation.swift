@@ -93,7 +93,8 @@ package struct Installation {
                 "the installed configuration is invalid; correct it, or replace it with --force:\n\(error)"
             )
         }
-        // The packages install the configuration of an unsecured single node.
+        // The distribution packages install the configuration of an unsecured single node. Replace it if that node has
+        // no data.
         if !installed.tls.isOn, !existing.hasData { return Change(isRenewal: false, names: everything) }
         guard installed.tls.isOn, installed.cluster.name == node.cluster.name, installed.node.id == node.node.id else {
             throw SetupError(
