@@ -38,7 +38,7 @@ actor ClusterMirror {
     func run() async throws {
         defer { line.end() }
         let isResumed = try await prepare()
-        // An older source does not know the request, and has no keyspace.
+        // Ignore errors: an older source does not know this request, but has no etcd keyspaces either.
         if state.source != nil, (try? await source.readableEtcdKeyspaces())?.isEmpty == false {
             tell("warning: " + EtcdKeyspaceCommand.omission)
         }

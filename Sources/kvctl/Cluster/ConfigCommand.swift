@@ -101,7 +101,7 @@ private struct ConfigUnset: AsyncParsableCommand {
         try await global.perform(changing: .administration) { session in
             try session.requireHTTP()
             let client = session.client
-            // Changes at run time can be undone without a majority, so group 0 is involved only if it has to be.
+            // Involve group 0 only if it stores a value. A run-time change can then be undone even without a majority.
             let stored = SettingsReport(await client.settingsOfMembers()) { $0 == name }.settings.filter {
                 $0.stored != nil
             }

@@ -226,7 +226,8 @@ private struct ShardView: Encodable {
 
     /// Lists the shards from the shard map if it is available, or else from the nodes' status.
     static func all(_ groups: [GroupView], isComplete: Bool, _ client: KVClient) async -> [ShardView] {
-        // Older nodes do not serve the shard map. With one data group, it is not worth a second wait for a silent node.
+        // Older nodes do not serve the shard map, so ignore errors. If a node is silent and there is only one data
+        // group, skip the request, because the map is not worth a second timeout.
         let placement = isComplete || groups.count > 2 ? try? await client.shards() : nil
         // Prefer the shard map, because during a handover neither group reports the shard.
         let shards: [ShardView] =

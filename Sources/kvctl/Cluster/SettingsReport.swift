@@ -13,7 +13,7 @@ struct SettingsReport {
         }
     }
 
-    /// Reads one setting of all members, and waits briefly for those that have not followed the cluster yet.
+    /// Reads one setting of all members, and waits briefly for those that have not adopted the stored value yet.
     init(of name: String, _ client: KVClient, whenStoredIs stored: String?) async throws {
         let deadline = ContinuousClock.now + .seconds(2)
         self.init(await client.settingsOfMembers()) { $0 == name }
@@ -54,7 +54,7 @@ struct SettingsReport {
         return .partial
     }
 
-    /// Throws if `prefix` starts none of the `names` that the nodes reported, unless no node answered.
+    /// Throws if no reported setting in `names` starts with `prefix`, unless no node answered.
     static func check(prefix: String, among names: [String]) throws(CtlFailure) {
         guard !names.isEmpty, !names.contains(where: { $0.hasPrefix(prefix) }) else { return }
         let sections = names.flatMap { name in name.indices.filter { name[$0] == "." }.map { String(name[..<$0]) } }

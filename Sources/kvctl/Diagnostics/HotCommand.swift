@@ -59,7 +59,7 @@ extension KeyFormat {
     /// Formats a name from a report for a table; `length` is given if the report has only the name's start.
     func show(base64 name: String, length: Int = 0) -> String {
         let (bytes, shownMax) = (Base64.decode(name) ?? [], 100)
-        // Cutting within a character would make all of the text invalid, and so escape it.
+        // Cut at a character boundary. Otherwise the text would be invalid UTF-8, and would be shown with escapes.
         var end = min(bytes.count, shownMax)
         while end < bytes.count, end > shownMax - 3, bytes[end] & 0xc0 == 0x80 { end -= 1 }
         let whole = max(length, bytes.count)

@@ -17,7 +17,7 @@ actor EtcdImport {
     /// The size of a step, unless one key is larger.
     private static let stepBytes = 1 << 20
     private static let stepLeasesMax = 256
-    /// A key's own step needs room for its numbers too.
+    /// The limit for one key and its value, which leaves room in a command for the key's revisions and lease.
     private static let keyAndValueBytesMax = EtcdLimits.commandBytesMax - 1_024
     private static let leaseReadersMax = 8
 
@@ -102,7 +102,7 @@ actor EtcdImport {
                 bytes += key.byteCount
                 return true
             }
-            // A lease that has ended at the source gets the shortest time, so that its keys soon go here too.
+            // A lease that has ended at the source gets the shortest TTL, so that its keys soon expire here too.
             let ended = keys.map(\.put.lease).filter { $0 != 0 && leases.insert($0).inserted }
                 .map { EtcdImportStep.Lease(id: $0, seconds: EtcdLimits.leaseSeconds.lowerBound) }
             _ = try await target(.add(leases: ended, keys: Array(keys)))

@@ -58,7 +58,8 @@ struct EtcdImportCommand: AsyncParsableCommand {
     func run() async throws {
         try await global.perform(changing: .administration) { session in
             try session.requireHTTP()
-            // This finds a wrong address or login without the import's long retries.
+            // Ask with the normal timeout first, so that a wrong address or login fails before the import's long
+            // retries.
             let before = try await session.client.etcdKeyspaces(only: Int(keyspace)).first
             var configuration = session.client.configuration
             configuration.attemptTimeout = max(global.timeout.duration, giveUpAfter.duration / 3)

@@ -2,7 +2,7 @@ import KVClient
 
 /// Prints the status of scheduled backups.
 struct ScheduleText {
-    /// The status with both ends of its span, even if they are null, because scripts poll for them.
+    /// The status, which always includes both ends of the restorable span, even as null, because scripts poll them.
     private struct Payload: Encodable {
         private enum CodingKeys: CodingKey {
             case restorableFrom, restorableUntil

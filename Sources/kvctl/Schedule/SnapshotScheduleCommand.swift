@@ -52,7 +52,7 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         try await global.perform(changing: .administration) { session in
             try session.requireHTTP()
             var schedule = wanted
-            // A forgotten option must not delete backups.
+            // Without --keep, never shorten the retention, so that a forgotten option deletes no backups.
             if let wanted, keep == nil, let present = try await session.client.backupStatus().schedule {
                 schedule?.retentionSeconds = max(wanted.retentionSeconds, present.retentionSeconds)
             }

@@ -36,7 +36,7 @@ extension Contexts {
     /// The option that sends a command to the cluster of a set-up, whichever context is current.
     func flag(for setup: SetupFolder) -> String { " --context \(shellWord(names(of: setup).first ?? setup.plan.name))" }
 
-    /// Adds or removes a host in the contexts of a set-up, and says so for a report.
+    /// Adds or removes a host in the contexts of a set-up, and returns a sentence about that for a report.
     mutating func list(_ host: Host, isMember: Bool, of setup: SetupFolder) throws -> String {
         let names = names(of: setup)
         guard !names.isEmpty else {

@@ -58,7 +58,7 @@ private struct HostRemoveCommand: ParsableCommand {
             var contexts = try Contexts.read()
             var rest = setup.plan
             try rest.remove(node)
-            // The context comes first, because the command can be repeated only while the plan has the node.
+            // Update the contexts first. After a failure, the command can be repeated only while the plan has the node.
             let note = try contexts.list(node.host, isMember: false, of: setup)
             try setup.remove(node)
             var report = SetupReport("Removed the files of node \(node.id). \(note)", [], in: setup, options)

@@ -45,7 +45,8 @@ struct InitCommand: ParsableCommand {
             try Contexts.check(name: contextName)
             var contexts = try Contexts.read()
             let files = PosixFileSystem()
-            // If the command is simply repeated, the existing set-up is the better explanation.
+            // If the set-up folder exists too, the command was repeated. Skip this error, because the one about the
+            // folder explains that better.
             guard contexts.contexts[contextName] == nil || files.exists("\(options.path)/\(SetupFormat.plan)") else {
                 throw SetupError(
                     "the context '\(contextName)' exists; choose another name with --name or --context, or run"

@@ -53,7 +53,8 @@ struct NodeService {
         let log = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o640)
         guard log >= 0 else { throw SetupError("cannot open \(path): \(String(cString: strerror(errno)))") }
         defer { close(log) }
-        // The node inherits the log's lock. Its own lock is not enough, because it takes that only after joining.
+        // Lock the log file to detect a running node, which inherits this lock. The data directory's lock is not
+        // enough, because a new node takes it only after joining.
         guard flock(log, LOCK_EX | LOCK_NB) == 0, !isDataLocked else {
             return again ? "a node is already running; restart it to use these files" : Self.alreadyRuns
         }
@@ -74,7 +75,7 @@ struct NodeService {
     }
 
     private var isDataLocked: Bool {
-        // Locking would create the file, and the node could not open one that root owns.
+        // Check for the file first. Locking would create it as root, and the node could then not open it.
         files.exists(data + "/LOCK") && (try? files.lock(data + "/LOCK").release()) == nil
     }
 

@@ -71,7 +71,7 @@ final class DrillCluster {
             .init(
                 endpoints: members.compactMap { Endpoint($0.resp) },
                 httpEndpoints: members.compactMap { Endpoint($0.http) },
-                // Counting the keys reads all of them.
+                // The timeout is long because counting the keys reads all of them.
                 requestTimeout: .seconds(6 * 3600),
                 credentials: credentials
             )
@@ -145,7 +145,7 @@ final class DrillCluster {
         for answer in await client.pages("/readyz", within: .seconds(2)) {
             if case .failure(let error) = answer.result { return error }
         }
-        // The leader creates the administrator shortly after its election.
+        // Wait until the login works: the leader creates the administrator only shortly after its election.
         for answer in hasUsers ? await client.status(within: .seconds(5)) : [] {
             if case .failure(let error) = answer.result { return error }
         }

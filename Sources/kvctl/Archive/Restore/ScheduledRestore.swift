@@ -6,7 +6,7 @@ import KVPosix
 
 /// Restores members of a plan from scheduled backups, through a download that is deleted afterwards.
 struct ScheduledRestore {
-    /// Keeps the latest time from moving while a restore is interrupted.
+    /// Saves the chosen time, so that a resumed restore to the latest time does not pick a later one.
     private struct Note: Codable {
         let request: [String]
         let untilMs: UInt64
@@ -50,7 +50,8 @@ struct ScheduledRestore {
         }
         let fetched = try await source.download(point, reader, into: folder) { [plan, members] manifest in
             let shards = plan.shards(of: members, in: manifest)
-            // Hosts with other shards would not see the damage, and would lay the cluster out from the newer backup.
+            // Do not fall back to an older backup if this host restores only some shards. The other hosts would not see
+            // the damage, and would derive the cluster's layout from the newer backup.
             guard manifest.createdAtMs == point.manifest.createdAtMs || shards.count == manifest.shardCount else {
                 throw BackupError(
                     .damage,

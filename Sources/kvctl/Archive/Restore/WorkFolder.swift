@@ -39,7 +39,7 @@ struct WorkFolder: Sendable {
         try? JSONDecoder().decode(type, from: Data(PosixFileSystem().readAll("\(path)/\(noteName)")))
     }
 
-    /// Says that a run resumes, so that the operator knows why an old time is asked for, and how to start afresh.
+    /// Tells the operator that a run resumes, which explains why it restores an old time, and how to start afresh.
     static func announceResumption(in path: String) {
         write(
             "resuming the interrupted restore in \(path); to start again instead, delete that folder\n",
@@ -71,7 +71,7 @@ struct WorkFolder: Sendable {
         try save(Nothing())
         guard try files.list(path).allSatisfy([Self.noteName, Self.lockName, "lost+found"].contains) else { return }
         for name in [Self.noteName, Self.lockName] { try files.remove("\(path)/\(name)") }
-        // A mount point stays.
+        // Ignore a failure, because a mount point cannot be removed.
         rmdir(path)
     }
 

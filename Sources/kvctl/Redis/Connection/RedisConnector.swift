@@ -46,10 +46,10 @@ final class RedisLinks {
         return value
     }
 
-    /// Hands over a connection for good.
+    /// Removes a connection from the pool, or opens one, and gives it to the caller.
     func take(_ endpoint: Endpoint) throws -> RedisLink {
         guard let link = links.removeValue(forKey: endpoint) else { return try connect(endpoint) }
-        // A server closes idle connections, which is not worth reporting.
+        // A server closes idle connections. Replace such a connection silently.
         link.socket.expectReply()
         return (try? link.hasInput(waits: false)) == false ? link : try connect(endpoint)
     }

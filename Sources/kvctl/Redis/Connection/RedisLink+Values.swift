@@ -21,7 +21,7 @@ extension RedisLink {
     /// The command that reads a key's expiry; PEXPIRETIME was added in Redis 7.0.
     func expiryCommand() throws -> String {
         if let knownExpiryCommand { return knownExpiryCommand }
-        // Reads of kvctl must not make keys look recently used. Servers before Redis 7.2 refuse this.
+        // kvctl's reads must not make keys look recently used. Servers before Redis 7.2 refuse this command.
         _ = try ask("CLIENT NO-TOUCH ON")
         let isKnown = try require("COMMAND INFO PEXPIRETIME").elements.first?.elements.isEmpty == false
         knownExpiryCommand = isKnown ? "PEXPIRETIME" : "PTTL"

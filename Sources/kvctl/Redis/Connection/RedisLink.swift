@@ -93,9 +93,10 @@ final class RedisLink {
         try askText("INFO \(section)").text.map(ServerInfo.init)
     }
 
-    /// Names the history of the server's data, if it tells; a failover or a restart changes the name.
+    /// The id of the server's replication history, which a failover or a restart changes; nil if it is not shown.
     ///
-    /// Throws for a replica that is cut off from its master, because it still answers reads.
+    /// Throws for a replica that is cut off from its master, because such a replica still answers reads with stale
+    /// data.
     func currentHistory() throws -> String? {
         try infoIfAllowed("replication")?.currentHistory(at: endpoint)
     }
@@ -133,7 +134,7 @@ final class RedisLink {
         throw failure(code, message, of: command)
     }
 
-    /// Like `ask`, but throws the errors that say nothing about whether the server offers the command.
+    /// Like `ask`, but throws for DENIED and for transient errors, which do not show whether the command exists.
     func probe(_ command: String) throws -> RESPValue {
         let reply = try ask(command)
         guard case .error(let code, _) = reply, code == "DENIED" || Self.passingErrors.contains(code) else {

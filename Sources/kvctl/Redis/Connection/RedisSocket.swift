@@ -128,7 +128,8 @@ final class RedisSocket {
                 ? lost("\(error)")
                 : CtlFailure.cannotReach(endpoint, SourceTLS.advice(for: error, plainScheme: "redis"))
         }
-        // The next read reports a broken connection, after the caller has seen what the server said last.
+        // Ignore a failure, so that the caller still sees the server's last reply. The next read reports the broken
+        // connection.
         try? transmit(session.takeOutput())
         return plaintext
     }
@@ -144,7 +145,7 @@ final class RedisSocket {
 }
 
 extension CtlFailure {
-    /// A failure of the Redis source that can pass, for example during a failover.
+    /// A transient failure of the Redis source, for example during a failover.
     static func outage(_ message: String) -> CtlFailure { CtlFailure(.error, "source_lost", message) }
 
     fileprivate static func cannotReach(_ endpoint: Endpoint, _ reason: String) -> CtlFailure {

@@ -114,8 +114,8 @@ final class ReplicaFeed: SourceFeed {
 
     /// Asks for a new snapshot, because the master has a new history after a failover or a restart.
     ///
-    /// The master might offer to continue. But values are read ahead of the stream, so the cluster can have writes that
-    /// the master has lost.
+    /// A partial resynchronization would not be enough. The import reads current values, which can be newer than its
+    /// position in the stream, so the cluster can have writes that the master has lost.
     private func startOver() {
         job.tell("\(master.endpoint) has failed over or restarted; copying it again")
         (position, mark, stream) = (nil, nil, nil)

@@ -23,9 +23,9 @@ final class ScanFeed: SourceFeed {
     private var silentCalls: [UInt64]?
     /// The history of the data that was scanned; see `RedisLink.currentHistory`.
     private var history: String?
-    /// The numbers of the last PING that was sent, answered and confirmed, and of the one that is the mark.
+    /// The numbers of the last PINGs that were sent, answered and confirmed, and of the PING that `setMark` sent.
     ///
-    /// The answer to a PING follows the notifications of all earlier changes.
+    /// PINGs measure progress, because the answer to a PING follows the notifications of all earlier changes.
     private var pings: (sent: UInt64, answered: UInt64, confirmed: UInt64, mark: UInt64?) = (0, 0, 0, nil)
     private var attempts = CopyAttempts()
 

@@ -88,7 +88,7 @@ final class ServerImport {
     }
 
     private func waitAfter(_ failure: CtlFailure) throws {
-        // The remedy after the semicolon is meant for a source that has never been reached.
+        // Drop the advice after the semicolon, which applies only to a source that has never been reached.
         let problem = failure.message.prefix { $0 != ";" }
         if outageStart == nil { job.tell("\(problem); trying again") }
         let start = outageStart ?? .now
@@ -112,7 +112,8 @@ final class ServerImport {
     private func step() throws -> Bool {
         if outageStart != nil || (options.follows && .now - surveyedAt >= Self.interval) { try survey() }
         var isBusy = job.ledger?.hasStaleKeys == true
-        // Take stale keys first, when every key that was queued has been written. Otherwise those would count as stale.
+        // Take the stale keys first, while the queue is empty. A key that is queued but not yet written would count as
+        // stale.
         queue.add(stored: try job.ledger?.takeStaleKeys() ?? [])
         for master in layout.masters { isBusy = try advance(master) || isBusy }
         try queue.copy()
@@ -150,7 +151,8 @@ final class ServerImport {
     private func adoptLayout() {
         let earlier = exchange(&layout, with: source.layout)
         if layout.masters != earlier.masters { job.tell("the source is now \(source.description)") }
-        // An atomic migration does not name the keys that leave a master, and a master may vanish with unread changes.
+        // Read the keys of moved slots again. An atomic migration does not name the keys that leave a master, and a
+        // master may vanish with unread changes.
         if case let moved = layout.slotsMoved(since: earlier), !moved.isEmpty { queue.add(slots: moved) }
         feeds = feeds.filter { layout.masters.contains($0.key) }
         for master in layout.masters where feeds[master] == nil {

@@ -17,7 +17,7 @@ protocol SourceFeed: AnyObject {
     func advance(mayFetchSnapshot: Bool) throws -> Bool
     /// Tells the feed that all keys that it has reported are in the cluster.
     func confirm()
-    /// Notes how far the master's changes have come.
+    /// Records the current end of the master's changes, for `hasReachedMark` and `lagBytes`.
     func setMark() throws
     /// Keeps the master from closing the connection; called about once a second, also during other work.
     func sendHeartbeat()
@@ -42,12 +42,12 @@ final class CopyQueue {
         for key in keys { add(Array(Database.name(of: key)), in: UInt64(Database(of: key).number)) }
     }
 
-    /// Has every imported key of these slots read again.
+    /// Marks every imported key of these slots to be read again.
     func add(slots: some Sequence<Int>) {
         if let ledger = job.ledger { ledger.markStale(slots, before: ledger.beginGeneration()) }
     }
 
-    /// Has those keys of a master read again that its copy, which began in `generation`, did not contain.
+    /// Marks the master's keys to be read again, except those written since its copy began in `generation`.
     func addKeysMissing(from master: SourceLayout.Master, since generation: KeyLedger.Generation?) {
         if let generation { job.ledger?.markStale(source.layout.slots(of: master), before: generation) }
     }

@@ -16,11 +16,11 @@ struct CheckReport: InspectionReport {
     struct Command: Encodable, Equatable {
         let name: String
         let calls: UInt64
-        /// Whether operators or the servers themselves send it, so that it does not count as a problem.
+        /// Whether only operators or servers send the command, in which case it does not count as a problem.
         let isAdministrative: Bool
     }
 
-    /// The commands with which Redis is run; kv has its own tools for these jobs.
+    /// The commands for administering Redis; kv has its own tools for these jobs.
     private static let administrative: Set<Substring> = [
         "acl", "bgrewriteaof", "bgsave", "cluster", "config", "debug", "failover", "lastsave", "latency", "memory",
         "migrate", "module", "psync", "replconf", "replicaof", "save", "sentinel", "shutdown", "slaveof", "sync",
@@ -58,7 +58,7 @@ struct CheckReport: InspectionReport {
         if !notes.contains(text) { notes.append(text) }
     }
 
-    /// Notes the settings of a master that need a step of their own; nil stands for a reply that it refused.
+    /// Adds notes on a master's settings that must be carried over by hand; an argument is nil if Redis refused it.
     mutating func noteSettings(memory: ServerInfo?, users: [String]?, notifications: String?) {
         if let policy = memory?["maxmemory_policy"] {
             let limit = memory?.number("maxmemory") ?? 0

@@ -62,7 +62,7 @@ struct Fingerprint: Sendable {
 
     private func expiresSoon(_ time: UInt64) -> Bool { time != 0 && time <= horizon }
 
-    /// Removes what reads change in Redis without being replicated; nil if the whole element is ignored.
+    /// Removes the state that Redis changes on reads and does not replicate; nil if the whole element is ignored.
     private func comparable(_ element: ValueElement) -> ValueElement? {
         if type == .string, element.member.count >= 16, element.member.starts(with: "HYLL".utf8) {
             // PFCOUNT caches its result in these bytes of a HyperLogLog.

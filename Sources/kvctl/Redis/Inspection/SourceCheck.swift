@@ -55,7 +55,8 @@ final class SourceCheck {
         var calls: [String: UInt64] = [:]
         for master in source.layout.masters {
             try source.links.using(master.endpoint) { link in
-                // Managed services may omit the section. A server that has it has at least counted kvctl's commands.
+                // Managed services may omit the section. Otherwise it is never empty, because it counts kvctl's own
+                // commands.
                 let own = try link.infoIfAllowed("commandstats")?.commandCalls ?? [:]
                 if own.isEmpty {
                     report.note("Redis does not show INFO commandstats, so its commands were not checked")
@@ -110,7 +111,9 @@ final class SourceCheck {
         if let reason { _ = leftOut.add(shown(name, in: database), because: reason) }
     }
 
-    /// Whether the cluster accepts a key of this length; it does not show its limit, so new lengths are tried in a read.
+    /// Whether the cluster accepts a key of this length.
+    ///
+    /// The cluster does not show its limit, so an unknown length is tested with a read.
     private func accepts(_ name: [UInt8]) throws -> Bool {
         guard name.count > keyBytes.accepted, name.count < keyBytes.refused else {
             return name.count < keyBytes.refused

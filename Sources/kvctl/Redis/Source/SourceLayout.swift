@@ -60,7 +60,7 @@ struct SourceLayout: Equatable {
         return owners.indices.filter { owners[$0] == index || migrations[$0] == master.id }
     }
 
-    /// The slots that a master of `earlier` has taken over since then.
+    /// The slots that have moved since `earlier` to a master that already existed then.
     ///
     /// Slots of new masters are left out, because a new master is copied whole anyway.
     func slotsMoved(since earlier: SourceLayout) -> [Int] {

@@ -23,7 +23,7 @@ final class RedisImport {
     var scope = ImportScope()
     /// The keys that this import has stored; nil if it never needs to read them again.
     var ledger: KeyLedger?
-    /// Those of the keys that have been streams; nil unless they are needed.
+    /// The stored keys that have held a stream; nil unless they are needed.
     var streams: KeyLedger?
     /// Whether `--partial-source` was given, to confirm that the source holds only part of the data.
     var expectsPartialSource = false
