@@ -75,7 +75,7 @@ struct EtcdReport: BenchmarkReport {
     var seconds: Double
     /// The keys that were written or read.
     var operations: Int
-    /// The updates that found another revision; they are not operations.
+    /// The updates that failed because the key had another revision; they do not count as operations.
     var conflicts: Int
     var opsPerSecond: Double
     var kinds: [Kind]

@@ -174,7 +174,7 @@ final class EtcdLoad {
             isCreated = true
             try answer.forEachChangedKeyValue { changed in
                 events += 1
-                // A compaction beyond the last event could cancel the watch.
+                // Compact only at a revision whose event has arrived, because a later one could cancel the watch.
                 compactIfDue(try changed.modRevision, record(.event, since: try changed.sendTime))
             }
         }

@@ -3,7 +3,7 @@
 /// A key ends with its number. A value ends with the time at which it was sent, which gives the delay of its event.
 struct EtcdRequests {
     static let digits = 18
-    /// Less than half of HTTP/2's first window, because a server may return no room until half is used.
+    /// Less than half of HTTP/2's initial window, because a server may send no WINDOW_UPDATE until half is used.
     static let batchBytesMax = 30_000
     /// etcd's default limit.
     private static let batchPutsMax = 128
@@ -35,7 +35,7 @@ struct EtcdRequests {
     func page(from key: Int, limit: Int, revision: UInt64, isKeysOnly: Bool) -> [UInt8] {
         var request = get(max(0, key - 1))
         if key > 0 {
-            // Kubernetes continues with the last key and a zero byte. The key's length follows the field's tag.
+            // Like Kubernetes, continue from the last key plus a zero byte. `request[1]` is the key's length.
             request[1] += 1
             request.append(0)
         }
