@@ -104,7 +104,7 @@ final class FaultDriver: @unchecked Sendable {
         }
     }
 
-    /// Sometimes strikes the coordinator or the leader that has just applied a step of a round.
+    /// Sometimes injects a fault at the coordinator, or at the leader that has just applied a step of a round.
     private func strike(afterStepAt leader: SimulatedCluster.Host) {
         guard options.faults.isSuperset(of: [.crash, .pause, .partition]), randomness.chance(0.004) else { return }
         world.after(UInt64(randomness.below(500_000))) { [self] in

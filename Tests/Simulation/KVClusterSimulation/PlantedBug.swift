@@ -135,19 +135,19 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case finishesUnheldSlot = "finishes-unheld-slot"
     /// The lower half is narrowed before the group's manifest lists the upper half.
     case narrowsBeforeManifest = "narrows-before-manifest"
-    /// A node with an old map takes the lower half's answer for the whole shard.
+    /// A node with an old shard map treats the lower half's answer as covering the whole shard.
     case coversByShardNumber = "covers-by-shard-number"
-    /// Such a node settles a claim in only one half.
+    /// A node with an old shard map settles a claim in only one half.
     case settlesByShard = "settles-by-shard"
     /// The upper half starts without the shard's sessions.
     case splitLosesSessions = "split-loses-sessions"
-    /// Writes enter the log behind a split.
+    /// Writes are logged right after a split, so only their parts for other shards take effect.
     case splitsWithinRequest = "splits-within-request"
     /// A node with an old map reads the lower half's changes as those of the whole shard.
     case readsHistoryByOldRange = "reads-history-by-old-range"
     /// A sleeping follower does not notice that its leader is silent.
     case sleepsThroughDeath = "sleeps-through-death"
-    /// A leader takes a follower that has accepted sleep for responsive.
+    /// A leader treats a sleeping follower as responsive, however long the follower stays silent.
     case countsSleepAsAnswer = "counts-sleep-as-answer"
 
     /// Each key of a transaction takes a revision of its own.
@@ -156,7 +156,7 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case emptyWriteTakesRevision = "empty-write-takes-revision"
     /// A range does not see the earlier writes of its log entry.
     case rangeMissesStagedRows = "range-misses-staged-rows"
-    /// A read in the past counts the present keys beyond its limit.
+    /// A limited read at an old revision counts the remaining keys at the current revision.
     case countIgnoresRevision = "count-ignores-revision"
     /// A request for progress is answered before the watches have their events.
     case progressOvertakesEvents = "progress-overtakes-events"
@@ -304,13 +304,13 @@ package enum PlantedBug: String, CaseIterable, Sendable {
 }
 
 extension SimulationOptions {
-    /// If the run uses random transactions, they must find the bug instead of the race.
+    /// Enables the bug, and selects the race that exposes it unless the run uses random transactions.
     fileprivate mutating func plant(_ bug: PlantedBugs, in race: TransactionRace) {
         bugs.insert(bug)
         if !transactions { self.race = race }
     }
 
-    /// If the run uses random splits, they must find the bug instead of the race.
+    /// Enables the bug, and selects the race that exposes it unless the run uses random splits.
     fileprivate mutating func plant(_ bug: PlantedBugs, around race: SplitRace) {
         bugs.insert(bug)
         if !splits { splitRace = splitRace ?? race }
@@ -321,7 +321,7 @@ extension SimulationOptions {
         sleepRace = sleepRace ?? race
     }
 
-    /// If the run uses random etcd clients, they must find the bug instead of the scenario.
+    /// Enables the bug, and selects the scenario that exposes it unless the run uses random etcd clients.
     fileprivate mutating func plant(_ bug: PlantedBugs, for scenario: EtcdScenario) {
         bugs.insert(bug)
         if !etcd { etcdScenario = etcdScenario ?? scenario }

@@ -137,7 +137,7 @@ final class SimulatedCluster: @unchecked Sendable {
         (settings.etcdLimits.fragmentBytes, settings.etcdLimits.unreadBytesMax) = (200, 512)
         let needsLevel = options.collections || options.changes || options.eviction || options.splits || options.etcd
         if options.faults.contains(.moves), !needsLevel { settings.featureLevel = 2 }
-        // A wiped member could never confirm a higher level.
+        // Start at the etcd level, because raising the level needs every member and a wiped member never confirms.
         if options.etcd, options.faults.contains(.wipe) { settings.usualFeatureLevel = UInt32(FeatureLevel.etcd) }
         if options.transactions {
             (settings.group.atomicLimits.entryBytesMax, settings.group.atomicLimits.partBytes) = (600, 100)

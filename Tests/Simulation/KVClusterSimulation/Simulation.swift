@@ -137,7 +137,8 @@ final class SimulationRun: @unchecked Sendable {
             steps += 1
             if let violation = invariants.violation { throw violation }
             if steps % 16 == 0 {
-                // Inspecting is costly, and a run of transactions has many steps between two elections.
+                // Check the leaders less often in runs of transactions: it is costly, and they have many steps between
+                // elections.
                 if !options.transactions || steps % 256 == 16 { noteLeaders(cluster) }
                 if condition(cluster) { return }
             }

@@ -29,7 +29,6 @@ package struct SimulationTotals: Sendable {
     /// Terms in which a leader was seen.
     package var elections = 0
     package var crashes = 0
-    /// Nodes that were paused.
     package var pauses = 0
     package var cuts = 0
     /// Nodes that could receive messages but not send them.

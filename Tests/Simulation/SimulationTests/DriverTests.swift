@@ -168,7 +168,7 @@ import Testing
         try cluster.ask(id) { [small] node, done in done(node.setPlacementSettings(small)) }
         #expect(refusal().hasPrefix("node \(id) needs"))
         try cluster.ask(id) { node, done in done(node.setPlacementSettings(PlacementSettings())) }
-        // A snapshot from before the split keeps the follower from cleaning.
+        // Holding a storage snapshot from before the split keeps the follower from cleaning up after the split.
         try withExtendedLifetime(cluster.node(id).hostedReplica(of: GroupID(1))?.tablets.first?.tablet.snapshot()) {
             try split()
             try cluster.run(for: .seconds(3))

@@ -7,7 +7,7 @@ import Testing
 
 @testable import KVClusterSimulation
 
-/// Random faults reach this race in fewer than one seed of a hundred.
+/// This race is scripted, because random faults reach it in fewer than one seed of a hundred.
 @Suite struct `a replaced leader that gets late responses` {
     @Test(arguments: [false, true])
     func `serves an old value only if its lease counts from their arrival`(hasBug: Bool) throws {

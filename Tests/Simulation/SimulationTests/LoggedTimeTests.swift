@@ -8,7 +8,7 @@ import Testing
 
 @testable import KVReplication
 
-/// Tests that a group keeps a time that none of its tablets stores, so that keys which expired by it stay expired.
+/// Tests that a group's logged time survives even if no tablet stores it, so that expired keys stay expired.
 struct LoggedTimeTests {
     private static let group = GroupID(1)
     private let placed: PlacedCluster

@@ -68,7 +68,7 @@ final class Caller: ReplySink, @unchecked Sendable {
         }
         var tagged = RequestBatch()
         request.bytes.withUnsafeBytes { tagged.append($0, like: request.items[0], tag: tag, joinsPrevious: false) }
-        // The other requests reach the coordinator only if their leader passes them on.
+        // Send half of these straight to the coordinator. The rest reach it only if their leader passes them on.
         if cluster.options.transactions, [.across, .program].contains(request.items[0].operation), random.chance(0.5) {
             tagged.coordinateLast()
         }

@@ -22,12 +22,12 @@ struct ChangeLedger {
     }
 
     var writes: [Write] = []
-    /// The finest ranges that any node has known; positions from different times are compared by these.
+    /// The shard ranges with the most splits that any node has known, for comparing positions from different times.
     private var ranges: ShardRanges?
 
     init(shardCount: Int) { ranges = ShardRanges(initialCount: shardCount) }
 
-    /// Learns the ranges of a node that has just answered, including a split that its groups may have made already.
+    /// Learns the ranges of a node that has just answered, including a planned split that may already have happened.
     mutating func learnRanges(from node: Node) {
         var known = node.controllerState.shardMap?.ranges
         if let planned = node.controllerState.plannedSplit { known?.split(at: planned.cut) }
@@ -42,7 +42,9 @@ struct ChangeLedger {
         return ranges.shards.filter { ranges.slots(of: $0).overlaps(slots) }
     }
 
-    /// Gives each present shard the revision that a position has for its slots, without using the server's `widen`.
+    /// Converts a position to the current shards, independently of the server's `widen`.
+    ///
+    /// Each shard gets the revision of the earlier shard that had its slots.
     func refined(_ position: ChangePosition) -> ChangePosition {
         guard let ranges, position.revisions.count < ranges.count else { return position }
         let cuts = ranges.cuts.dropLast(ranges.count - position.revisions.count)

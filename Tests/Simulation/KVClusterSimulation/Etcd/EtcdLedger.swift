@@ -26,7 +26,7 @@ final class EtcdLedger: @unchecked Sendable {
         let command: EtcdCommand
         let position: Int
         let time: UInt64
-        /// The highest revision that the call must not fall behind.
+        /// The lowest revision that the call's answer may have.
         let revision: Int64
     }
 
@@ -42,7 +42,7 @@ final class EtcdLedger: @unchecked Sendable {
     private(set) var violation: SimulationViolation?
     var counts: [EtcdCount: Int] = [:]
     private let world: SimulatedWorld
-    /// The real length of a second on the fastest clock.
+    /// How many virtual nanoseconds the fastest clock takes for one second.
     private let secondNanoseconds: UInt64
     private var records: [Record] = []
     private var appliedIndexes: [GroupID: LogIndex] = [:]
@@ -62,7 +62,10 @@ final class EtcdLedger: @unchecked Sendable {
 
     var shard: ShardID { ShardID(UInt32(keyspace)) }
 
-    /// Runs a check after the next entry, because a replica can serve an entry's rows while other shards still wait.
+    /// Defers a check until after the next entry.
+    ///
+    /// A replica can serve an entry's rows before it has applied the entry to its other shards, and so before the
+    /// ledger learns of the entry.
     func later(_ check: @escaping (EtcdLedger) throws -> Void) { checks.append(check) }
 
     /// Runs the waiting checks, and throws the first violation of the run.
@@ -196,7 +199,7 @@ final class EtcdLedger: @unchecked Sendable {
 
     // MARK: Rows
 
-    /// The faults in the leader's rows, which include garbage that is not collected yet.
+    /// Describes the errors in the leader's rows; garbage that is not collected yet counts as an error.
     func faultsInRows(of cluster: SimulatedCluster) -> [String] {
         guard let group = cluster.shardMap?.owner(of: shard).group,
             let hosted = cluster.leader(of: group)?.node?.hostedReplica(of: group)?.tablets.first(where: {

@@ -107,7 +107,9 @@ struct EtcdStage {
         )
     }
 
-    /// Moves the keyspace to a new group, until the survivor has frozen it; the survivor then hears neither group.
+    /// Starts moving the keyspace to a new group, and waits until the survivor has frozen it.
+    ///
+    /// The messages of both groups to the survivor are then dropped for two seconds.
     private func startMove() throws -> GroupID {
         let (cluster, target) = (placed.cluster, GroupID(2))
         try placed.order { $0.addGroup(target, completion: $1) }
@@ -125,7 +127,8 @@ struct EtcdStage {
 
     // MARK: Scenarios
 
-    /// Transactions change several keys or none, and read their own writes; a page of the past is counted.
+    /// Transactions change several keys or none, and read their own writes; a limited read counts an old revision's
+    /// keys.
     func transactions() throws {
         try run(.all([.set("a"), .set("b"), .set("c"), .set("d")]), .remove("x"), .all([.set("e"), .list()]))
         try run(.set("f"), .list(at: 2, limit: 1))
@@ -183,7 +186,7 @@ struct EtcdStage {
         try catchUp(watcher)
     }
 
-    /// The keyspace's shard is split, and moves to a group with a lower term; a lease and a watch go along.
+    /// The keyspace's shard is split, and moves to a group with a lower term; a lease and a watch must survive both.
     func travel() throws {
         try call(.grant(lease: 1, seconds: 3))
         _ = try placed.ask(leader) { [group, edge] in $0.transferLeadership(of: group, to: edge, completion: $1) }
@@ -234,7 +237,7 @@ struct EtcdStage {
 
     /// A group is recovered from a replica that has missed the keyspace's first write.
     func recoveryBeforeUse() throws {
-        // Revisions count the time since 2026.
+        // A recovered keyspace derives its revision from the time since 2026, so move the clocks well past that date.
         for host in placed.cluster.hosts { host.clock.wallOffsetMilliseconds += 100_000_000_000 }
         placed.deafen(survivor, to: group, for: .seconds(2))
         try recover(group, after: call(.step(.set("a"))).revision)
@@ -284,7 +287,7 @@ struct EtcdStage {
         try catchUp(watcher, within: 2_000)
     }
 
-    /// Clients that never read use up the memory for events; they must go, so that another client gets its events.
+    /// Clients that never read use up the memory for events, and must be disconnected so that another client is served.
     func stalledClients() throws {
         let stalled = (0..<2).map { _ in watch(from: 1) }
         try run(.set("a", String(repeating: "x", count: 40_000)))

@@ -115,7 +115,7 @@ final class EtcdWatcher: @unchecked Sendable {
         }
     }
 
-    /// Checks that these are all events through a revision; a report of progress has none.
+    /// Checks that a watch got exactly its events through revision `last`; `events` is empty for a progress report.
     private func advance(_ id: Int64, through last: Int64, with events: [ProtobufFields]) {
         guard let watch = watches[id] else { return }
         watches[id]?.startRevision = last + 1

@@ -26,7 +26,7 @@ final class CacheClient {
     private static let pauseNanosecondsMax = 20_000_000
 
     let database: Database
-    /// The keys that have no expiry from some version on.
+    /// For each key without an expiry, the version since which it has had none.
     private(set) var lastingSince: [[UInt8]: UInt64] = [:]
     private unowned let workload: EvictionWorkload
     private var keys: [Key] = []

@@ -12,7 +12,10 @@ import KVShard
 final class EvictionLedger: @unchecked Sendable {
     struct Eviction: CustomStringConvertible {
         let key: [UInt8]
-        /// Never 0, which would match any version, because no key of the workload alone exceeds a limit.
+        /// The evicted version.
+        ///
+        /// It is never 0, which matches any version. Leaders use 0 only for a key that exceeds a limit by itself, and
+        /// the workload has no such key.
         let version: UInt64
         /// Whether only volatile policies can have chosen the key.
         let isVolatile: Bool

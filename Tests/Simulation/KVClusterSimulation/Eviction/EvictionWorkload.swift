@@ -9,7 +9,7 @@ import KVSimulation
 /// The other workloads provide the protected data.
 // SENDABLE: the simulator runs in one thread.
 final class EvictionWorkload: @unchecked Sendable {
-    /// The keys of the roomy database; with their names and headers, they fill at most 92 % of its limit.
+    /// The keys of the database that never overflows; with names and headers, they fill at most 92 % of its limit.
     private static let roomyKeys = (count: 20, valueBytes: 295)
 
     let caller: Caller

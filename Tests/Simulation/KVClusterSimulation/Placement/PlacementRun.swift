@@ -156,7 +156,8 @@ struct PlacementRun {
 
     /// Adds a host after the faults have ended, and checks that no replica moves to it and then away again.
     ///
-    /// That holds only for equal shards. After an operator's random splits, a large arrival may displace a small one.
+    /// That holds only for shards of equal size. After an operator's random splits, a large replica may displace a
+    /// small one that arrived earlier.
     private func fill(_ id: NodeID) throws {
         let hasEqualShards = state.shardMap?.ranges.splits.isEmpty == true
         placed.watch.onEvent = { [admin, unowned watch = placed.watch] event in

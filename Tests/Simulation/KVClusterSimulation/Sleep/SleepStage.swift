@@ -49,7 +49,7 @@ struct SleepStage {
         try requireWrite(at: followers[0])
     }
 
-    /// The leader loses one follower, and in a later sleep both; group 0 notices neither fault.
+    /// The leader is cut off from one follower, and in a later sleep from both; group 0 notices neither fault.
     func cutLinks() throws {
         placed.cut(leader, followers[0])
         try placed.run(for: .seconds(4))
@@ -61,7 +61,7 @@ struct SleepStage {
         try requireWrite(at: followers[0])
     }
 
-    /// The leader and a follower freeze, and wake among themselves after the third replica has recovered the group.
+    /// The leader and a follower freeze, and resume in a partition after the third replica has recovered the group.
     func lostReplicas() throws {
         let lost = [leader, followers[0]]
         placed.permitDataLoss()

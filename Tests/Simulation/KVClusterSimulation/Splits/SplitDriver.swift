@@ -26,7 +26,7 @@ final class SplitDriver: @unchecked Sendable {
 
     /// Starts splitting; `onOrder` is called just before a split is likely to happen.
     func begin(onOrder: @escaping @Sendable () -> Void) {
-        // Runs of transactions are short.
+        // Split more often in runs of transactions, because those runs are short.
         let pauseMax = cluster.options.transactions ? 60_000_000 : 700_000_000
         cluster.world.after(20_000_000 + UInt64(randomness.below(pauseMax))) { [self] in
             guard ended == nil, count < Self.splitsMax else { return }
@@ -51,7 +51,8 @@ final class SplitDriver: @unchecked Sendable {
         guard leader.clusterFeatureLevel >= FeatureLevel.splits, randomness.chance(0.7) else {
             return leader.split(split.shard, isDryRun: false) { _ in }
         }
-        // Safety must not depend on the checks of an operator's order, which rest on reports.
+        // Propose the split directly. Safety must not depend on the checks of an operator's request, which use possibly
+        // stale reports.
         leader.hostedReplica(of: .controller)?
             .proposeControl(ControllerCommand.splitPlanned(split.shard, cut: split.cut).encoded)
     }

@@ -37,14 +37,14 @@ final class SplitStage: @unchecked Sendable {
         (0...).lazy.map { "{key-\($0)}" }.first { slots.contains(Int(Slot(key: Array($0.utf8)).rawValue)) } ?? ""
     }
 
-    /// Splits the shard, of which the bystander hears only after two seconds.
+    /// Splits the shard, and hides the split from the bystander for two seconds.
     private func splitInSecret() throws {
         placed.deafen(bystander, to: .controller, for: .seconds(2))
         try placed.splitNow(shard)
         try placed.run(for: .milliseconds(50))
     }
 
-    /// A replica loses its power at ever later disk operations of a split.
+    /// A replica loses power during a split, each time at a later disk operation.
     func powerLoss() throws {
         let host = placed.cluster.host(bystander)
         for (turn, operation) in stride(from: 2, to: 60, by: 3).enumerated() {
@@ -65,14 +65,14 @@ final class SplitStage: @unchecked Sendable {
         try placed.verify(keys: Self.keyCount)
     }
 
-    /// A node that takes both halves for one shard scans all keys.
+    /// A node whose shard map lacks the split scans all keys.
     func scanByOldMap() throws {
         try splitInSecret()
         let page = try placed.ask(bystander) { $0.scan(ScanRequest(limit: 100), completion: $1) }.get()
         try SplitInvariant.covered.require(page.rows.count == Self.keyCount, "the scan finds \(page.rows.count) keys")
     }
 
-    /// Such a node runs FLUSHALL.
+    /// A node whose shard map lacks the split runs FLUSHALL.
     func flushByOldMap() throws {
         try placed.put(upper, "old", at: leader)
         try splitInSecret()
@@ -80,14 +80,14 @@ final class SplitStage: @unchecked Sendable {
         try SplitInvariant.covered.require(placed.get(upper, at: leader) == nil, "the upper half was not cleared")
     }
 
-    /// Such a node opens a session.
+    /// A node whose shard map lacks the split opens a session.
     func sessionByOldMap() throws {
         try splitInSecret()
         try openSession()
         try SplitInvariant.covered.require(writeInSession() != nil, "the upper half lacks the session")
     }
 
-    /// Such a node has a client that waits for keys of both halves, and misses the answer with its element.
+    /// A node whose shard map lacks the split has a client blocked on both halves, and misses the reply to its pop.
     func claimByOldMap() throws {
         let queues = [JobQueue(lower), JobQueue(upper)]
         let claim = ClaimStamp(client: 1, sequence: 0)
@@ -136,7 +136,7 @@ final class SplitStage: @unchecked Sendable {
         try writeJoined(at: leader)
     }
 
-    /// They reach a leader that has applied the split, but has not heard of it from group 0.
+    /// MSETs and MGETs reach a leader that has applied the split, but has not heard of it from group 0.
     func leaderWithOldMap() throws {
         try splitInSecret()
         _ = try placed.ask(leader) { [group, bystander] in

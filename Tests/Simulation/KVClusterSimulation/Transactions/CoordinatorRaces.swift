@@ -120,7 +120,7 @@ struct CoordinatorRaces {
         }
     }
 
-    /// A fetch reaches a former leader that has missed its deposition, a write and the round's lock.
+    /// A fetch reaches a former leader that does not know it was deposed, and has missed a write and the round's lock.
     func fetchAtDeposedLeader() throws {
         let (former, group, undeclared) = (stage.cluster.host(NodeID(2)), stage.participant, stage.a + "more")
         try clients.ask(clients.appending(to: stage.a, stage.b))

@@ -72,7 +72,7 @@ struct HotSlotClients {
         }
     }
 
-    /// Reads the key until a read has begun after the key was gone.
+    /// Reads the key repeatedly, and stops after one more read once the key was found expired.
     private func read(_ key: ExpiringKey, extending: Bool, then next: @escaping () -> Void) {
         caller.pause {
             let wasGone = key.isGone

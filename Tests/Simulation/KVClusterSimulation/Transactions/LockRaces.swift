@@ -19,7 +19,7 @@ struct LockRaces {
         try readBeforeFinish(stage.a)
     }
 
-    /// The same, for an undeclared key that the job sets without reading it.
+    /// Like `readBetweenFinishes`, for an undeclared key that the job sets without reading it.
     func blindWrite() throws {
         let commands: [KeyCommand] = [
             .get(stage.a), .set(stage.b, to: 101.element), .set(stage.nearA, to: 102.element),
@@ -115,7 +115,7 @@ struct LockRaces {
 
     // MARK: Expiry
 
-    /// A read arrives before a lock, and is served after the key's time is up; the round extends that time.
+    /// A read arrives before a lock, and is served after the key's original expiry, which the round extends.
     func expiryUnderLock() throws {
         try putExpiring(stage.a, milliseconds: 40)
         stage.hold { [group = stage.participant] held in
@@ -135,7 +135,7 @@ struct LockRaces {
         try requireNoReturn(of: stage.a, after: clients.reply(to: read))
     }
 
-    /// A key expires between two locks of its shard, and the round tries to extend its time.
+    /// A key expires between two locks of its shard, and the round tries to extend its expiry.
     func expiryBetweenLocks() throws {
         try putExpiring(stage.nearA, milliseconds: 10)
         let job = clients.send(
@@ -156,7 +156,7 @@ struct LockRaces {
         try requireNoReturn(of: stage.a, after: job.parts[0].get())
     }
 
-    /// A hash is copied to a group by whose clock all its fields have expired.
+    /// A hash is copied to a group whose clock is so far ahead that all the hash's fields have expired there.
     func fastDestination() throws {
         try setCoordinatorAhead()
         try clients.ask(.collection(.hset, [stage.a, "field", "value"]))
@@ -168,7 +168,7 @@ struct LockRaces {
     }
 
     private func setCoordinatorAhead() throws {
-        // A running node would ignore the jump.
+        // Restart the node, because a running node would ignore the clock's jump.
         let host = stage.cluster.host(NodeID(1))
         host.clock.wallOffsetMilliseconds += 9_000
         stage.cluster.restart(host)

@@ -54,7 +54,7 @@ struct OutageRaces {
         _ = try placed.leader(of: stage.participant)
     }
 
-    /// Checks that a job that needs the participant fails, while other jobs go on in that job's other slot.
+    /// Checks that a job that needs the participant fails without blocking other jobs on its second slot.
     private func requireOnlyParticipantFails(with fits: (ServiceError) -> Bool) throws {
         let refused = clients.send(clients.appending(to: stage.a, stage.b))
         for _ in 0..<60 where refused.result == nil {
@@ -136,7 +136,7 @@ struct OutageRaces {
         }
     }
 
-    /// A follower that leaves group 0 its majority if the group's other nodes are lost.
+    /// Picks a follower of the group such that group 0 keeps its majority if the group's other nodes are lost.
     private func follower(of group: GroupID) throws -> NodeID {
         let (leader, nodes) = (try placed.leader(of: group), placed.state.nodes(of: group))
         let voters = placed.state.voterNodes(of: .controller)

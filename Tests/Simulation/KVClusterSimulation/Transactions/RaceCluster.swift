@@ -90,7 +90,7 @@ final class RaceCluster {
 
     // MARK: Holding messages
 
-    /// Keeps the matching messages from now on, until `release` is called.
+    /// Holds back the matching messages until `release` is called.
     func hold(where matches: @escaping (Held) -> Bool) {
         cluster.network.intercepts = { [unowned self] message, from, to in
             guard matches((message, from, to)) else { return false }

@@ -37,7 +37,7 @@ final class RoundLedger: @unchecked Sendable {
     private var closed = RoundID()
     private var decidingGroup: GroupID?
 
-    /// Pass false for `readsRows` if disks fail, so that the ledger does not use up the faults.
+    /// Pass false for `readsRows` if disk faults are injected, so that they hit the nodes' reads and not the ledger's.
     init(readsRows: Bool) { self.readsRows = readsRows }
 
     func count(_ event: RoundCount) { counts[event, default: 0] += 1 }
@@ -168,7 +168,7 @@ final class RoundLedger: @unchecked Sendable {
             hosted.tablet.mark.flags.contains(.locked) == lock.isHeld,
             "shard \(hosted.shard) should be \(lock.isHeld ? "held by" : "free after") round \(lock.round)"
         )
-        // A read fails while the host loses its power.
+        // Ignore a failed read, which happens while the host is losing power.
         guard readsRows, lock.isHeld, lock.round.counter % Self.roundsPerComparison == 1,
             let rows = try? Self.rows(of: lock.slots, in: hosted.tablet)
         else { return }

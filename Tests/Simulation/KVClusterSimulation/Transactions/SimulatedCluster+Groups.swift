@@ -60,7 +60,7 @@ extension SimulatedCluster {
     /// Checks that all locks end; call it when the faults have ended.
     func requireUnlocked(_ wait: ApplicationWorkload.Wait) throws {
         guard !lockedShards.isEmpty else { return }
-        // A step that was lost without its connection is repeated only after the request timeout.
+        // If a step is lost while its connection stays open, it is repeated only after the request timeout.
         let end = world.now + 7_000_000_000
         try wait("time passes", 8) { lockedShards.isEmpty || world.now >= end }
         try RoundInvariant.locksEnd.require(lockedShards.isEmpty, "shards \(lockedShards)")

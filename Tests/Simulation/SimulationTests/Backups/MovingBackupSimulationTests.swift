@@ -26,7 +26,7 @@ struct MovingBackupSimulationTests {
         let backup = try SimulatedBackup(of: bank, isScheduled: seed % 2 == 0)
         for id: UInt64 in 4...6 { try bank.placed.add(NodeID(id)) }
         try bank.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
-        // A replica that comes by snapshot lacks the earlier log, so the log is saved while the groups move.
+        // A replica that starts from a snapshot lacks the earlier log, so keep saving the log while the groups move.
         for step in 0..<60 {
             try bank.placed.run(for: .milliseconds(100))
             if step % 25 == 10 { try bank.restartLeader(of: ShardID(0)) }
@@ -43,7 +43,7 @@ struct MovingBackupSimulationTests {
         bank.pauseMaxMs = 20
         let backup = try SimulatedBackup(of: bank, isScheduled: seed % 2 == 0) {
             try bank.startMoving(to: bank.random.chance(0.3) ? bank.addGroup() : nil)
-            // Otherwise the next groups are captured while the shard may be frozen.
+            // Without this wait, the remaining groups are captured while the shard may be frozen.
             if bank.random.chance(0.5) { try bank.waitForMoves() }
         }
         let audit = RestoreAudit(backup: backup, seed: seed)

@@ -17,7 +17,7 @@ struct RestoreAudit {
     var splitsAgain = false
     private var bank: TransferBank { backup.bank }
 
-    /// `subject` starts the name of a broken invariant.
+    /// Restores and checks the backup; `subject` is the prefix of any violated invariant's name.
     func check(_ subject: String, until end: WALReplay.ReplayEnd?, nodes: Int = 1) throws {
         var (from, to) = (backup.savedMs, UInt64.max)
         if case .time(let timeMs) = end { (from, to) = (timeMs, timeMs) }

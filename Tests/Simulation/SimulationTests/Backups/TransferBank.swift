@@ -15,9 +15,9 @@ final class TransferBank: ReplySink, @unchecked Sendable {
     struct Operation {
         /// Empty for a write of the receipt alone.
         let changes: [(account: String, amount: Int)]
-        /// No clock showed an earlier time when the request was sent.
+        /// A lower bound on all clocks at the time when the request was sent.
         let sentMs: UInt64
-        /// No clock showed a later time when the request succeeded.
+        /// An upper bound on all clocks at the time when the request succeeded.
         var acknowledgedMs: UInt64?
     }
 

@@ -93,7 +93,8 @@ import Testing
     }
 
     @Test(.thorough) func `can be set on a full disk, where eviction lets writes resume`() throws {
-        // This is the smallest segment that can be configured. An entry of evictions exceeds the simulator's usual one.
+        // Use the smallest segment size that can be configured, because an entry of evictions does not fit in the
+        // simulator's default segment.
         let cache = try CacheCluster(diskBytes: 6 << 20) { $0.logSegmentBytes = 1 << 20 }
         let (placed, random) = (cache.placed, SeededRandomness(seed: 1))
         try placed.write(keys: 20)

@@ -33,7 +33,7 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func `evict nothing at a leader whose copy is outdated`(restarts: Bool) throws {
-        // With placement, a leader without contact to group 0 might stop serving, which would hide a fault.
+        // Turn placement off. With it, a leader without contact to group 0 might stop serving, which would hide a bug.
         let cache = try CacheCluster { $0.placement.replicas = .all }
         let (placed, informed) = (cache.placed, try cache.placed.leader(of: .controller))
         let outdated = try #require(placed.running.first { $0 != informed })
