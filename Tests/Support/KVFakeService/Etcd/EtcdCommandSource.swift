@@ -1,7 +1,7 @@
 import KVBase
 package import KVEtcd
 
-/// Makes random commands that often meet the keys, leases and revisions of a model.
+/// Makes random commands that often refer to a model's existing keys, leases and revisions.
 package struct EtcdCommandSource {
     /// Keys that are prefixes of each other, with the bytes that row keys escape.
     private static let keys: [[UInt8]] = [
