@@ -5,7 +5,7 @@ import KVService
 import Synchronization
 import Testing
 
-/// ACL rules as HTTP and gRPC meet them: through a `ClientSession` that sees only requests.
+/// ACL rules as they apply to HTTP and gRPC, through a `ClientSession` that sees only requests.
 @Suite struct SelectorSessionTests {
     private let service = RecordingService()
     private let control = AccessControl()

@@ -43,7 +43,7 @@ final class ModelCluster: Clock {
 
     func advance(seconds: UInt64) { state.withLock { $0.nowMs += seconds * 1_000 } }
 
-    /// Appends an entry to each group's log, between two milliseconds.
+    /// Appends an entry to each group's log, at a time strictly between the clock's readings before and after the call.
     func write() {
         state.withLock { state in
             let time = state.nowMs + 1

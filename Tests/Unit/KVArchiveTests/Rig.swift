@@ -42,7 +42,7 @@ struct Rig {
     let services: [ArchiveService]
     var reader: ArchiveReader { ArchiveReader(store) }
 
-    /// `other` is what node 3 finds at the destination, if that is not `store`.
+    /// If `other` is given, node 3 finds that store at the destination instead of `store`.
     init(
         cluster: UInt64 = 7,
         store: MemoryStore = MemoryStore(pieceSize: 150, pageCountMax: 50),

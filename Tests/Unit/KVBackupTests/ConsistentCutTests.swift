@@ -14,7 +14,7 @@ struct ConsistentCutTests {
 
     init() throws { script = try LogScript(hasMoved: true) }
 
-    /// A lock sets no bound by itself, so any entry can stand for one.
+    /// Logs a stand-in for a lock; the cut only checks that the lock's index was read, so any entry will do.
     @discardableResult
     private func lock() -> Entry { script.put(11, epoch: 4, in: 2) }
 

@@ -21,7 +21,9 @@ struct ResumedRestoreTests {
         return script
     }
 
-    /// The revisions of a plan without `versionsFrom` jump, so a repeated step would show.
+    /// Restores with a plan without `versionsFrom`.
+    ///
+    /// Such a restore advances the revisions by a fixed amount, so a step that ran twice would show.
     @discardableResult
     private func restore(
         _ saved: SavedBackup,

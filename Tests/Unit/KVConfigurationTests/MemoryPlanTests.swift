@@ -57,7 +57,7 @@ struct MemoryPlanTests {
         #expect(
             try [20_000, 7_144, 5_144, 0].map { try capacity(plan(), availableMiB: $0) } == [12_224, 4_000, 2_000, 96]
         )
-        // A limit of 20 GiB leaves 4 GiB, and the cache yields only once half of that is gone.
+        // A limit of 20 GiB leaves 4 GiB of the machine free, and the cache shrinks only once half of that is used.
         #expect(try capacity(plan("memory.limit=20GiB"), availableMiB: 2_048) == 3_000)
         #expect(try capacity(plan("storage.block_cache_bytes=8MiB"), availableMiB: 0) == 8)
     }

@@ -21,7 +21,8 @@ struct SanitizerControlTests {
                 started.add(1, ordering: .relaxed)
                 while started.load(ordering: .relaxed) < 2 {}
                 body()
-                // A thread that returns to the pool takes locks, which would order it before a slower thread.
+                // Wait until both threads are done. Returning to the pool takes locks, which would order this thread's
+                // access before the slower thread's and hide the race.
                 started.add(1, ordering: .relaxed)
                 while started.load(ordering: .relaxed) < 4 {}
             }

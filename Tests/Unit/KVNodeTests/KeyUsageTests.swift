@@ -54,7 +54,7 @@ private let second: UInt64 = 1_000_000_000
 }
 
 @Suite struct `the alarm for a hot slot` {
-    /// Serves writes for some periods, of which `hot` in ten go to slot 7, and returns each period's finding.
+    /// Simulates periods in which `hot` of every ten writes go to slot 7, and returns the percentage found in each.
     private func percents(_ periods: [(writes: Int, hot: Int)], _ operation: Operation = .put) -> [Int?] {
         var (load, batch) = (SlotLoad(), RequestBatch())
         batch.get(.empty, tag: 0)

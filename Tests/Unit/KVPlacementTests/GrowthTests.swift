@@ -7,7 +7,7 @@ import KVTestSupport
 import Testing
 
 extension ModelCluster {
-    /// How far a node's bytes are from the mean at most, as a fraction of the mean.
+    /// The largest deviation of a node's bytes from the mean, as a fraction of the mean.
     var worstDeviation: Double {
         let mean = Double(3 * shardBytes.reduce(0, +)) / Double(status.nodes.count)
         return status.nodes.map { abs(Double($0.bytes) / mean - 1) }.max() ?? 0

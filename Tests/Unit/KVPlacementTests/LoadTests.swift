@@ -59,7 +59,7 @@ import Testing
             run(&cluster, minutes: 1, noise: 0.3)
             return !cluster.steps.isEmpty
         }
-        // Dividing, balancing and one correction are needed at most.
+        // At most, the driver needs to divide the group, balance the load, and make one correction.
         #expect((activeMinutes.count > 4) == hasBug, "\(activeMinutes)")
     }
 

@@ -34,7 +34,7 @@ struct ModelCluster {
     var hosts: [NodeID: NodeReport] = [:]
     var down: Set<NodeID> = []
     var shardBytes: [UInt64]
-    /// The size of single slots, which is part of `shardBytes` and which no split divides.
+    /// The sizes of large slots, which are included in `shardBytes` and which no split can divide.
     var largeSlots: [Int: UInt64] = [:]
     /// Whether the bytes of slot 0 in `largeSlots` are an etcd keyspace.
     var hasKeyspace = false

@@ -25,7 +25,8 @@ import Testing
         let control = AccessControl()
         let authenticator = Authenticator(control, hasher: NoHasher(), key: [1], now: { 0 }, pool: { $0() })
         harness = try RESPHarness(authenticator: authenticator) { settings in
-            // The fake's own clock cannot be read while it runs a script, which is when ACL LOG reads it.
+            // Use a constant clock. ACL LOG reads the time during a script, when the fake service's clock cannot be
+            // read.
             settings.now = { 1 }
             settings.changeUsers = { command, completion in
                 var state = control.current

@@ -70,7 +70,7 @@ struct AnchorIndexTests {
             memtable.chargeGrowth()
             if sequence == 200 { #expect(ledger.memtableBytes == memtable.used) }
         }
-        // Three tables, each with a header of one bucket.
+        // The index has allocated three hash tables, and each has a header of one 32-byte bucket.
         #expect(ledger.memtableBytes == memtable.used + (3 + 256 + 1_024 + 4_096) * 32)
     }
 

@@ -178,7 +178,7 @@ struct CleaningTests {
         try bench.split(bench.halves[0], at: 32)
         let upper = bench.halves[1]
         for round in 0..<40 where upper.tablet.foreignBytes > 0 {
-            // These rows overlap no table of the split, and make a compaction due after each job.
+            // These rows overlap none of the tables from before the split, and make a compaction due after each job.
             for _ in 0..<4 {
                 var batch = WriteBatch()
                 batch.put([4, 0, 0, 0], [UInt8(round)])

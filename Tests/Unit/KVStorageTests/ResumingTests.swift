@@ -4,7 +4,7 @@ import KVTabletHarness
 import Testing
 
 struct ResumingTests {
-    /// A tablet whose last edit may or may not be on disk, and whose manifests still fail.
+    /// A read-only tablet whose last manifest edit may or may not be on disk, and whose manifest syncs still fail.
     private func makeReadOnly() throws -> TabletHarness {
         let harness = try TabletHarness(seed: 7) { $0.retryNanoseconds = 0 }
         for _ in 0..<30 { try harness.writeRandomly() }

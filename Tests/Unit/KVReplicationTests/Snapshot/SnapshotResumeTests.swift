@@ -179,7 +179,8 @@ final class Transfer: @unchecked Sendable {
         transfer.isHeard = { _ in true }
         transfer.pass(seconds: 6)
         try transfer.expectWhole()
-        // The manifest and the first nine chunks keep their size. The rest has 1,000 bytes, an empty file and 10,000.
+        // The manifest and the first nine chunks keep the old chunk size. After them come 1,000 bytes, an empty file,
+        // and 10,000 bytes.
         #expect(transfer.receiver?.chunks == chunks)
     }
 

@@ -10,7 +10,7 @@ import Testing
 
     init() throws { bench = try EvictionBench() }
 
-    /// Names that do not sort by their number, so that the hand's order cannot pass for a policy.
+    /// Names that do not sort by their number, so that merely evicting in key order cannot pass the tests of a policy.
     private func keys(_ numbers: Range<Int>) -> [String] { numbers.map { "\($0 * 7_919 % 1_000)-\($0)" } }
 
     /// Writes 1,000 keys in ten steps; later keys expire sooner.
