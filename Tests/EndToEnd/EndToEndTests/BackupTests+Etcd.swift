@@ -44,7 +44,7 @@ extension EndToEnd.`backups of a cluster` {
             )
             try restore(repository + "/one", into: cluster, folder, "end")
             try cluster.script("start")
-            // A cluster that starts below feature level 12 lists no keyspace.
+            // The keyspace is listed only if the restored cluster starts at feature level 12 or higher.
             let status = try succeed(cluster.kvctl("etcd", "status", "-o", "json")).text
             let revision = try #require(status.firstMatch(of: /"revision":(\d+)/).flatMap { Int($0.1) }, "\(status)")
             #expect(revision > 1_000_000_009 && status.contains(#""compactedRevision":\#(revision),"#))

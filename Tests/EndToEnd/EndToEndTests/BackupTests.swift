@@ -65,11 +65,11 @@ extension EndToEnd {
                 try succeed(cluster.kvctl("snapshot", "verify", backup))
                 try put(cluster, 100..<300)
                 try succeed(cluster.kvctl("snapshot", "log", backup))
-                // This backup is older than group 2.
+                // The old backup was taken before group 2 existed.
                 for command in ["log", "verify"] { try succeed(cluster.kvctl("snapshot", command, old)) }
                 saved = try export(cluster)
 
-                // Group 2 takes its last entries with it.
+                // Removing group 2 deletes its last entries before they are saved.
                 try succeed(cluster.kvctl("shard", "leave", "2", "--wait"))
                 try succeed(cluster.kvctl("group", "remove", "2", "--wait"))
                 let lost = try cluster.kvctl("snapshot", "log", repository.file("r/lost").path)

@@ -74,7 +74,7 @@ extension EndToEnd {
                 var step = 0
                 for _ in 0..<50 { try redis.client.change(&step) }
                 try #require(Poll.until(60) { try target.ask("XLEN", "events") == .number(20) })
-                // This sends no notification.
+                // XREADGROUP changes the stream without a keyspace notification.
                 try redis.client.run("XGROUP CREATECONSUMER events g late", "XREADGROUP GROUP g late STREAMS events >")
                 try Self.finish(follower)
                 #expect(follower.text.contains("do not give a snapshot"))

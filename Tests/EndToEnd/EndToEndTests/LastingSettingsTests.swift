@@ -125,7 +125,7 @@ extension EndToEnd {
                 }
                 #expect(hasThread)
 
-                // By default, each of these connections would stay open for longer than its socket waits.
+                // With the default timeouts, each of these connections would outlast its socket's 20-second wait.
                 let idle = try Socket(port: node.resp, within: 20)
                 try kvctl(cluster, "config set http.body_timeout 100ms")
                 let unfinished = ["Content-Length": "9"]

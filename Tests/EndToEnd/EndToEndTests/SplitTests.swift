@@ -121,7 +121,7 @@ extension EndToEnd {
         }
 
         private func split(_ shard: String, of cluster: TestCluster) throws {
-            // The shard may still be cleaned of its previous split.
+            // A split is refused until the cleaning after the shard's previous split has finished.
             _ = try Poll.until(30) { try cluster.kvctl("shard", "split", shard, "--dry-run").code == 0 }
             try cluster.change("shard", "split", shard, "--wait", "--wait-timeout", "60s")
         }

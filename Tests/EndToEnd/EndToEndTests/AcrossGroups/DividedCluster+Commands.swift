@@ -64,7 +64,9 @@ extension DividedCluster {
         try expect("FCALL chase 1 a; FCALL chase 2 a d", "end; end")
     }
 
-    /// A script would never get its locks if its passes chose different keys.
+    /// Checks that random choices repeat in every pass of a script.
+    ///
+    /// If its passes chose different keys, the script would never get its locks.
     func checkRandomChoices() throws {
         try client.run("SADD a " + (0..<2_000).map { "m\($0)" }.joined(separator: " "))
         let script = """
@@ -99,13 +101,13 @@ extension DividedCluster {
         try expect("KEYS *", "[other]")
     }
 
-    /// The script runs at its leader, and then in several passes.
+    /// Checks MONITOR and the statistics for a script that first runs at its leader, and then in several passes.
     func checkTraces() throws {
         let clients = try cluster.nodes.map { try RESPConnection(port: $0.resp, within: 30) }
         let monitors = try cluster.nodes.map { try RESPConnection(port: $0.resp, within: 30) }
         try client.run("MSET c d d end")
         for monitor in monitors { try monitor.run("MONITOR") }
-        // The first command takes the script away from the client's node.
+        // The first command uses a collection, so the script moves from the client's node to the leader.
         let script = "redis.call('LLEN', 'a') redis.call('HLEN', 'a') return redis.call('GET', redis.call('GET', 'c'))"
         #expect(try eval(script, "a") == "end")
         var (counts, shownCount) = ([Substring](), 0)

@@ -23,7 +23,7 @@ extension DividedCluster {
         #expect(try eval(migrate, "b", "c", "{d}notify") == "\(count)")
         let untilNull = "local n = 0 while redis.call('RPOPLPUSH', KEYS[1], KEYS[2]) do n = n + 1 end return n"
         #expect(try eval(untilNull, "c", "d") == "\(count)")
-        // A dry run cannot pop, so only a limit ends this loop there.
+        // A pass's dry run cannot pop, so in a dry run only the command limit ends this loop.
         let untilEmpty = "while redis.call('LLEN', KEYS[1]) > 0 do redis.call('RPOPLPUSH', KEYS[1], KEYS[2]) end"
         #expect(try eval(untilEmpty, "d", "a") == "nil")
         try expect("RENAME a c; EXISTS a b d; LLEN c; LLEN {d}notify", "OK; 0; \(count); \(count)")
