@@ -17,7 +17,7 @@ enum ACLTargets {
         .init("get", categories: ["read"]), .init("config", categories: []), .init("config|get", categories: ["admin"]),
     ])
 
-    /// Whatever is accepted must survive the log and the tablet, and must compile.
+    /// Checks that accepted rules survive encoding for the log and the tablet, and that they compile.
     private static func read(_ file: [UInt8]) {
         guard let edits = try? UserEdit.parse(file: file, catalog) else { return }
         let command = AccessCommand.setUsers(edits, isLoginDemanded: false)

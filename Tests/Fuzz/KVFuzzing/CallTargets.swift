@@ -52,7 +52,7 @@ enum CallTargets {
         ] + placementSeeds() + waitSeeds() + ChangeFeedTargets.callSeeds()
     }
 
-    /// Whatever a peer has sent, the hub must be empty again once that peer is gone.
+    /// Checks that the hub is empty again once a peer is gone, regardless of what the peer sent.
     private static func receiveMessages(_ payload: [UInt8]) {
         let hub = MessageHub()
         let peer = hub.attach(isPeer: true) {}

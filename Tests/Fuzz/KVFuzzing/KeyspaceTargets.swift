@@ -40,7 +40,7 @@ enum KeyspaceTargets {
                 let again = try encoded(command).withUnsafeBytes(EtcdCommand.init(decoding:))
                 require(again == command, "encoding changes a command")
                 if case .step(let step) = command { consume(try? step.check(EtcdLimits())) }
-                // Replicas trust the leader's list of garbage.
+                // Replicas do not validate the leader's list of garbage, so use a real list instead of the fuzzed one.
                 if case .collect = command { try store.collect(count: 2) } else { try store.run(command) }
             }
             try store.collect()

@@ -11,7 +11,7 @@ enum SetupTargets {
         return hosts.map { Array($0.utf8) } + [(try? plan?.encoded()) ?? []]
     }
 
-    /// Takes the input for a host, for a plan, and for a file of certificates.
+    /// Parses the input as a host, as a plan, and as a file of certificates.
     private static func read(_ bytes: UnsafeRawBufferPointer) {
         let text = String(decoding: bytes, as: UTF8.self)
         consume(Certificate.all(in: text))
