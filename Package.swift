@@ -256,8 +256,16 @@ let tree: [[Module]] = [
             "KVBackup",
             .library,
             [
-                "KVAdminModel", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVInspection", "KVLog",
-                "KVRaft", "KVRedisFormat", "KVReplication", "KVRequests", "KVService", "KVShard", "KVStorage",
+                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVLog", "KVRaft", "KVReplication",
+                "KVRequests", "KVService", "KVShard", "KVStorage",
+            ]
+        ),
+        Module(
+            "KVRestore",
+            .library,
+            [
+                "KVBackup", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVInspection", "KVRaft",
+                "KVRedisFormat", "KVReplication", "KVRequests", "KVShard", "KVStorage",
             ]
         ),
         Module(
@@ -289,11 +297,9 @@ let tree: [[Module]] = [
             "kvctl",
             .executable,
             [
-                "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVEnvironment", "KVInspection", "KVPlacement",
-                "KVArchive", "KVObjectStore",
-                "KVEtcd", "KVSetup", "AsyncHTTPClient",
-                "KVPosix", "KVRESPReader", "KVRedisFormat", "ArgumentParser", "NIOCore", "NIOEmbedded", "NIOSSL",
-                "SystemPackage",
+                "KVArchive", "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVEnvironment", "KVEtcd",
+                "KVInspection", "KVObjectStore", "KVPlacement", "KVPosix", "KVRESPReader", "KVRedisFormat", "KVRestore",
+                "KVSetup", "ArgumentParser", "AsyncHTTPClient", "NIOCore", "NIOEmbedded", "NIOSSL", "SystemPackage",
             ]
         ),
         Module(
@@ -349,8 +355,8 @@ let tree: [[Module]] = [
             .test,
             [
                 "KVAdminModel", "KVBackup", "KVBase", "KVController", "KVEnvironment", "KVEtcd", "KVInspection",
-                "KVRaft",
-                "KVRedisFormat", "KVReplication", "KVRequests", "KVShard", "KVSimulation", "KVStorage", "KVTestSupport",
+                "KVRaft", "KVRedisFormat", "KVReplication", "KVRequests", "KVRestore", "KVShard", "KVSimulation",
+                "KVStorage", "KVTestSupport",
             ]
         ),
         Module(
@@ -507,8 +513,8 @@ let tree: [[Module]] = [
             .test,
             [
                 "KVAdminModel", "KVBackup", "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment",
-                "KVInspection", "KVNode", "KVReplication", "KVRequests", "KVService", "KVShard", "KVSimulation",
-                "KVStorage", "KVTestSupport", "KVTransport",
+                "KVInspection", "KVNode", "KVReplication", "KVRequests", "KVRestore", "KVService", "KVShard",
+                "KVSimulation", "KVStorage", "KVTestSupport", "KVTransport",
             ]
         ),
         Module("kvsim", .executable, ["KVBase", "KVClusterSimulation", "KVNode", "KVRaft", "ArgumentParser"])
@@ -615,7 +621,7 @@ let computing: Set<String> = [
 ]
 
 /// These modules are on no hot path, so they are optimized for size.
-let small: Set<String> = ["kvctl", "KVBackup"]
+let small: Set<String> = ["kvctl", "KVBackup", "KVRestore"]
 
 /// Release builds may inline and specialize all code of these modules in the modules that import them.
 ///

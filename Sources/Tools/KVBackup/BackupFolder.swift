@@ -160,7 +160,7 @@ package struct BackupFolder: Sendable {
     }
 
     /// Copies a file of the backup, and verifies it against the manifest.
-    func copy(
+    package func copy(
         _ name: String,
         _ file: BackupManifest.File,
         to target: String,

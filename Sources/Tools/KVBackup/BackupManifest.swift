@@ -186,7 +186,7 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     /// Whether the tablets or the tail have an etcd keyspace.
     package var hasEtcd: Bool { format == Self.formatWithEtcd }
 
-    var tablets: [Tablet] { groups.flatMap(\.tablets) }
+    package var tablets: [Tablet] { groups.flatMap(\.tablets) }
 
     /// The cluster's setting `cluster.shards`.
     package var configuredShardCount: Int { initialShardCount ?? shardCount }
@@ -253,7 +253,7 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     }
 
     /// The slots that a tablet had when it was captured; nil only in an invalid manifest.
-    func slots(of tablet: Tablet) -> Range<Int>? {
+    package func slots(of tablet: Tablet) -> Range<Int>? {
         tablet.slots?.range ?? ShardRanges.initialSlots(of: ShardID(tablet.shard), among: configuredShardCount)
     }
 

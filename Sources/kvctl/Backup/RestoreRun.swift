@@ -3,6 +3,7 @@ import KVBackup
 import KVBase
 import KVInspection
 import KVPosix
+import KVRestore
 
 /// Restores a backup's folder for some members of a plan, and reports on it.
 struct RestoreRun {

@@ -5,6 +5,7 @@ import KVBase
 import KVClient
 import KVEnvironment
 import KVPosix
+import KVRestore
 import SystemPackage
 
 /// Saves, checks and restores backups; see docs/operations/backup.md.

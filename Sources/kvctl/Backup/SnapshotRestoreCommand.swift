@@ -1,6 +1,7 @@
 import ArgumentParser
 import KVBackup
 import KVBase
+import KVRestore
 
 struct SnapshotRestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

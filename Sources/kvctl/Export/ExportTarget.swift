@@ -2,6 +2,7 @@ import Glibc
 import KVBackup
 import KVEnvironment
 import KVPosix
+import KVRestore
 import SystemPackage
 
 /// The file, pipe or device to which an RDB export writes.

@@ -5,6 +5,7 @@ import KVEnvironment
 import KVInspection
 import KVPosix
 import KVRedisFormat
+import KVRestore
 import Synchronization
 
 extension RDBTarget: ExpressibleByArgument {}

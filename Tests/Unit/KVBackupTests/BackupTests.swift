@@ -1,6 +1,7 @@
 import KVBackup
 import KVBase
 import KVEnvironment
+import KVRestore
 import KVSimulation
 import Testing
 

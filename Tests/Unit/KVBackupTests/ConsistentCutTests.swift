@@ -6,6 +6,7 @@ import KVSimulation
 import Testing
 
 @testable import KVBackup
+@testable import KVRestore
 
 /// Group 1 has shard 0 under epoch 1, and group 2 has shard 1 under epoch 4.
 struct ConsistentCutTests {

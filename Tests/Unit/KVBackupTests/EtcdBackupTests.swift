@@ -7,6 +7,7 @@ import Testing
 
 @testable import KVBackup
 @testable import KVInspection
+@testable import KVRestore
 
 /// A keyspace whose rows come from the log after a backup.
 struct EtcdBackupTests {

@@ -7,6 +7,7 @@ import KVSimulation
 import KVStorage
 
 @testable import KVBackup
+@testable import KVRestore
 
 /// Writes the logs of several groups after a backup, with one entry every ten seconds.
 final class LogScript {

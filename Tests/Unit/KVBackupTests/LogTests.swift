@@ -1,6 +1,7 @@
 import KVBackup
 import KVBase
 import KVInspection
+import KVRestore
 import KVSimulation
 import Testing
 

@@ -4,6 +4,7 @@ import KVSimulation
 import Testing
 
 @testable import KVBackup
+@testable import KVRestore
 
 @Suite struct `choosing the sources of a backup` {
     /// Builds each group's replicas.

@@ -11,6 +11,7 @@ import KVStorage
 import Testing
 
 @testable import KVBackup
+@testable import KVRestore
 
 struct RDBExportTests {
     private let saved: SavedBackup

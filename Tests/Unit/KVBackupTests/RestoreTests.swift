@@ -3,6 +3,7 @@ import KVBase
 import KVEnvironment
 import KVInspection
 import KVReplication
+import KVRestore
 import KVSimulation
 import KVStorage
 import Testing

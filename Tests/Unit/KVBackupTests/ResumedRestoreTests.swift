@@ -2,6 +2,7 @@ import KVBackup
 import KVBase
 import KVEnvironment
 import KVInspection
+import KVRestore
 import KVSimulation
 import KVStorage
 import KVTestSupport

@@ -10,6 +10,7 @@ import KVStorage
 import Testing
 
 @testable import KVBackup
+@testable import KVRestore
 
 /// Group 1 has shard 0 under epoch 1, and group 2 has shard 1 under epoch 4.
 ///

@@ -5,6 +5,7 @@ import KVInspection
 import KVRaft
 import KVReplication
 import KVRequests
+import KVRestore
 import KVShard
 import KVSimulation
 import KVStorage

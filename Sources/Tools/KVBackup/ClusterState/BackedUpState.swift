@@ -1,5 +1,5 @@
 import KVBase
-import KVController
+package import KVController
 import KVService
 
 /// The users, lasting settings and eviction rules in a backup.
@@ -78,17 +78,17 @@ package struct BackedUpState: Sendable, Equatable {
     /// The rows of a restored group 0 by name; empty if the nodes can found the cluster from nothing.
     ///
     /// If `founded` is nil, the nodes initialize the cluster as usual, and keep these rows.
-    static func rows(
+    package static func rows(
         _ state: BackedUpState?,
         founded: ControllerState?,
-        plan: RestorePlan
+        versionsFrom: UInt64
     ) -> [(name: String, bytes: [UInt8])] {
         let saved = state?.saved ?? SavedClusterState()
         guard founded != nil || saved != SavedClusterState() else { return [] }
         var controller = founded ?? ControllerState()
         controller.restore(
             eviction: saved.eviction,
-            generation: plan.versionsFrom / 1_000,
+            generation: versionsFrom / 1_000,
             records: [StoredSettings.recordName: saved.settings],
             level: UInt32(saved.featureLevel)
         )

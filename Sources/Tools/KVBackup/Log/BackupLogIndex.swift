@@ -153,12 +153,12 @@ extension BackupFolder {
         try replaceLogIndex(index, of: manifest())
     }
 
-    func manifestChecksum() throws(BackupError) -> UInt32 {
+    package func manifestChecksum() throws(BackupError) -> UInt32 {
         try read(path + "/" + BackupManifest.fileName) { _ in }.checksum
     }
 
     /// - Throws: `damage` if `log.json` does not list the entries that every restore needs.
-    func checkTail(of manifest: BackupManifest) throws(BackupError) {
+    package func checkTail(of manifest: BackupManifest) throws(BackupError) {
         for (group, end) in manifest.earliestCut.ordered(by: { $0.key < $1.key })
         where end.index > manifest.groups.first(where: { $0.group == group })?.index ?? 0 {
             guard try logIndex()?.files(of: group).last?.last ?? 0 < end.index else { continue }

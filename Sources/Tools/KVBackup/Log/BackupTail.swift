@@ -1,6 +1,6 @@
 package import KVAdminModel
 package import KVBase
-import KVReplication
+package import KVReplication
 import KVShard
 
 /// Saves the short piece of log that brings the snapshots of a backup's groups to one consistent state.
@@ -148,7 +148,7 @@ extension BackupManifest {
     }
 
     /// The last entry of each group that every restore includes.
-    var earliestCut: [UInt32: TruncationPoint] {
+    package var earliestCut: [UInt32: TruncationPoint] {
         var cut: [UInt32: TruncationPoint] = [:]
         for end in tail?.groups ?? [] { cut[end.group] = TruncationPoint(index: end.index, term: end.term) }
         for group in groups {

@@ -1,7 +1,7 @@
-import KVBase
-import KVReplication
+package import KVBase
+package import KVReplication
 import KVRequests
-import KVShard
+package import KVShard
 
 /// Finds the longest prefixes of the groups' logs that hold no effect without its cause.
 ///
@@ -13,9 +13,9 @@ import KVShard
 ///
 /// Each cause was committed before its effect, so the waits form no cycle and need no clock. An entry is left out
 /// only if it was committed after an entry that is beyond the bound, or beyond the end of a saved log.
-struct ConsistentCut {
+package struct ConsistentCut {
     /// The entries that the cut may include.
-    enum Bound {
+    package enum Bound {
         /// The entries that were logged at or before this time.
         case time(UInt64)
         /// Each group's entries through an index.
@@ -31,12 +31,12 @@ struct ConsistentCut {
     }
 
     /// A log that ends before the bound, because its next entry lacks a cause.
-    struct Shortfall {
-        let group: UInt32
+    package struct Shortfall {
+        package let group: UInt32
         /// The time of the first entry that is left out.
-        let timeMs: UInt64
+        package let timeMs: UInt64
         /// The last index within the bound.
-        let wanted: LogIndex
+        package let wanted: LogIndex
     }
 
     /// The position in one group's log.
@@ -61,10 +61,10 @@ struct ConsistentCut {
     /// The latest time among the entries that were read into the cut.
     private(set) var timeMs: UInt64 = 0
     /// Whether those entries include a step of a round.
-    private(set) var hasRounds = false
+    package private(set) var hasRounds = false
     /// Whether those entries include a write to an etcd keyspace.
-    private(set) var hasEtcd = false
-    private(set) var shortfalls: [Shortfall] = []
+    package private(set) var hasEtcd = false
+    package private(set) var shortfalls: [Shortfall] = []
 
     /// By shard.
     private let routes: [UInt32: ShardRoute]
@@ -74,13 +74,13 @@ struct ConsistentCut {
     private var readings: [UInt32: Reading] = [:]
 
     /// The last entry of each group through which a shard passes, or which the manifest lists.
-    var lastEntries: [UInt32: TruncationPoint] { readings.mapValues(\.last) }
+    package var lastEntries: [UInt32: TruncationPoint] { readings.mapValues(\.last) }
 
     /// Reads the logs from the manifest's earliest cut.
     ///
     /// `capturedRounds` has the last round of each captured tablet; it is needed only while the manifest has no tail.
     /// - Throws: `damage` if a log is corrupt, `usage` if a group was recovered within the bound.
-    init(
+    package init(
         of log: SavedLog,
         _ manifest: BackupManifest,
         _ routes: [ShardRoute],

@@ -1,19 +1,23 @@
-import KVBase
+package import KVBase
 import KVRequests
 
 /// Determines up to which time the saved logs have every shard's writes.
-struct LogReach {
+package struct LogReach {
     /// How far a logged time may differ from the clock of the host that saved the log.
     private static let clockToleranceMs: UInt64 = 1_000
 
-    let manifest: BackupManifest
-    let record: BackupLogIndex?
-    let routes: [ShardRoute]
+    private let manifest: BackupManifest
+    private let record: BackupLogIndex?
+    private let routes: [ShardRoute]
     /// The backup's folder, for messages.
-    let path: String
+    private let path: String
+
+    package init(manifest: BackupManifest, record: BackupLogIndex?, routes: [ShardRoute], path: String) {
+        (self.manifest, self.record, self.routes, self.path) = (manifest, record, routes, path)
+    }
 
     /// Why the saved logs cannot be restored to their ends; nil if they can.
-    var obstacle: String? {
+    package var obstacle: String? {
         if let route = routes.first(where: { record?.reachedMs(of: $0.last.group) == nil }) {
             let index = route.stays[0].start
             return "no log was saved for this backup, which is at index \(index), \(backupTimeText(manifest.timeMs)):"
@@ -24,7 +28,7 @@ struct LogReach {
     }
 
     /// Why the saved logs do not reach a time; nil if they do.
-    func obstacle(to timeMs: UInt64) -> String? {
+    package func obstacle(to timeMs: UInt64) -> String? {
         guard let route = earliest(of: routes) else { return nil }
         guard record?.reachedMs(of: route.last.group) != nil else { return obstacle }
         guard horizonMs(of: route) < timeMs else { return nil }
@@ -32,7 +36,7 @@ struct LogReach {
     }
 
     /// Why the only group's saved log does not reach an index; nil if it does.
-    func obstacle(toIndex index: LogIndex) -> String? {
+    package func obstacle(toIndex index: LogIndex) -> String? {
         guard let route = routes.first, let record, record.reachedMs(of: route.stays[0].group) != nil else {
             return obstacle
         }

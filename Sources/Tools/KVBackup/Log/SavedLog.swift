@@ -1,33 +1,33 @@
-import KVBase
+package import KVBase
 import KVEnvironment
 import KVLog
 import KVReplication
-import KVRequests
+package import KVRequests
 import KVShard
 
 /// Reads the log files of a backup, and compares each file with its recorded checksum only once.
-final class SavedLog {
+package final class SavedLog {
     private let folder: BackupFolder
     private let filesByGroup: [UInt32: [BackupLogIndex.File]]
     private var verifiedNames: Set<String> = []
 
-    init(_ folder: BackupFolder, _ files: [BackupLogIndex.File]) {
+    package init(_ folder: BackupFolder, _ files: [BackupLogIndex.File]) {
         self.folder = folder
         filesByGroup = Dictionary(grouping: files, by: \.group)
     }
 
     /// The groups that have files, in ascending order.
-    var groups: [UInt32] { filesByGroup.keys.ordered() }
+    package var groups: [UInt32] { filesByGroup.keys.ordered() }
 
     /// A group's files, in log order.
-    func files(of group: UInt32) -> [BackupLogIndex.File] { filesByGroup[group] ?? [] }
+    package func files(of group: UInt32) -> [BackupLogIndex.File] { filesByGroup[group] ?? [] }
 
-    func cursor(of group: UInt32, after index: LogIndex) -> LogCursor {
+    package func cursor(of group: UInt32, after index: LogIndex) -> LogCursor {
         LogCursor(self, group, files(of: group).drop { $0.last <= index }, after: index)
     }
 
     /// The splits and steps of shard moves in a file, which is read only if it may have any.
-    func orders(in file: BackupLogIndex.File) throws(BackupError) -> [LoggedOrder] {
+    package func orders(in file: BackupLogIndex.File) throws(BackupError) -> [LoggedOrder] {
         guard file.hasMoves != false else { return [] }
         let cursor = LogCursor(self, file.group, [file], after: file.first - 1)
         var orders: [LoggedOrder] = []
@@ -38,7 +38,7 @@ final class SavedLog {
     }
 
     /// The splits and steps of shard moves in all files.
-    func orders() throws(BackupError) -> [LoggedOrder] {
+    package func orders() throws(BackupError) -> [LoggedOrder] {
         var orders: [LoggedOrder] = []
         for file in groups.flatMap(files(of:)) { orders += try self.orders(in: file) }
         return orders
@@ -69,7 +69,7 @@ final class SavedLog {
 }
 
 /// Yields one group's verified entries in log order, and keeps one record of them in memory.
-final class LogCursor {
+package final class LogCursor {
     private let log: SavedLog
     private let group: GroupID
     /// The files that have not been read to their end.
@@ -83,7 +83,7 @@ final class LogCursor {
     }
 
     /// The next entry; nil at the end of the saved log.
-    func next() throws(BackupError) -> Entry? {
+    package func next() throws(BackupError) -> Entry? {
         while entries.isEmpty {
             guard let file = files.first else { return nil }
             try readRecord(of: file)
@@ -121,14 +121,14 @@ final class LogCursor {
 }
 
 /// A split or a step of a shard move, with its place in a group's log.
-struct LoggedOrder: Equatable {
-    let group: UInt32
-    let index: LogIndex
-    let term: Term
-    let timeMs: UInt64
+package struct LoggedOrder: Equatable {
+    package let group: UInt32
+    package let index: LogIndex
+    package let term: Term
+    package let timeMs: UInt64
     let shard: UInt32
-    let epoch: Epoch
-    let step: ShardOrder
+    package let epoch: Epoch
+    package let step: ShardOrder
 
     /// Returns nil for any other entry.
     init?(_ entry: Entry, of group: UInt32) {

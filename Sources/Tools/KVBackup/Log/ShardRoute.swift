@@ -1,4 +1,4 @@
-import KVBase
+package import KVBase
 import KVRequests
 
 /// The groups through which a shard passes after a backup, as far as the saved logs show them.
@@ -8,21 +8,21 @@ import KVRequests
 ///
 /// If the logs split a shard, each half has a route of its own from the captured tablet. Both routes are the same up to
 /// the split.
-struct ShardRoute {
+package struct ShardRoute {
     /// The part of one group's log that applies to the shard.
-    struct Stay {
-        let group: UInt32
+    package struct Stay {
+        package let group: UInt32
         /// The *adopt* that began the stay; nil for the group in which the shard was captured.
-        let arrival: LoggedOrder?
+        package let arrival: LoggedOrder?
         /// The index of the capture or of the arrival.
-        let start: LogIndex
+        package let start: LogIndex
         /// The last index before the group drops or replaces its copy.
-        private(set) var end = LogIndex.max
+        package private(set) var end = LogIndex.max
         /// The *freeze* that no *resume* follows.
         ///
         /// A locked shard ignores *freeze*, and its leader then logs the step again. So this is the last *freeze* of
         /// its epoch.
-        private(set) var freeze: LoggedOrder?
+        package private(set) var freeze: LoggedOrder?
         /// The first *split* of each epoch, in log order.
         private(set) var splits: [LoggedOrder] = []
         fileprivate let firstEpoch: Epoch
@@ -75,18 +75,18 @@ struct ShardRoute {
     }
 
     /// The shard at the end of the route.
-    let shard: UInt32
+    package let shard: UInt32
     /// The captured tablet that has the shard's slots.
-    let tablet: BackupManifest.Tablet
+    package let tablet: BackupManifest.Tablet
     /// The splits after which the route follows the upper half, oldest first.
-    let births: [ShardSplit]
+    package let births: [ShardSplit]
     /// Never empty.
-    let stays: [Stay]
+    package let stays: [Stay]
     /// The earliest saved step which proves that the shard continued elsewhere after its last stay.
     let sequel: LoggedOrder?
 
     /// The routes of all shards, in the order of their numbers, which may have gaps.
-    static func all(of manifest: BackupManifest, _ orders: [LoggedOrder]) -> [ShardRoute] {
+    package static func all(of manifest: BackupManifest, _ orders: [LoggedOrder]) -> [ShardRoute] {
         let byShard = Dictionary(grouping: orders, by: \.shard)
         var open = manifest.groups.flatMap { group in
             group.tablets.map { tablet in
@@ -142,7 +142,7 @@ struct ShardRoute {
     }
 
     /// The stays that the shard begins if the logs are cut at these indexes.
-    func stays(within cut: [UInt32: LogIndex]) -> [Stay] {
+    package func stays(within cut: [UInt32: LogIndex]) -> [Stay] {
         let moves = zip(stays, stays.dropFirst()).prefix { from, to in
             from.freeze?.index ?? .max <= cut[from.group] ?? 0 && to.start <= cut[to.group] ?? 0
         }
@@ -155,18 +155,18 @@ struct ShardRoute {
     }
 
     /// Whether the shard was captured, or is split off within the logs through these indexes.
-    func exists(within cut: [UInt32: LogIndex]) -> Bool {
+    package func exists(within cut: [UInt32: LogIndex]) -> Bool {
         shard == tablet.shard || splits(within: cut).contains { $0.upper.rawValue == shard }
     }
 
     /// The slots after the last split through these indexes; nil if there is no such split.
-    func slots(within cut: [UInt32: LogIndex]) -> Range<Int>? {
+    package func slots(within cut: [UInt32: LogIndex]) -> Range<Int>? {
         splits(within: cut).last.map { births.contains($0) ? $0.upperSlots : $0.lowerSlots }
     }
 
     /// A file of the captured tablet, relative to the backup's folder.
-    func path(of name: String) -> String { BackupManifest.path(stays[0].group, tablet.shard, name) }
+    package func path(of name: String) -> String { BackupManifest.path(stays[0].group, tablet.shard, name) }
 
     /// The size of the captured tablet.
-    var bytes: UInt64 { tablet.files.reduce(0) { $0 + $1.size } }
+    package var bytes: UInt64 { tablet.files.reduce(0) { $0 + $1.size } }
 }

@@ -3,6 +3,7 @@ import KVBackup
 import KVBase
 import KVInspection
 import KVPosix
+import KVRestore
 
 /// Fills a drill's folder with the data directories of a new cluster.
 struct DrillRestore {

@@ -3,6 +3,7 @@ import KVBackup
 import KVBase
 import KVInspection
 import KVPosix
+import KVRestore
 
 /// Restores members of a plan from scheduled backups, through a download that is deleted afterwards.
 struct ScheduledRestore {

@@ -4,6 +4,7 @@ import KVController
 import KVInspection
 import KVNode
 import KVRequests
+import KVRestore
 import KVService
 import KVSimulation
 

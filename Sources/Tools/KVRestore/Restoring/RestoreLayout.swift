@@ -1,3 +1,4 @@
+package import KVBackup
 package import KVBase
 import KVController
 

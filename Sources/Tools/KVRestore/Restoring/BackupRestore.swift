@@ -1,3 +1,4 @@
+package import KVBackup
 package import KVBase
 import KVController
 import KVEnvironment
@@ -249,7 +250,7 @@ package struct BackupRestore {
             owners: job.point.routes.map(job.owner(of:)),
             cuts: job.shards.ranges.cuts
         )
-        let rows = BackedUpState.rows(job.state, founded: founded, plan: plan)
+        let rows = BackedUpState.rows(job.state, founded: founded, versionsFrom: plan.versionsFrom)
         guard !rows.isEmpty else {
             return try writeGroup(.controller, [name], TruncationPoint(index: 0, term: 0), layout, directory)
         }

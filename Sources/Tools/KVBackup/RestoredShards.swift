@@ -1,20 +1,20 @@
-import KVBase
+package import KVBase
 import KVShard
-import KVStorage
+package import KVStorage
 
 /// The ranges and numbers of a restored cluster's shards.
 ///
 /// A restore point may include one group's split but not an earlier split in another group, which leaves a gap in the
 /// shard numbers. A cluster cannot have such gaps, so the later shards get lower numbers.
-struct RestoredShards {
-    static let fault = "the shards do not cover each slot exactly once"
+package struct RestoredShards {
+    package static let fault = "the shards do not cover each slot exactly once"
 
-    let ranges: ShardRanges
+    package let ranges: ShardRanges
     /// The new number of each shard, by its number in the old cluster.
     private let numbers: [UInt32: ShardID]
 
     /// Takes the slots of each shard; nil unless splitting `initialCount` shards can produce exactly these ranges.
-    init?(initialCount: Int, _ slots: [UInt32: Range<Int>?]) {
+    package init?(initialCount: Int, _ slots: [UInt32: Range<Int>?]) {
         let shards = slots.ordered { $0.key < $1.key }
         let cuts = shards.filter { $0.key >= initialCount }.compactMap { $0.value?.lowerBound }
         guard let ranges = ShardRanges(initialCount: initialCount, cuts: cuts),
@@ -25,10 +25,10 @@ struct RestoredShards {
     }
 
     /// The number that a shard of the old cluster gets.
-    func number(of shard: UInt32) -> ShardID { numbers[shard] ?? ShardID(shard) }
+    package func number(of shard: UInt32) -> ShardID { numbers[shard] ?? ShardID(shard) }
 
     /// The writes that move shard 0's decision rows to the shards' new numbers; nil if no number changes.
-    func renumberingDecisions(in coordinator: Tablet) throws(StorageError) -> WriteBatch? {
+    package func renumberingDecisions(in coordinator: Tablet) throws(StorageError) -> WriteBatch? {
         let changed = numbers.filter { $0 != $1.rawValue }.ordered { $0.key < $1.key }
         guard !changed.isEmpty else { return nil }
         var batch = WriteBatch()

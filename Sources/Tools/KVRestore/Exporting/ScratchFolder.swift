@@ -1,3 +1,4 @@
+import KVBackup
 package import KVEnvironment
 
 /// A folder for the temporary files of one process.

@@ -1,3 +1,4 @@
+import KVBackup
 package import KVBase
 package import KVEnvironment
 import KVReplication

@@ -1,3 +1,4 @@
+package import KVBackup
 package import KVBase
 
 /// The id and the members of the new cluster into which a backup is restored.

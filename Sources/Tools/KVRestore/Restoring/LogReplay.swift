@@ -1,3 +1,4 @@
+import KVBackup
 import KVBase
 import KVInspection
 import KVShard

@@ -1,3 +1,4 @@
+package import KVBackup
 import KVBase
 import KVCollections
 import KVEnvironment
