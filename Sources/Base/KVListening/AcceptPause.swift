@@ -6,8 +6,9 @@ package import NIOCore
 /// Pauses accepting while the process is short of file descriptors or other system resources.
 ///
 /// New connections wait in the listen backlog, so that some descriptors remain for the node's files. Without the pause,
-/// the event loop would spin on the failing accept. The error is not forwarded, because it would end listeners that
-/// consume connections as a sequence. An error that affects only one connection causes no pause.
+/// the event loop would spin on the failing accept. Accept errors are not passed down the pipeline, because they would
+/// stop a listener that reads its connections from an `AsyncSequence`. An error that affects only one connection causes
+/// no pause.
 ///
 /// This must be the first handler of the listening channel.
 /// SENDABLE: used only on that channel's event loop.

@@ -29,7 +29,9 @@ extension Round {
         func admits(_ shard: ShardID, to present: Double) -> Bool { present == 0 || present + size(shard) <= sizeMax }
     }
 
-    /// The approximate limit on shard moves per batch; the group cannot be repaired until the batch is done.
+    /// Roughly how many shards may leave a group at a time.
+    ///
+    /// The number is limited because the group cannot be repaired until these moves are done.
     private static let batchShardsMax = 48
     /// No further division begins once a round has this many commands, or this many shard moves are planned.
     ///

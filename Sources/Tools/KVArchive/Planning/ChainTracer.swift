@@ -1,8 +1,9 @@
 import DequeModule
 
-/// Follows the links of listed rounds in bounded memory, to find out how far the log continues each backup.
+/// Finds how far past each backup the uploaded log reaches without a gap, in bounded memory.
 ///
-/// A chain forks if two directors overlap, or if the answer to a mark's write is lost. Every branch is valid.
+/// Each round of uploads ends with a *mark*, an object that names the previous round (docs/formats/archive.md). This
+/// chain forks if two directors overlap, or if a mark was stored but the reply was lost. Every branch is valid.
 struct ChainTracer {
     /// How many recent rounds are remembered.
     ///
