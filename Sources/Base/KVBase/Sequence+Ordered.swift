@@ -6,7 +6,6 @@
 
 extension Sequence {
     /// Returns the same elements as `sorted(by:)`: equal elements keep their order.
-    @inlinable
     package func ordered(by precedes: (Element, Element) -> Bool) -> [Element] {
         var elements = Array(self)
         guard elements.count > 1 else { return elements }
@@ -18,14 +17,13 @@ extension Sequence {
         return elements
     }
 
-    @inlinable
     package func ordered() -> [Element] where Element: Comparable { ordered(by: <) }
 }
 
 /// Sorts the positions of the elements, and then moves each element to its sorted position.
 ///
 /// The attributes below prevent the optimizer from copying this function into other modules.
-@usableFromInline @inline(never) @_semantics("optimize.no.crossmodule")
+@inline(never) @export(interface)
 func sortPositions(count: Int, by precedes: (Int, Int) -> Bool, swap: (Int, Int) -> Void) {
     withUnsafeTemporaryAllocation(of: Int.self, capacity: count) { buffer in
         // `sources[place]` is the position of the element that belongs at `place`.

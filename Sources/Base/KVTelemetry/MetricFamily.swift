@@ -40,6 +40,7 @@ struct MetricFamily {
     func instrument(_ values: [String]) -> Instrument? { instruments[values] }
 
     /// Adds an instrument whose label values are new.
+    @export(interface)
     mutating func add(_ instrument: Instrument, _ values: [String]) {
         let labels = zip(metric.labels, values).map { "\($0.rawValue)=\"\(escaped($1, quotes: true))\"" }
         let one = Series(instrument: instrument, values: values, labels: Array(labels.joined(separator: ",").utf8))

@@ -2,6 +2,7 @@ import KVBase
 import KVRequests
 
 extension Call {
+    @export(interface)
     func dispatch() throws {
         switch command {
         case .hset, .hmset: try setFields()

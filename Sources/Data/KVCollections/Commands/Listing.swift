@@ -33,6 +33,7 @@ extension Call {
     }
 
     /// Writes elements until the listing ends or this part of the reply is full.
+    @export(interface)
     func emit(_ listing: Listing, of collection: StoredCollection) throws {
         var listing = listing
         let partBytes = workspace.context.partBytes

@@ -8,6 +8,7 @@ extension StoredCollection {
     private static let attemptsMax = 1_000
 
     /// Adds an element to a collection of any type; a list appends it.
+    @export(interface)
     func add(_ element: Element) throws {
         switch type {
         case .hash: try setField(element.member, to: element.value, expiresAt: element.expiresAt)

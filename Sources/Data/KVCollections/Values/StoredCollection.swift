@@ -127,6 +127,7 @@ final class StoredCollection {
     }
 
     /// Stores the collection's row in the workspace, if the collection has changed.
+    @export(interface)
     func save() throws {
         guard isChanged else { return }
         let (workspace, row) = (space.workspace, try row())

@@ -94,6 +94,7 @@ package struct Request {
     /// - Throws: `truncated`, `badVarint` or `invalid`. A request is invalid if it has an unknown operation, flag,
     ///   condition, expiry or rule, an oversized key or value, or trailing bytes. Unless `origin` is `logged`, a wrong
     ///   slot or an internal operation is also invalid.
+    @export(interface)
     package init(_ bytes: UnsafeRawBufferPointer, from origin: Origin = .submitted) throws(DecodingError) {
         var reader = ByteReader(bytes)
         let number = try reader.readByte()

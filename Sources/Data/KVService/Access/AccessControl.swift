@@ -15,6 +15,7 @@ package final class AccessControl: Sendable {
         /// The selectors that have been compiled so far, by user name.
         var permits: [String: Permit] = [:]
 
+        @export(interface)
         mutating func principal(_ name: String) -> Principal? {
             guard let user = access.users[name] else { return nil }
             guard user.hasSelectors, !user.isAdministrator else { return Principal(name, user) }

@@ -34,6 +34,7 @@ package struct AccessState: Sendable, Equatable {
     }
 
     /// Applies one command deterministically.
+    @export(interface)
     package mutating func apply(_ command: AccessCommand) -> Outcome {
         var next = self
         next.revision += 1

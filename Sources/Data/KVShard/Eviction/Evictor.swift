@@ -56,6 +56,7 @@ package final class Evictor: @unchecked Sendable {
         initialShardCount = shardCount
     }
 
+    @export(interface)
     package func run(_ round: Round) -> Outcome {
         follow(round.shards)
         follow(round.rules)

@@ -19,6 +19,7 @@ package struct ExpirySweep {
         /// As an input, whether to look for rows that expire soon; as an output, whether the round found none.
         var isClearAhead = false
 
+        @export(interface)
         package mutating func run(workMax: Int = Self.workMax) {
             var (forward, backward) = (workMax, workMax)
             for index in sweepers.indices {

@@ -4,6 +4,7 @@ extension Tablet {
     /// Flushes the active memtable if it is old, if it records a split, or if its deletions would free much space.
     ///
     /// Call it about once a second. Home scheduler only.
+    @export(interface)
     package func flushIfDue() {
         let now = options.clock.monotonicNanoseconds
         let isAwaited = reviewGarbage(now: now)

@@ -3,6 +3,7 @@ import Synchronization
 
 extension Tablet {
     /// Starts any background work that is due; thread-safe, and cheap if there is none.
+    @export(interface)
     func scheduleWork() {
         let now = options.clock.monotonicNanoseconds
         var startsFlush = false
@@ -116,6 +117,7 @@ extension Tablet {
     /// Retries failed jobs, continues cleaning, removes obsolete files and returns freed memory to the system.
     ///
     /// Call it about once a second, from any thread.
+    @export(interface)
     package func maintain() {
         scheduleWork()
         options.shared.memory.trimArenas(options.clock.monotonicNanoseconds)
@@ -194,6 +196,7 @@ extension Tablet {
     }
 
     /// Changes the state and notifies the observer, unless the current state is more severe.
+    @export(interface)
     func enter(_ next: TabletState) {
         let isNew = background.withLock { state -> Bool in
             guard state.state != next, next.severity >= state.state.severity || state.state.isPassing else {

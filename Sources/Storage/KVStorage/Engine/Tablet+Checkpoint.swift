@@ -63,6 +63,7 @@ extension Tablet {
         }
     }
 
+    @export(interface)
     private func writeCheckpoint(
         _ flushed: FlushedState,
         _ directory: String,

@@ -87,6 +87,7 @@ extension Tablet {
         }
     }
 
+    @export(interface)
     private func insert(_ batch: StagedBatch, mark: TabletMark) {
         let firstSequence = visible.load(ordering: .relaxed) + 1
         var sequence = firstSequence
@@ -138,6 +139,7 @@ extension Tablet {
     ///
     /// Home scheduler only.
     /// - Throws: `memtablesFull`.
+    @export(interface)
     func seal(room: Int) throws(StorageError) {
         let size = active.isOftenOverwritten ? options.largeMemtableBytes : options.memtableBytes
         let capacity = max(TabletOptions.memtableCapacity(sealedAt: size), room + 4096)

@@ -10,6 +10,7 @@ package final class TabletIterator: @unchecked Sendable {
     private let snapshot: Snapshot?
     private let tablet: Tablet
 
+    @export(interface)
     init(
         _ view: ReadView,
         of tablet: Tablet,
@@ -102,6 +103,7 @@ package final class TabletIterator: @unchecked Sendable {
     }
 
     /// Moves to the first key at or after `key`.
+    @export(interface)
     package func seek(_ key: UnsafeRawBufferPointer) throws(StorageError) {
         do throws(StorageError) { try cursor.seek(ByteView(key)) } catch { throw noted(error) }
     }

@@ -40,6 +40,7 @@ extension Tablet {
     /// Applies a recovered batch.
     ///
     /// Call this only from `TabletLogProvider.openLog`, when no background job is running.
+    @export(interface)
     package func replay(_ batch: StagedBatch, mark: TabletMark) throws(StorageError) {
         if !active.fits(bytes: batch.memtableBytes) || active.used >= options.memtableBytes {
             try sealWhileRecovering(room: batch.memtableBytes)

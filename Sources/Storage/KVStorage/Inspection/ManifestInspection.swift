@@ -56,6 +56,7 @@ package enum ManifestInspection {
     }
 
     /// Reads CURRENT and the manifest it names.
+    @export(interface)
     package static func read(_ fileSystem: any FileSystem, _ directory: String) -> ManifestReport {
         var report = ManifestReport()
         let currentPath = directory + "/" + ManifestStore.currentName

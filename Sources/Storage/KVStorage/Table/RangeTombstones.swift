@@ -51,6 +51,7 @@ final class RangeTombstoneSet: Sendable {
         return low
     }
 
+    @export(interface)
     private static func fragment(_ tombstones: [RangeTombstone]) -> [Fragment] {
         guard !tombstones.isEmpty else { return [] }
         var edges: [[UInt8]] = []

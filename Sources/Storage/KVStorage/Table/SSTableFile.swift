@@ -47,6 +47,7 @@ final class SSTableFile: Sendable {
         return try openNow()
     }
 
+    @export(interface)
     private func openNow() throws(StorageError) -> SSTableReader {
         let file: any File
         do throws(FileError) { file = try environment.fileSystem.open(path, .read) } catch {
