@@ -7,7 +7,7 @@ TEST_PROGRAMS = $(PRODUCTS) kvcrash kvchaos kvquickstart kvwatchexamples
 .DEFAULT_GOAL := help
 # Builds would wait for each other's lock, and tests would disturb each other.
 .NOTPARALLEL:
-.PHONY: bench dist check-deploy help run run-single run-sharded test check build build-tests demo clean setup setup-run
+.PHONY: bench dist check-deploy help run run-single run-sharded test check build build-test-programs build-tests demo clean setup setup-run
 
 help:
 	@echo 'make run            Build and run three nodes on this machine. Ctrl-C stops them; the data stays.'
@@ -54,6 +54,9 @@ PROGRAMS_OF_EndToEndTests := $(filter-out kvcrash,$(TEST_PROGRAMS))
 TEST_PROGRAMS = $(PROGRAMS_OF_$(SUITE))
 build-tests: export KV_TESTS = $(SUITE)
 endif
+
+build-test-programs: setup
+	@scripts/build-debug $(TEST_PROGRAMS)
 
 # Without these clients, the tests that need them are skipped.
 build-tests: setup

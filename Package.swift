@@ -611,26 +611,26 @@ let needed: Set<String> = {
 
 // MARK: Compiler settings
 
-/// Tests compute with these modules for minutes, so debug builds optimize them too, and keep their assertions.
-let computing: Set<String> = [
-    "KVBase", "KVEnvironment", "KVLog", "KVStorage", "KVRaft", "KVController", "KVRequests", "KVService", "KVShard",
-    "KVTransport", "KVReplication", "KVNode",
-    "KVCollections", "KVPlacement", "KVScript", "KVStandalone", "KVSimulation", "KVLinearizability",
-    "KVClusterSimulation", "KVEtcd",
-    "KVRedisFormat",
-]
-
 /// These modules are on no hot path, so they are optimized for size.
-let small: Set<String> = ["kvctl", "KVBackup", "KVRestore"]
+let small: Set<String> = ["kvctl", "KVArchive", "KVBackup", "KVObjectStore", "KVRestore", "KVSetup"]
 
-/// Release builds may inline and specialize all code of these modules in the modules that import them.
+/// Other modules may inline and specialize all code of these modules.
 ///
 /// Other modes leave out most `package` declarations. The libraries cannot use this mode: the compiler fails on their
 /// hidden C modules.
+///
+/// An importer optimizes every function that it can reach again, even if it inlines none of them. Mark the entry point
+/// of a large body of code with `@export(interface)`, which hides that body from importers.
 let inlined: Set<String> = [
     "KVBase", "KVStorage", "KVRaft", "KVRequests", "KVService", "KVCollections", "KVShard", "KVTransport",
     "KVTelemetry", "KVJSON",
 ]
+
+/// Tests compute with these modules for minutes, so debug builds optimize them too, and keep their assertions.
+let computing = inlined.union([
+    "KVEnvironment", "KVLog", "KVController", "KVReplication", "KVNode", "KVPlacement", "KVScript", "KVStandalone",
+    "KVSimulation", "KVLinearizability", "KVClusterSimulation", "KVEtcd", "KVRedisFormat",
+])
 
 func swiftSettings(of module: Module) -> [SwiftSetting] {
     var settings: [SwiftSetting] = [
@@ -640,11 +640,13 @@ func swiftSettings(of module: Module) -> [SwiftSetting] {
     settings.insert(.treatAllWarnings(as: .error), at: 0)
     // scripts/lib/swift-build gives the reason.
     settings.append(.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)))
-    let inlining = inlined.contains(module.name) ? "-enable-cmo-everything" : "-cross-module-optimization"
-    settings.append(.unsafeFlags([inlining], .when(configuration: .release)))
     if fuzzes { settings.append(.unsafeFlags(["-sanitize=fuzzer,address"])) }
+    let inlining = inlined.contains(module.name) ? ["-enable-cmo-everything"] : []
+    let releaseInlining = inlining.isEmpty ? ["-cross-module-optimization"] : inlining
+    settings.append(.unsafeFlags(releaseInlining, .when(configuration: .release)))
+    // CI packages the debug build. With the same inlining, it meets the same duplicate symbols as `make dist`.
     if computing.contains(module.name), Context.environment["KV_UNOPTIMIZED"] == nil {
-        settings.append(.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug)))
+        settings.append(.unsafeFlags(["-O", "-assert-config", "Debug"] + inlining, .when(configuration: .debug)))
     }
     if module.kind == .test, let path = Context.environment["KV_INDEX_STORE"] {
         settings.append(.unsafeFlags(["-index-store-path", path, "-index-ignore-system-modules"]))
@@ -653,10 +655,8 @@ func swiftSettings(of module: Module) -> [SwiftSetting] {
     return settings
 }
 
-/// In that mode, several modules export the same specializations of the standard library, and any copy will do.
-let linkerSettings: [LinkerSetting] = [
-    .unsafeFlags(["-Xlinker", "--allow-multiple-definition"], .when(configuration: .release))
-]
+/// Several inlined modules export the same specializations of the standard library, and any copy will do.
+let linkerSettings: [LinkerSetting] = [.unsafeFlags(["-Xlinker", "--allow-multiple-definition"])]
 
 // MARK: The package
 
@@ -689,7 +689,14 @@ let targets: [Target] = (modules + extras).filter { needed.contains($0.name) }.m
             swiftSettings: settings,
             linkerSettings: linkerSettings
         )
-    case .test: .testTarget(name: name, dependencies: imports, path: path, swiftSettings: settings)
+    case .test:
+        .testTarget(
+            name: name,
+            dependencies: imports,
+            path: path,
+            swiftSettings: settings,
+            linkerSettings: linkerSettings
+        )
     }
 }
 
