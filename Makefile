@@ -67,7 +67,7 @@ build-tests: setup
 # The filter goes through the environment, because test names contain quotes.
 test: export KV_TEST_FILTER = $(value F)
 test: build-tests
-	@exec scripts/test --filter "$$KV_TEST_FILTER" $(if $(ALL),--all) $(if $(LONG),--long)
+	@exec scripts/test --filter "$$KV_TEST_FILTER" $(if $(ALL),--all) $(if $(LONG),--long) $(if $(M)$(value F)$(ALL)$(LONG),,--reuse)
 
 check:
 	@git ls-files -z '*.swift' | grep -zv '/Generated/' | xargs -0 swift format lint --strict

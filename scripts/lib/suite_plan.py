@@ -6,6 +6,7 @@ import dataclasses
 import os
 
 END_TO_END = "EndToEndTests"
+SIMULATION = "simulation"
 # These tests compute for minutes. They would take all threads from tests that wait for sockets in the same process.
 COMPUTING = {
     "CrashTests", "FuzzTests", "KVBenchTests", "KVCollectionsTests", "KVPlacementTests", "KVRaftTests",
@@ -70,7 +71,7 @@ def lanes(tests: list[str], clusters: int) -> list[Lane]:
     end_to_end = [Part("end to end", name, suites[name]) for name in sorted(suites, key=lambda one: -len(suites[one]))]
     unit_parts = [Part("unit", "protocols, nodes and tools", units, NARROW)] if units else []
     environment = REPEATABLE | fast_allocator()
-    computing_parts = [Part("simulation", "storage, Raft and whole clusters", computing, environment, True)]
+    computing_parts = [Part(SIMULATION, "storage, Raft and whole clusters", computing, environment, True)]
     # Unit tests take any free port, and so would take those of a node that an end-to-end test has stopped.
     together = Lane([part for part in end_to_end if part.name != ALONE], clusters, tuple(unit_parts))
     alone = Lane([part for part in end_to_end if part.name == ALONE], 1, (*unit_parts, *together.parts))
