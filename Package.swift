@@ -620,7 +620,8 @@ let small: Set<String> = ["kvctl", "KVArchive", "KVBackup", "KVObjectStore", "KV
 /// hidden C modules.
 ///
 /// An importer optimizes every function that it can reach again, even if it inlines none of them. Mark the entry point
-/// of a large body of code with `@export(interface)`, which hides that body from importers.
+/// of a large body of code with `@export(interface)`, which hides that body from importers. Never mark generic code,
+/// such as a method of a generic type: importers could no longer specialize it.
 let inlined: Set<String> = [
     "KVBase", "KVStorage", "KVRaft", "KVRequests", "KVService", "KVCollections", "KVShard", "KVTransport",
     "KVTelemetry", "KVJSON",

@@ -83,7 +83,6 @@ extension ShardStateMachine {
     /// Runs a compound request and returns its reply.
     ///
     /// If rows must first be read from disk, the method stages nothing and returns nil.
-    @export(interface)
     func perform(_ request: Request) throws(ApplyError) -> StagedReply? {
         switch request.body {
         case .inSession(let stamp, let bytes): return try perform(decoded(bytes), in: stamp)
@@ -144,7 +143,6 @@ extension ShardStateMachine {
     }
 
     /// Runs a request on keys whose rows are all in memory.
-    @export(interface)
     func performOnKeys(_ request: Request) throws(ApplyError) -> StagedReply {
         switch request.body {
         case .transaction(let bytes):

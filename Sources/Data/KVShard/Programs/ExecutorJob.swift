@@ -17,7 +17,6 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     }
 
     /// Runs the request; after a failure, none of its writes remain.
-    @export(interface)
     package func run(_ bytes: UnsafeRawBufferPointer) -> Result<OwnedReply, ServiceError> {
         trial.beginJob()
         var answer = Result<OwnedReply, ServiceError>.failure(Self.undecodable)
