@@ -223,7 +223,7 @@ package final class SegmentPreparer: Sendable {
             offset += UInt64(count)
         }
         // Truncate the padding that direct writes may have added. Truncating also switches the file back to buffered
-        // I/O, because not every log uses direct I/O.
+        // I/O. That is needed because the log that gets this file may not use direct I/O.
         try file.truncate(to: segmentBytes)
         try file.synchronize()
         try fileSystem.synchronizeDirectory(directory)

@@ -207,7 +207,8 @@ final class ChangeServer: @unchecked Sendable {
     /// Fails the queries that wait for these shards.
     private func failRound(of shards: [ShardID], _ error: ServiceError) {
         guard error != .shardsChanged else { return }
-        // This also stops polling the groups. The next query that waits restarts the polling.
+        // If the change stream is off, end all watches, which also stops polling the groups. The next query that waits
+        // restarts the polling.
         guard error.code != .changesOff else { return endWatches(with: error) }
         let lost = Set(shards)
         let failed = changeFeed.sortedQueries.filter { $0.shards.contains(where: lost.contains) && $0.wake() }

@@ -26,7 +26,7 @@ package struct KeyCounts: Sendable, Equatable {
 /// Writes continue during a pass, so the result is an estimate. A pass skips shards that have not changed, and a group
 /// that never stored a collection is not read at all.
 package struct TypeCensus: Sendable {
-    /// How many more rows and bytes the current round may read.
+    /// How many more rows and bytes one call of `afterRound` may read.
     package struct Budget {
         var rows: Int
         var bytes: Int

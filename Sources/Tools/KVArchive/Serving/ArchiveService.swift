@@ -41,7 +41,9 @@ package final class ArchiveService: BackupScheduling {
         }
     }
 
-    /// Directs whenever this node leads group 0, and passes on the alarm's text, until the task is cancelled.
+    /// Directs the scheduled backups whenever this node leads group 0, until the task is cancelled.
+    ///
+    /// Calls `alarm` when the text of the backup alarm changes, with nil if the alarm has ended.
     package func run(alarm: @escaping @Sendable (String?) -> Void) async {
         await withDiscardingTaskGroup { tasks in
             tasks.addTask(executorPreference: executor) { [self] in
