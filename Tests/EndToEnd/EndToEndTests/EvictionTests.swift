@@ -39,7 +39,7 @@ extension EndToEnd {
                 let volatile = ["CONFIG", "SET", "maxmemory-policy-db1", "volatile-lru"]
                 #expect(try cluster.askUntilServed(survivor, volatile) == .ok)
                 var (number, answer) = (0, RESPConnection.Answer.ok)
-                _ = try Poll.until(30) {
+                _ = try Poll.eagerly(30) {
                     number += 1
                     answer = try resumed.ask("SET", "lasting-\(number)", Self.value)
                     return answer.description.hasPrefix("-OOM ")

@@ -104,7 +104,7 @@ extension EndToEnd {
                 var step = 0
                 let follower = try cluster.follow(redis.address)
                 defer { follower.kill() }
-                let isFollowing = try Poll.until(60) {
+                let isFollowing = try Poll.eagerly(60) {
                     try redis.client.change(&step)
                     return follower.text.contains("following changes") || !follower.process.isRunning
                 }

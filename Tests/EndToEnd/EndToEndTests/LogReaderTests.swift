@@ -24,7 +24,7 @@ extension EndToEnd {
                 let batch = Array(
                     (String(repeating: request + "\r\n", count: 199) + request + "Connection: close\r\n\r\n").utf8
                 )
-                let isDropping = try Poll.until(60) {
+                let isDropping = try Poll.eagerly(60) {
                     let socket = try Socket(port: node.http)
                     try socket.send(batch)
                     let answers = String(decoding: try socket.readToEnd(), as: UTF8.self)

@@ -58,7 +58,7 @@ extension EndToEnd {
                 let connection = try RESPConnection(port: node.resp, within: 60)
                 let keys = (0..<500).map { "counter\($0)" }
                 var round: Int64 = 0
-                let hasSecondLoopWorked = try Poll.until(60) {
+                let hasSecondLoopWorked = try Poll.eagerly(60) {
                     round += 1
                     let counted = try pipeline(keys.map { ["INCR", $0] }, connection)
                     try #require(counted.allSatisfy { $0 == .number(round) })

@@ -244,7 +244,7 @@ extension EndToEnd {
                     // Each client requests 500 MB of replies, or as much as it can send.
                     for socket in sockets { try? socket.send(burst) }
                     var most = try cluster.reading(1).residentBytes
-                    let isOver = try Poll.until(20) {
+                    let isOver = try Poll.eagerly(20) {
                         most = max(most, try cluster.reading(1).residentBytes)
                         return try cluster.reading(1).descriptors <= before.descriptors
                     }
