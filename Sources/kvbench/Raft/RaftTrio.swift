@@ -15,6 +15,32 @@ struct RaftTrio {
         var appliedCommands: UInt64 = 0
         var digest: UInt64 = 0
         var outbox: [Message] = []
+
+        mutating func write(_ effects: Effects) {
+            if let first = effects.entries.first?.index {
+                log.removeLast(Int(truncatedIndex + LogIndex(log.count) + 1 - first))
+                log += effects.entries
+            }
+            if effects.ticket > 0 { core.persisted(ticket: effects.ticket) }
+        }
+
+        mutating func apply(_ entries: [Entry]) {
+            guard let last = entries.last else { return }
+            for entry in entries where entry.kind == .commands {
+                appliedCommands += 1
+                digest = digest &* 31 &+ UInt64(entry.checksum) &+ entry.index
+            }
+            core.applied(through: last.index)
+            truncateLog()
+        }
+
+        private mutating func truncateLog() {
+            guard core.applied > truncatedIndex + RaftTrio.truncateEvery + RaftTrio.kept else { return }
+            let last = core.applied - RaftTrio.kept
+            core.truncateLog(through: last)
+            log.removeFirst(Int(last - truncatedIndex))
+            truncatedIndex = last
+        }
     }
 
     /// The number of applied entries that a truncation keeps.
@@ -87,41 +113,13 @@ struct RaftTrio {
         swap(&effects, &hosts[index].effects)
         defer { swap(&effects, &hosts[index].effects) }
         while hosts[index].core.takeEffects(into: &effects) {
-            write(effects, &hosts[index])
+            hosts[index].write(effects)
             hosts[index].outbox += effects.messagesNow
             hosts[index].outbox += effects.messagesAfterPersist
             guard effects.snapshotsToSend.isEmpty, effects.entriesNeeded.isEmpty else {
                 throw BenchmarkError("a replica fell behind the retained log")
             }
-            if let last = effects.entriesToApply.last {
-                apply(effects.entriesToApply, to: &hosts[index])
-                hosts[index].core.applied(through: last.index)
-                truncateLog(&hosts[index])
-            }
+            hosts[index].apply(effects.entriesToApply)
         }
-    }
-
-    private func write(_ effects: Effects, _ host: inout Host) {
-        if let first = effects.entries.first?.index {
-            let count = host.truncatedIndex + LogIndex(host.log.count) + 1 - first
-            host.log.removeLast(Int(count))
-            host.log += effects.entries
-        }
-        if effects.ticket > 0 { host.core.persisted(ticket: effects.ticket) }
-    }
-
-    private func apply(_ entries: [Entry], to host: inout Host) {
-        for entry in entries where entry.kind == .commands {
-            host.appliedCommands += 1
-            host.digest = host.digest &* 31 &+ UInt64(entry.checksum) &+ entry.index
-        }
-    }
-
-    private func truncateLog(_ host: inout Host) {
-        let applied = host.core.applied
-        guard applied > host.truncatedIndex + Self.truncateEvery + Self.kept else { return }
-        host.core.truncateLog(through: applied - Self.kept)
-        host.log.removeFirst(Int(applied - Self.kept - host.truncatedIndex))
-        host.truncatedIndex = applied - Self.kept
     }
 }
