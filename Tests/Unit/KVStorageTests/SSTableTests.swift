@@ -300,6 +300,16 @@ struct BlockPipelineTests {
         func submit(_ job: @escaping @Sendable () -> Void) {}
     }
 
+    /// Only some values are compressible, and two exceed the pipeline's queue limit.
+    private static let values: [[UInt8]] = {
+        let random = SeededRandomness(seed: 5)
+        return (0..<12_000).map { (number: Int) -> [UInt8] in
+            let isNoise = number % 5000 < 900
+            let count = number % 5000 == 4000 ? 600_000 : number % 300
+            return (0..<count).map { isNoise ? UInt8(truncatingIfNeeded: random.next()) : UInt8($0 & 7) }
+        }
+    }()
+
     private static func table(_ codec: BlockCodec, helpers: (any WorkerPool)?) throws -> [UInt8] {
         let disk = SimulatedFileSystem(seed: 1)
         let settings = SSTableBuilder.Settings(
@@ -314,13 +324,8 @@ struct BlockPipelineTests {
             job: 9
         )
         let builder = try SSTableBuilder(try disk.open("a.sst", .createNew), settings, Compressor(), helpers: helpers)
-        let random = SeededRandomness(seed: 5)
-        for number in 0..<12_000 {
+        for (number, value) in values.enumerated() {
             let key = Array("key:\(100_000 + number)".utf8)
-            // Only some values are compressible, and two exceed the pipeline's queue limit.
-            let isNoise = number % 5000 < 900
-            let count = number % 5000 == 4000 ? 600_000 : number % 300
-            let value = (0..<count).map { isNoise ? UInt8(truncatingIfNeeded: random.next()) : UInt8($0 & 7) }
             try key.withView { (key) throws(StorageError) in
                 try value.withView { (value) throws(StorageError) in
                     try builder.add(key, EntryTag.make(UInt64(number + 1), WriteKind.put), value)
