@@ -1,5 +1,6 @@
 import KVBase
 import KVRaft
+import KVTestSupport
 import Testing
 
 /// Runs groups under message faults, crashes, slow disks, log truncation, snapshots and membership changes.
@@ -60,7 +61,7 @@ struct ChaosTests {
 
     @Test(arguments: brokenInvariants)
     func `a planted bug is found by its invariant`(_ bug: PlantedBugs, _ invariant: ChaosViolation.Invariant) throws {
-        for start: UInt64 in [0, 10_000, 20_000] {
+        for start: UInt64 in TestSet.thorough.cases(0, 10_000, 20_000) {
             let violation = #expect(throws: ChaosViolation.self, "from seed \(start)") {
                 for seed in start..<(start + 3_000) {
                     var chaos = try Chaos(seed: seed, changesMembership: false, plantedBugs: bug)
