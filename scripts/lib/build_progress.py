@@ -17,17 +17,17 @@ HARMLESS = re.compile(r"warning: 'swift-[\w-]+': found \d+ file\(s\) which are u
 C_FILES_PER_LINE = 100
 
 
-def count_modules(configuration):
-    """The number of Swift modules that the programs need, or None if the build plan cannot be read."""
+def count_modules(configuration, target):
+    """The number of Swift modules that the target needs, or None if the build plan cannot be read."""
     try:
         plan = json.loads(next(BUILD.glob(f"*/{configuration}/description.json")).read_text())
         swift = {command["moduleName"] for command in plan["swiftCommands"].values()}
-        return len(swift.intersection(plan["targetDependencyMap"]["Programs"]))
+        return len(swift.intersection(plan["targetDependencyMap"][target]))
     except (StopIteration, OSError, ValueError, KeyError):
         return None
 
 
-def report(lines, configuration, programs):
+def report(lines, configuration, target, programs):
     started = time.monotonic()
 
     def say(text):
@@ -52,10 +52,10 @@ def report(lines, configuration, programs):
                 c_files += 1
                 if c_files % C_FILES_PER_LINE == 0:
                     say(f"compiled {c_files} C and C++ files (mostly BoringSSL, for TLS)")
-            elif action == "Compiling" and subject not in modules and subject != "Programs":
+            elif action == "Compiling" and subject not in modules and subject != target:
                 modules.add(subject)
                 # Only the first build is known to compile every module.
-                total = total or (is_first and count_modules(configuration))
+                total = total or (is_first and count_modules(configuration, target))
                 say(f"compiled module {len(modules)} of {total}: {subject}" if total else f"compiled {subject}")
         elif line.startswith(("Build of target", "Build of product")):
             say("done")
@@ -66,6 +66,6 @@ def report(lines, configuration, programs):
 if __name__ == "__main__":
     sys.stdin.reconfigure(errors="replace")
     try:
-        report(sys.stdin, sys.argv[1], sys.argv[2:])
+        report(sys.stdin, sys.argv[1], sys.argv[2], sys.argv[3:])
     except KeyboardInterrupt:
         sys.exit(130)
