@@ -5,7 +5,6 @@ import contextlib
 import os
 import re
 import resource
-import signal
 import subprocess
 import sys
 import tempfile
@@ -14,6 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from check_steps import ROOT, CheckError, UnsupportedError, need, run
+from stop_signals import exit_on_stop_signals
 
 DOCKER = ROOT / "deploy/docker"
 NETWORK = "kv"
@@ -106,8 +106,7 @@ def in_namespaces(options: argparse.Namespace, check: Callable[[Podman], None]) 
         run(*UNSHARE, "true")
     except CheckError as error:
         raise UnsupportedError(f"this machine does not allow namespaces: {error}") from error
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda received, _: sys.exit(128 + received))
+    exit_on_stop_signals()
     # Podman limits the length of its paths, so $TMPDIR is not used.
     with tempfile.TemporaryDirectory(prefix="kv-image-", dir="/tmp") as work:
         # The shell is process 1, which must collect the daemons that Podman leaves behind.

@@ -8,11 +8,11 @@ answers the client's next write.
 
 import concurrent.futures
 import re
-import signal
 import socket
 import sys
 
 from local_cluster import LocalCluster
+from stop_signals import exit_on_stop_signals
 
 GREETING = re.compile(rb"\$\d+\r\nsync-client:(\d+)\r\n")
 KEY = re.compile(rb"sync-key:\d+:\d+;")
@@ -47,7 +47,7 @@ def write(port: int, client: int, count: int) -> int:
 
 def main() -> None:
     nodes, clients, writes = map(int, sys.argv[2:])
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    exit_on_stop_signals()
     cluster = LocalCluster(sys.argv[1])
     cluster.define(nodes, "auto", {"log.segment_bytes": "1MiB"})
     try:

@@ -3,7 +3,6 @@
 import http.client
 import os
 import shutil
-import signal
 import subprocess
 import sys
 import tempfile
@@ -18,12 +17,12 @@ from benchmark.results import Results
 from benchmark.testbed import Testbed
 from local_cluster import ROOT, ClusterError, find_program
 from process_usage import raise_file_limit
+from stop_signals import exit_on_stop_signals
 
 # Next to the build, because /tmp may be in memory, where a sync costs nothing.
 SCRATCH = ROOT / ".build"
 PACKAGES = {"redis-server": "redis-server", "redis-benchmark": "redis-tools", "etcd": "etcd-server", "wrk": "wrk",
             "db_bench": "rocksdb-tools"}
-STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 FAILURES = (ClusterError, OSError, subprocess.SubprocessError, http.client.HTTPException)
 
 
@@ -90,15 +89,7 @@ def keep_logs(folder: Path) -> str:
 
 def run_program(main: Callable[[], int]) -> None:
     """Exits with the code of `main`. A signal unwinds the stack, which stops the servers and removes their data."""
-
-    def stop(number: int, _: object) -> None:
-        # A second signal must not interrupt the cleanup.
-        for other in STOP_SIGNALS:
-            signal.signal(other, signal.SIG_IGN)
-        sys.exit(128 + number)
-
-    for number in STOP_SIGNALS:
-        signal.signal(number, stop)
+    exit_on_stop_signals()
     try:
         sys.exit(main())
     except FAILURES as error:
