@@ -33,13 +33,12 @@ class Console:
 
     def run(self, check):
         """Runs a check, which also fails if a console's page had an error, broke its policy or called another origin."""
+        # Not in a `finally`: after a stop signal, Playwright's calls never return.
+        while self.contexts:
+            self.contexts.pop().close()
         self.faults.clear()
-        try:
-            check(self)
-            assert not self.faults, self.faults
-        finally:
-            while self.contexts:
-                self.contexts.pop().close()
+        check(self)
+        assert not self.faults, self.faults
 
     def blank_page(self, **options):
         context = self.browser.new_context(**options)

@@ -1,11 +1,10 @@
 """Tests of stop_signals, each in a process of its own."""
 
 import pathlib
+import signal
 import subprocess
 import sys
 import unittest
-
-from stop_signals import STOP_SIGNALS
 
 SCRIPT = """
 import signal, stop_signals
@@ -30,11 +29,15 @@ def run(name, hangup="SIG_DFL", cleanup="pass"):
 
 class StopSignals(unittest.TestCase):
     def test_each_signal_runs_the_cleanup(self):
-        for number in STOP_SIGNALS:
-            self.assertEqual(run(number.name), (128 + number, "cleaned up\n"))
+        for name, code in (("SIGINT", -signal.SIGINT), ("SIGTERM", 143), ("SIGHUP", 129)):
+            self.assertEqual(run(name), (code, "cleaned up\n"))
 
     def test_a_second_signal_does_not_interrupt_the_cleanup(self):
         self.assertEqual(run("SIGTERM", cleanup="signal.raise_signal(signal.SIGINT)"), (143, "cleaned up\n"))
+
+    def test_a_signal_after_the_grace_period_interrupts_the_cleanup(self):
+        cleanup = "stop_signals.GRACE_SECONDS = 0; signal.raise_signal(signal.SIGHUP)"
+        self.assertEqual(run("SIGTERM", cleanup=cleanup), (129, ""))
 
     def test_a_script_under_nohup_survives_a_hangup(self):
         self.assertEqual(run("SIGHUP", hangup="SIG_IGN"), (0, "went on\ncleaned up\n"))
