@@ -109,11 +109,11 @@ class Importer:
         self.name = "imported keys"
         self.count = 0
         self._cluster = cluster
-        self._records_min = records_min
+        self.records_min = records_min
 
     def run(self, stop: threading.Event) -> None:
         """Imports until `stop` is set and this run has written its minimum of records."""
-        count_min = self.count + self._records_min
+        first = self.count
         command = [find_program("kvctl"), "import", "-", "--format", "tsv", "--in-flight", "16"]
         environment = self._cluster.client_environment()
         with tempfile.TemporaryFile() as log:
@@ -122,7 +122,7 @@ class Importer:
             try:
                 # If the import ends early, its exit code and log give the reason.
                 with contextlib.suppress(BrokenPipeError), process.stdin as pipe:
-                    while not stop.is_set() or self.count < count_min:
+                    while not stop.is_set() or self.count - first < self.records_min:
                         numbers = range(self.count, self.count + BATCH_RECORDS)
                         # An import that hangs would block this write forever.
                         watchdog = threading.Timer(WAIT_SECONDS_MAX, process.kill)
@@ -159,7 +159,8 @@ class Load:
 
     def __init__(self, cluster: LocalCluster, records_min: int) -> None:
         self._writers = [TypeWriter(cluster, one, index) for index, one in enumerate(supported_types(cluster))]
-        self._clients: list[Importer | TypeWriter] = [Importer(cluster, records_min), *self._writers]
+        self._importer = Importer(cluster, records_min)
+        self._clients: list[Importer | TypeWriter] = [self._importer, *self._writers]
 
     @property
     def type_names(self) -> list[str]:
@@ -168,7 +169,7 @@ class Load:
     @property
     def summary(self) -> str:
         writes = sum(writer.count for writer in self._writers)
-        return f"{self._clients[0].count} imported keys and {writes} other acknowledged writes"
+        return f"{self._importer.count} imported keys and {writes} other acknowledged writes"
 
     @contextlib.contextmanager
     def running(self) -> Iterator[Callable[[], None]]:
@@ -178,6 +179,10 @@ class Load:
             runs = [threads.submit(client.run, stop) for client in self._clients]
             try:
                 yield lambda: self._wait_for_progress(runs)
+            except BaseException:
+                # A run that has failed or was interrupted should end at once.
+                self._importer.records_min = 0
+                raise
             finally:
                 stop.set()
         for run in runs:
