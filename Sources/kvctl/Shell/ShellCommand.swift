@@ -46,8 +46,7 @@ private struct Shell {
     ///
     /// Returns the exit code of the last failed command; 0 if none failed or the shell is interactive.
     private func run(_ isInteractive: Bool) async throws -> Int32 {
-        let completion = ShellCompletion()
-        var editor = LineEditor(history: ShellHistory()) { completion.candidates(for: $0) }
+        var editor = LineEditor(history: ShellHistory()) { ShellCompletion.candidates(for: $0) }
         var failed = CtlExit.ok.rawValue
         while true {
             let line: String
@@ -138,7 +137,7 @@ enum ShellWords {
 }
 
 /// Tab completion, derived from ArgumentParser's description of the commands.
-struct ShellCompletion {
+enum ShellCompletion {
     /// A command as ArgumentParser describes it.
     private struct Command: Decodable {
         struct Argument: Decodable {
@@ -171,15 +170,11 @@ struct ShellCompletion {
         let command: Command
     }
 
-    private let root: Command?
-
-    init() {
-        // If the help dump cannot be decoded, completion is simply off.
-        root = try? JSONDecoder().decode(Tool.self, from: Data(KVCtl._dumpHelp().utf8)).command
-    }
+    /// Built at the first completion, because describing all commands is slow; nil turns completion off.
+    private static let root = try? JSONDecoder().decode(Tool.self, from: Data(KVCtl._dumpHelp().utf8)).command
 
     /// The completions for the last word of a line.
-    func candidates(for line: String) -> [String] {
+    static func candidates(for line: String) -> [String] {
         guard var command = root else { return [] }
         var words = line.split(separator: " ", omittingEmptySubsequences: false).map(String.init)
         let last = words.popLast() ?? ""
