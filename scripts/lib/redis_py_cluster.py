@@ -16,6 +16,11 @@ def expect(what, found, wanted):
         raise SystemExit(f"{what}: got {found}, expected {wanted}")
 
 
+def scan(client):
+    # SCAN may return a key twice.
+    expect("SCAN", sorted(set(client.scan_iter(match="py-*", count=30))), KEYS)
+
+
 def use(client, value):
     expect("SET", [client.set(key, value) for key in KEYS], [True] * len(KEYS))
     pipeline = client.pipeline()
@@ -24,11 +29,13 @@ def use(client, value):
     expect("a pipeline", pipeline.execute(), [value + 1] * len(KEYS))
     expect("MGET", client.mget_nonatomic(KEYS), [str(value + 1)] * len(KEYS))
     expect("EVAL", {client.eval("return redis.call('DECR', KEYS[1])", 1, key) for key in KEYS}, {value})
-    expect("SCAN", sorted(client.scan_iter(match="py-*", count=30)), KEYS)
+    scan(client)
 
 
 if __name__ == "__main__":
     cluster = RedisCluster(host="127.0.0.1", port=int(sys.argv[1]), decode_responses=True)
     use(cluster, 10)
     subprocess.run(sys.argv[2:], check=True)
+    # No MOVED has corrected the client's map yet.
+    scan(cluster)
     use(cluster, 20)

@@ -58,6 +58,7 @@ package final class RESPShared: Sendable {
         /// The latest status, and the map that follows from it.
         var status: NodeStatus?
         var map: ClusterMap?
+        var scanScope = ScanScope()
     }
 
     let service: any KeyValueService
@@ -312,10 +313,11 @@ package final class RESPShared: Sendable {
     /// Updates the cluster map and the nodes' addresses.
     @discardableResult
     func note(_ status: NodeStatus) -> ClusterMap {
-        let map = ClusterMap(status)
+        let (map, now) = (ClusterMap(status), settings.now())
         state.withLock { state in
             for node in map.nodes { state.addresses[node.id] = node.address }
             (state.status, state.map) = (status, map)
+            state.scanScope.follow(map, now: now)
         }
         return map
     }
@@ -342,12 +344,21 @@ package final class RESPShared: Sendable {
         }
     }
 
-    /// Finds the slots that commands such as KEYS and SCAN cover; nil means all slots.
+    /// Finds the slots that commands such as KEYS and DBSIZE cover; nil means all slots.
     ///
     /// Redis Cluster clients combine the answers of all masters, so each master covers only the slots that it leads.
     func findScope(_ answer: @escaping @Sendable (SlotSet?) -> Void) {
         guard settings.isRedirecting else { return answer(nil) }
         service.status { [self] status in answer(note(status).ownSlots) }
+    }
+
+    /// Finds the slots that a new SCAN of `client` covers; nil means all slots.
+    func findScanScope(of client: ClientInfo, _ answer: @escaping @Sendable (SlotSet?) -> Void) {
+        guard settings.isRedirecting else { return answer(nil) }
+        service.status { [self] status in
+            let map = note(status)
+            answer(state.withLock { $0.scanScope }.slots(map, connectedAt: client.connectedAt))
+        }
     }
 
     package var clientCount: Int { state.withLock { $0.members.count } }

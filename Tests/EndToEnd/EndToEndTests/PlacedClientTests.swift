@@ -155,8 +155,11 @@ extension EndToEnd {
 
                 let source = try #require(group.leader)
                 let target = try #require(cluster.nodes.first { !group.nodes.contains("\($0.id)") })
-                let move = ["group", "move", group.id, "--from", source, "--to", "\(target.id)", "--wait"]
-                let arguments = [script("redis_py_cluster.py"), ports[0], Programs.kvctl] + move
+                // The driver may spread the leaders again after the move.
+                let move = """
+                    "$0" group move \(group.id) --from \(source) --to \(target.id) --wait && "$0" placement status --wait
+                    """
+                let arguments = [script("redis_py_cluster.py"), ports[0], "/bin/sh", "-c", move, Programs.kvctl]
                 try Command.run(python, arguments, environment: cluster.environment, within: 120).successfulText()
             }
         }

@@ -110,7 +110,8 @@ extension EndToEnd {
                 guard case .number(let one) = counts[1], case .number(let two) = counts[2] else {
                     throw Socket.Failure(description: "\(counts)")
                 }
-                #expect(one > 0 && two > 0 && one + two == 64 && counts[3] == .number(0), "\(counts)")
+                #expect(one > 0 && two > 0 && one + two == 64, "\(counts)")
+                #expect([counts[1], counts[2]].contains(counts[3]), "a replica counts its master's keys: \(counts)")
                 guard case .list(let role) = try connections[3]?.ask("ROLE") else { return }
                 #expect(role.first == .text("slave"))
             }

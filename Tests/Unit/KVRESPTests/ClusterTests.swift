@@ -1,6 +1,7 @@
 import KVBase
 import KVFakeService
 import KVRequests
+import NIOEmbedded
 import Testing
 
 @testable import KVRedisCommands
@@ -62,9 +63,64 @@ import Testing
         for section in [["INFO"], ["INFO", "keyspace"]] {
             #expect(try harness.send(encode(section)).contains("db0:keys=\(own.count),"))
         }
-        harness.service.divide(among: [NodeID(2)])
-        #expect(try harness.call("DBSIZE") == ":0\r\n")
-        #expect(try harness.call("KEYS", "*") == "*0\r\n")
+    }
+
+    /// The keys of a whole scan, in order, on the first connection or on `channel`.
+    private func scan(_ harness: RESPHarness, on channel: EmbeddedChannel? = nil) throws -> [String] {
+        try keys(harness.send(encode(line: "SCAN 0 COUNT 100"), on: channel)).sorted()
+    }
+
+    /// Changes the leaders, and lets the listener notice.
+    private func lead(_ harness: RESPHarness, _ leaders: UInt64...) throws {
+        harness.service.divide(among: leaders.map { NodeID($0) })
+        _ = try harness.call("CLUSTER", "INFO")
+    }
+
+    @Test func `a client whose map is older than a change of leader misses no key in a scan`() throws {
+        let harness = try harness()
+        let before = try fill(harness, 60).sorted()
+        try lead(harness, 1, 2, 1)
+        // The client takes node 3 for a replica, so it does not ask that node.
+        try lead(harness, 1, 2, 3)
+        let after = try keys(harness.call("KEYS", "*")).sorted()
+        #expect(!after.isEmpty && after.count < before.count)
+        #expect(try scan(harness) == before)
+        // A client may read the map just before the change, and connect just after it.
+        #expect(try scan(harness, on: harness.connect()) == before)
+
+        harness.service.advance(milliseconds: ScanScope.connectMilliseconds + 1)
+        #expect(try scan(harness) == before)
+        #expect(try scan(harness, on: harness.connect()) == after)
+
+        harness.service.advance(milliseconds: ScanScope.memoryMilliseconds)
+        #expect(try scan(harness) == after)
+    }
+
+    @Test func `a scan covers the slots of several changes of leader, and each key once`() throws {
+        let harness = try harness()
+        _ = try fill(harness, 60)
+        try lead(harness, 1, 2)
+        try lead(harness, 2, 1, 2)
+        try lead(harness, 2, 2, 1)
+        #expect(try scan(harness) == (0..<60).map { "key:\($0)" }.sorted())
+    }
+
+    @Test func `a replica answers for the slots of its master, as in Redis`() throws {
+        let harness = try harness()
+        let ofMaster = try fill(harness, 60).sorted()
+        try lead(harness, 2, 3, 2)
+        #expect(try harness.call("ROLE").contains("10.0.0.2"))
+        #expect(try harness.call("DBSIZE") == ":\(ofMaster.count)\r\n")
+        #expect(try harness.call("INFO", "keyspace").contains("db0:keys=\(ofMaster.count),"))
+        #expect(try keys(harness.call("KEYS", "*")).sorted() == ofMaster)
+        #expect(try keys(harness.call("RANDOMKEY")).count(where: ofMaster.contains) == 1)
+    }
+
+    @Test func `a replica scans all that it holds, since it may have led any of it before a restart`() throws {
+        let harness = try harness()
+        _ = try fill(harness, 60)
+        try lead(harness, 2, 3, 2)
+        #expect(try scan(harness) == (0..<60).map { "key:\($0)" }.sorted())
     }
 
     @Test func `the other listener answers for the whole cluster`() throws {

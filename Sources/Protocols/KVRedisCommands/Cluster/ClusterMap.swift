@@ -104,8 +104,15 @@ struct ClusterMap: Sendable {
     /// This node's entry in `masters`; nil if this node is shown as a replica.
     var own: Master? { masters.first { $0.node.id == ownID } }
 
-    /// The slots that this node leads.
-    var ownSlots: SlotSet { SlotSet(own?.ranges ?? []) }
+    /// The slots whose keys this node lists and counts: those that it leads or, as a replica, those of its master.
+    var ownSlots: SlotSet {
+        SlotSet((own ?? masters.first { master in master.replicas.contains { $0.id == ownID } })?.ranges ?? [])
+    }
+
+    /// The slots whose data this node holds.
+    var heldRanges: [ClosedRange<Int>] {
+        status.slotRanges.filter { holds(ownID, $0.group) }.map { $0.first...$0.last }
+    }
 
     /// The master of a replica; nil if the node is a master itself, or if no master is known.
     func master(of node: NodeID) -> Node? {

@@ -58,7 +58,7 @@ struct ScanCommands: CommandHandlers {
             )
             scanPage(request, in: database, options, sequence, after: cursor)
         }
-        guard cursor != 0 else { return shared.findScope { scan(ScanPosition([], $0)) } }
+        guard cursor != 0 else { return shared.findScanScope(of: info) { scan(ScanPosition([], $0)) } }
         service.scanPosition(cursor) { found in
             switch found {
             case .failure(let error): fail(sequence, error)

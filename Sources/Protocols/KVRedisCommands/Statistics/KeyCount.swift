@@ -84,8 +84,10 @@ extension KeyCounting.Moment {
     /// The version of the data that a node with this status would count now.
     init(of status: NodeStatus, _ slots: SlotSet?) {
         self.init(status.groups, slots)
-        if slots == nil, status.locations.contains(where: { !$0.nodes.contains(status.node) }) {
-            askedAt = NIODeadline.now().uptimeNanoseconds
+        let remote = Set(status.locations.filter { !$0.nodes.contains(status.node) }.map(\.id))
+        let countsRemoteKeys = status.slotRanges.contains { range in
+            remote.contains(range.group.description) && slots?.overlaps(range.first..<range.last + 1) != false
         }
+        if countsRemoteKeys { askedAt = NIODeadline.now().uptimeNanoseconds }
     }
 }
