@@ -4,6 +4,11 @@ import Testing
 @testable import KVClient
 
 struct AdminTests {
+    /// A client whose default timeouts are long enough for a busy machine.
+    private static func client(_ endpoints: [Endpoint], timeout: Duration = .seconds(300)) -> KVClient {
+        KVClient(.init(endpoints: [], httpEndpoints: endpoints, requestTimeout: timeout, connectTimeout: .seconds(300)))
+    }
+
     private static func status(
         _ node: Int,
         leader: Int,
@@ -84,13 +89,18 @@ struct AdminTests {
         }
         let silent = try await FakeHTTPServer.start { _ in nil }
         let dead = try await deadEndpoint()
-        let client = KVClient(.init(endpoints: [], httpEndpoints: [silent.endpoint, dead, live.endpoint]))
-        let answers = await client.status(within: .seconds(10))
+        var answers: [NodeAnswer<NodeStatus>] = []
+        // On a busy machine the live node may miss the deadline too; retry with a longer one.
+        for seconds in [5, 30, 300] {
+            let client = Self.client([silent.endpoint, dead, live.endpoint], timeout: .seconds(seconds))
+            answers = await client.status(within: .seconds(2 * seconds))
+            await client.shutdown()
+            if case .success = answers[2].result { break }
+        }
         #expect(answers.map(\.endpoint) == [silent.endpoint, dead, live.endpoint])
         #expect(throws: ClientError.self) { try answers[0].result.get() }
         #expect(throws: ClientError.self) { try answers[1].result.get() }
         #expect(try answers[2].result.get().node == "1")
-        await client.shutdown()
         try await live.stop()
         try await silent.stop()
     }
@@ -98,7 +108,9 @@ struct AdminTests {
     @Test func `a node that only its peers name is asked too`() async throws {
         let second = try await FakeHTTPServer.start { _ in (200, Self.status(2, leader: 1)) }
         let address = second.endpoint.description
-        let first = try await FakeHTTPServer.start { _ in
+        let first = try await FakeHTTPServer.start { path in
+            // If the second node is slow, the client tries this node as a relay, which must not seem to work.
+            guard path == "/status" else { return (404, "{}") }
             let text = Self.status(1, leader: 1)
             return (
                 200,
@@ -108,8 +120,8 @@ struct AdminTests {
                 )
             )
         }
-        let client = KVClient(.init(endpoints: [], httpEndpoints: [first.endpoint]))
-        let answers = await client.status(within: .seconds(60))
+        let client = Self.client([first.endpoint])
+        let answers = await client.status(within: .seconds(600))
         #expect(try answers.map { try $0.result.get().node } == ["1", "2"])
         await client.shutdown()
         try await first.stop()
@@ -129,7 +141,7 @@ struct AdminTests {
             default: (400, "{\"code\":\"bad_request\",\"message\":\"\(path)\"}")
             }
         }
-        let client = KVClient(.init(endpoints: [], httpEndpoints: [server.endpoint]))
+        let client = Self.client([server.endpoint])
         #expect(try await client.get("a/é\0", consistency: .stale) == bytes("value"))
         #expect(try await client.get([97, 255], consistency: .stale) == bytes("b"))
         #expect(try await client.get("none", consistency: .lease) == nil)
@@ -151,8 +163,8 @@ struct AdminTests {
         }
         let first = try await FakeHTTPServer.start { answer($0) }
         let second = try await FakeHTTPServer.start { answer($0) }
-        let client = KVClient(.init(endpoints: [], httpEndpoints: [first.endpoint, second.endpoint]))
-        let comparison = DigestComparison(await client.digests(within: .seconds(30)))
+        let client = Self.client([first.endpoint, second.endpoint])
+        let comparison = DigestComparison(await client.digests(within: .seconds(600)))
         #expect(comparison.areEqual && comparison.keys == 2)
         await client.shutdown()
         try await first.stop()

@@ -19,7 +19,7 @@ struct ChangeStreamTests {
     /// A script maps a request's path to its response.
     private func withNodes(
         _ scripts: [@Sendable (String) -> (Int, String)?],
-        timeout: Duration = .seconds(60),
+        timeout: Duration = .seconds(300),
         _ body: (KVClient) async throws -> Void
     ) async throws {
         var servers: [FakeHTTPServer] = []

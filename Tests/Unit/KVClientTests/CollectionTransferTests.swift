@@ -103,6 +103,7 @@ struct CollectionTransferTests {
         var options = ImportOptions(Self.exported)
         options.inFlightMax = 1
         options.requestTimeout = .seconds(300)
+        options.giveUpAfter = .seconds(900)
         let importer = Importer(endpoints: [server.endpoint], source: MemorySource(Self.listLines), options: options)
         #expect(try await importer.run().isComplete)
         let second = ["MULTI", "LTRIM l 0 1", "RPUSH l c", "PEXPIREAT l 99", "EXEC"]
@@ -115,6 +116,7 @@ struct CollectionTransferTests {
         let server = try await node { .reply($0 == 1 ? "*2\r\n+OK\r\n-ERR too long\r\n" : "*1\r\n:1\r\n") }
         var options = ImportOptions(Self.exported)
         options.requestTimeout = .seconds(300)
+        options.giveUpAfter = .seconds(900)
         let importer = Importer(endpoints: [server.endpoint], source: MemorySource(Self.listLines), options: options)
         let summary = try await importer.run()
         #expect(

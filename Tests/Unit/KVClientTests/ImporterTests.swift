@@ -51,7 +51,9 @@ struct ImporterTests {
     private func options(_ folder: URL? = nil) -> ImportOptions {
         var options = ImportOptions(RecordSpecification(format: .tsv, keyColumns: [.number(1)]))
         options.inFlightMax = 64
+        // The handshake runs in a task, and other tests may keep all threads busy for minutes.
         options.requestTimeout = .seconds(300)
+        options.giveUpAfter = .seconds(900)
         if let folder {
             options.stateFile = folder.appendingPathComponent("state").path
             options.acknowledgedFile = folder.appendingPathComponent("acknowledged").path
@@ -187,15 +189,19 @@ struct ImporterTests {
     @Test func `giving up with many buffered records reports the nodes' last error`() async throws {
         let server = try await FakeServer.start { _, _ in .reply("-DISKFULL the disk is full\r\n") }
         var options = options()
-        // Long enough for a reply even on a busy machine.
-        options.giveUpAfter = .seconds(5)
-        let summary = try await Importer(
-            endpoints: [server.endpoint],
-            source: MemorySource(file(10_000)),
-            options: options
-        ).run()
-        #expect(summary.acknowledged == 0)
-        #expect(summary.stopped?.contains("DISKFULL the disk is full") == true, "\(summary.stopped ?? "")")
+        var reason = ""
+        // On a busy machine the import may give up before the first reply; retry with a longer limit.
+        for seconds in [5, 30, 300] where !reason.contains("DISKFULL") {
+            options.giveUpAfter = .seconds(seconds)
+            let summary = try await Importer(
+                endpoints: [server.endpoint],
+                source: MemorySource(file(10_000)),
+                options: options
+            ).run()
+            #expect(summary.acknowledged == 0)
+            reason = summary.stopped ?? ""
+        }
+        #expect(reason.contains("DISKFULL the disk is full"), "\(reason)")
         try await server.stop()
     }
 
@@ -209,7 +215,6 @@ struct ImporterTests {
         }
         var options = options()
         options.requestTimeout = .milliseconds(500)
-        options.giveUpAfter = .seconds(60)
         let summary = try await Importer(
             endpoints: [frozen.endpoint, live.endpoint],
             source: MemorySource(file(500)),

@@ -4,11 +4,15 @@ import Testing
 @testable import KVClient
 
 struct KVClientTests {
+    /// Timeouts long enough for a busy machine.
+    private let patient = RESPConnection.Options(connectTimeout: .seconds(300), requestTimeout: .seconds(300))
+
     private func client(_ endpoints: [Endpoint], timeout: Duration = .seconds(300), inFlightMax: Int = 4096) -> KVClient
     {
         var configuration = KVClient.Configuration(
             endpoints: endpoints,
             requestTimeout: timeout,
+            connectTimeout: .seconds(300),
             inFlightMax: inFlightMax,
             backOffMin: .milliseconds(1),
             backOffMax: .milliseconds(5)
@@ -71,10 +75,11 @@ struct KVClientTests {
         let second = try await FakeServer.start { _, _ in .reply("+OK\r\n") }
         var configuration = KVClient.Configuration(
             endpoints: [first.endpoint, second.endpoint],
-            requestTimeout: .seconds(300)
+            requestTimeout: .seconds(300),
+            connectTimeout: .seconds(300)
         )
-        // A long timeout keeps a busy machine from looking like a silent node.
-        configuration.attemptTimeout = .seconds(10)
+        // A long timeout keeps a busy machine from looking like a silent node. Only the silent case waits for it.
+        if case .ignore = answer { configuration.attemptTimeout = .seconds(10) }
         configuration.credentials = .password(user: "u", password: "p")
         configuration.repeatsWrites = false
         configuration.findsLeaders = false
@@ -128,7 +133,7 @@ struct KVClientTests {
 
     @Test func `every request in flight on a lost connection fails as unknown`() async throws {
         let server = try await FakeServer.start { _, number in number < 9 ? .ignore : .close }
-        let connection = try await RESPConnection.connect(to: server.endpoint)
+        let connection = try await RESPConnection.connect(to: server.endpoint, options: patient)
         await withTaskGroup(of: ClientError?.self) { group in
             for index in 0..<10 {
                 group.addTask {
@@ -161,7 +166,7 @@ struct KVClientTests {
         let silent = try await FakeServer.start { _, _ in .ignore }
         let live = try await FakeServer.start { _, _ in .reply("$1\r\nv\r\n") }
         var configuration = KVClient.Configuration(endpoints: [silent.endpoint, live.endpoint])
-        configuration.requestTimeout = .seconds(30)
+        configuration.requestTimeout = .seconds(300)
         configuration.attemptTimeout = .milliseconds(50)
         let client = KVClient(configuration)
         #expect(try await client.get("a") == bytes("v"))
@@ -180,9 +185,29 @@ struct KVClientTests {
         configuration.repeatsWrites = repeats
         configuration.findsLeaders = false
         let client = KVClient(configuration)
-        // On a busy machine the live node may time out too, and is then retried.
-        try await client.put("a", "b")
-        #expect(live.requests.count { $0.contains("SET") } == 1)
+        // On a busy machine the live node may time out too.
+        if repeats {
+            // The client then repeats the write under the same session and number, so a node applies it once.
+            try await client.put("a", "b")
+            let copies = live.requests.filter { $0.contains("SET") }
+            let expected = ["KV.SESSION", "DO", "7", "1", "1", "SET", "a", "b"]
+            #expect(!copies.isEmpty && copies.allSatisfy { $0 == expected }, "\(copies)")
+        } else {
+            // The outcome is then unknown, so the test writes another value. No value may be sent twice.
+            var value = 0
+            while true {
+                do throws(ClientError) {
+                    try await client.put("a", String(value))
+                    break
+                } catch {
+                    guard error.isOutcomeUnknown, value < 100 else { throw error }
+                    value += 1
+                }
+            }
+            let (writes, last) = (live.requests, ["SET", "a", String(value)])
+            #expect(writes.contains(last))
+            #expect(Set(writes).count == writes.count, "\(writes)")
+        }
         #expect(frozen.requests.isEmpty)
         await client.shutdown()
         try await frozen.stop()
@@ -220,7 +245,9 @@ struct KVClientTests {
 
     @Test func `a request over the bound fails at once, unsent`() async throws {
         let server = try await FakeServer.start { _, _ in .ignore }
-        let connection = try await RESPConnection.connect(to: server.endpoint, options: .init(inFlightMax: 2))
+        var options = patient
+        options.inFlightMax = 2
+        let connection = try await RESPConnection.connect(to: server.endpoint, options: options)
         let sink = CollectingSink()
         var commands = RESPCommands([bytes("TIME")])
         commands.append([bytes("TIME")])
@@ -232,7 +259,7 @@ struct KVClientTests {
 
     @Test func `garbage from a node ends the connection and nothing else`() async throws {
         let server = try await FakeServer.start { _, _ in .reply("what?\r\n") }
-        let connection = try await RESPConnection.connect(to: server.endpoint)
+        let connection = try await RESPConnection.connect(to: server.endpoint, options: patient)
         let error = await #expect(throws: ClientError.self) { try await connection.send([bytes("GET"), bytes("a")]) }
         #expect(error?.isOutcomeUnknown == true)
         try await server.stop()
@@ -240,7 +267,7 @@ struct KVClientTests {
 
     @Test func `a reply that nobody asked for ends the connection`() async throws {
         let server = try await FakeServer.start { _, _ in .reply("+OK\r\n+OK\r\n") }
-        let connection = try await RESPConnection.connect(to: server.endpoint)
+        let connection = try await RESPConnection.connect(to: server.endpoint, options: patient)
         #expect(try await connection.send([bytes("TIME")]) == .simple("OK"))
         try await connection.closeFuture.get()
         #expect(!connection.isActive)

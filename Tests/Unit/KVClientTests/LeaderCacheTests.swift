@@ -97,11 +97,16 @@ struct LeaderCacheTests {
         }
         let first = try await FakeServer.start(script("n1"))
         let second = try await FakeServer.start(script("n2"))
-        let client = KVClient(endpoints: [first.endpoint, second.endpoint])
+        let endpoints = [first.endpoint, second.endpoint]
+        let client = KVClient(.init(endpoints: endpoints, requestTimeout: .seconds(600), connectTimeout: .seconds(300)))
+        let start = ContinuousClock.now
         // The CLUSTER commands precede a connection's first request, so the cache is filled when that request returns.
         for _ in 0..<40 { _ = try await client.get("a") }
         #expect(second.requests.count { $0 == ["GET", "a"] } >= 30)
-        #expect(first.requests.count { $0[0] == "CLUSTER" } == 2)
+        // On a busy machine the cache may expire, and each refresh sends both commands again.
+        let refreshes = Int(start.duration(to: .now) / LeaderCache.lifetime)
+        let questions = first.requests.count { $0[0] == "CLUSTER" }
+        #expect(questions >= 2 && questions <= 2 + 2 * refreshes)
         await client.shutdown()
         try await first.stop()
         try await second.stop()

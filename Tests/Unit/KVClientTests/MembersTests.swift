@@ -234,7 +234,14 @@ struct MembersTests {
         let other = try await FakeServer.start { _, _ in .reply("$1\r\nv\r\n") }
         // Any backoff would outlast the deadline, so success proves that there was none.
         let endpoints = [removed.endpoint, other.endpoint]
-        let client = KVClient(.init(endpoints: endpoints, requestTimeout: .seconds(600), backOffMin: .seconds(3_600)))
+        let client = KVClient(
+            .init(
+                endpoints: endpoints,
+                requestTimeout: .seconds(600),
+                connectTimeout: .seconds(300),
+                backOffMin: .seconds(3_600)
+            )
+        )
         #expect(try await client.get("k") == bytes("v"))
         await client.shutdown()
         try await removed.stop()

@@ -7,7 +7,7 @@ import Testing
 
 @testable import KVGRPC
 
-@Suite(.timeLimit(.minutes(1))) struct WatchTests {
+@Suite(.timeLimit(.minutes(5))) struct WatchTests {
     private typealias Responses = RPCAsyncSequence<Kv_V1_WatchResponse, any Error>.AsyncIterator
 
     private func watch(

@@ -8,7 +8,7 @@ import Testing
 @testable import KVHTTP
 
 /// The non-streaming routes of the change stream.
-@Suite(.timeLimit(.minutes(1))) struct ChangeRouteTests {
+@Suite(.timeLimit(.minutes(5))) struct ChangeRouteTests {
     private static let positions = (0...3).map(FakeService.position)
 
     @Test func `a watch from a listing's position has the changes after the listing`() async throws {

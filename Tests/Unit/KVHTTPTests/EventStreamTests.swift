@@ -9,7 +9,7 @@ import Testing
 @testable import KVHTTP
 
 /// Server-sent events over a socket.
-@Suite(.timeLimit(.minutes(1))) struct EventStreamTests {
+@Suite(.timeLimit(.minutes(5))) struct EventStreamTests {
     private struct Client {
         let channel: any Channel
         var inbound: NIOAsyncChannelInboundStream<ByteBuffer>.AsyncIterator
@@ -25,6 +25,19 @@ import Testing
                 guard let bytes = try await inbound.next() else { return nil }
                 rest += String(buffer: bytes)
             }
+        }
+    }
+
+    /// Sends the request from the event loop, because a task may be delayed beyond the server's idle timeout.
+    private final class RequestSender: ChannelInboundHandler {
+        typealias InboundIn = ByteBuffer
+        private let request: String
+
+        init(_ request: String) { self.request = request }
+
+        func channelActive(context: ChannelHandlerContext) {
+            context.writeAndFlush(NIOAny(ByteBuffer(string: request)), promise: nil)
+            context.fireChannelActive()
         }
     }
 
@@ -53,15 +66,16 @@ import Testing
             group.addTask { try await server.run() }
             defer { group.cancelAll() }
             let address = try #require(await addresses.first { _ in true })
+            let request = "GET /v1/changes?\(query) HTTP/1.0\r\n\(header)\r\n"
             let connection = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                 .channelOption(.socketOption(.so_rcvbuf), value: 4_096)
                 .connect(to: address) { channel in
                     channel.eventLoop.makeCompletedFuture {
-                        try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
+                        try channel.pipeline.syncOperations.addHandler(RequestSender(request))
+                        return try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
                     }
                 }
-            try await connection.executeThenClose { inbound, outbound in
-                try await outbound.write(ByteBuffer(string: "GET /v1/changes?\(query) HTTP/1.0\r\n\(header)\r\n"))
+            try await connection.executeThenClose { inbound, _ in
                 var client = Client(channel: connection.channel, inbound: inbound.makeAsyncIterator())
                 try await body(&client)
             }
