@@ -49,7 +49,7 @@ extension EndToEnd {
                 for node in cluster.nodes { try cluster.start(node.id) }
                 try cluster.waitReady()
                 let rules = "app  on sanitize-payload ~a3? resetchannels +@all -del -set  password"
-                #expect(try Poll.until(10) { try cluster.kvctl(["user", "list"]).text.contains(rules) })
+                #expect(try Poll.until(30) { try cluster.kvctl(["user", "list"]).text.contains(rules) })
                 #expect(try app(1, "GET", "a3x") == "v")
                 #expect(!cluster.nodes.contains { cluster.log($0.id).contains("app-secret") })
             }

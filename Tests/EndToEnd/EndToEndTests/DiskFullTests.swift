@@ -136,7 +136,8 @@ extension EndToEnd {
         @Test(.thorough) func `of one follower leaves the cluster writing, and it catches up once there is room`()
             throws
         {
-            try TestCluster.run(settings: Self.settings, diskBytes: Self.diskBytes) { cluster in
+            let settings = Self.settings + [TestCluster.steadyLeaders]
+            try TestCluster.run(settings: settings, diskBytes: Self.diskBytes) { cluster in
                 let leader = try #require(try cluster.leader())
                 let follower = try #require(cluster.nodes.first { $0.id != leader })
                 let ballast = try SmallDisk.fill(follower.data)

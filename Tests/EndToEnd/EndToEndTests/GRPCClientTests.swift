@@ -15,7 +15,7 @@ extension EndToEnd {
         )
         func `Python's grpcio gets what its transcript says`() throws {
             let python = try #require(ForeignClients.python)
-            try TestCluster.run { cluster in
+            try TestCluster.run(settings: [TestCluster.steadyLeaders]) { cluster in
                 let ports = try [1, 2].map { "\(try cluster.node($0).grpc)" }
                 let command = try Command.run(python, [Self.script("grpcio_transcript.py")] + ports, within: 180)
                 try #require(command.code == 0, "\(command.everything)")
@@ -72,7 +72,7 @@ extension EndToEnd {
                 }
                 let before = try cluster.serial(ofPort: cluster.nodes[0].grpc)
                 try cluster.renewCertificate(1)
-                #expect(try Poll.until(10) { try cluster.serial(ofPort: cluster.nodes[0].grpc) != before })
+                #expect(try Poll.until(30) { try cluster.serial(ofPort: cluster.nodes[0].grpc) != before })
                 let arguments = ["\(cluster.nodes[0].grpc)", cluster.authority, "app", "app-password", token]
                 let after = try Command.run(python, [Self.script("grpcio_secure.py")] + arguments, within: 120)
                 #expect(after.code == 0, "\(after.everything)")

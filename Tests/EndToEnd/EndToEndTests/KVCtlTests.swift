@@ -159,6 +159,6 @@ extension EndToEnd {
 extension TestCluster {
     /// Stores `number` with SET, and returns whether that succeeded.
     fileprivate func kvctlIsDone(_ key: String, _ number: Int) throws -> Bool {
-        try RESPConnection(port: node(1).resp, within: 10).ask("SET", key, "\(number)") == .ok
+        try RESPConnection(port: node(1).resp).ask("SET", key, "\(number)") == .ok
     }
 }

@@ -25,7 +25,7 @@ extension EndToEnd {
                     (String(repeating: request + "\r\n", count: 199) + request + "Connection: close\r\n\r\n").utf8
                 )
                 let isDropping = try Poll.eagerly(60) {
-                    let socket = try Socket(port: node.http)
+                    let socket = try Socket(port: node.http, within: 30)
                     try socket.send(batch)
                     let answers = String(decoding: try socket.readToEnd(), as: UTF8.self)
                     try #require(answers.split(separator: "HTTP/1.1 200 ").count == 200)

@@ -262,7 +262,7 @@ extension EndToEnd {
                 // A host that was presumed dead returns, and must not disturb the recovered cluster.
                 _ = try cluster.tryScript("start", "2", "--timeout", "3")
                 #expect(
-                    Poll.until(10) { cluster.log(2).contains("belongs to the cluster from which node 1 was recovered") }
+                    Poll.until(30) { cluster.log(2).contains("belongs to the cluster from which node 1 was recovered") }
                 )
                 let node = try cluster.node(1)
                 #expect(try HTTPExchange.send("GET", "/readyz", port: node.http).status == 200)

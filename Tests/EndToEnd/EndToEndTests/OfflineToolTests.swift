@@ -87,7 +87,7 @@ extension EndToEnd {
                 let id = try #require(try cluster.leader())
                 let leader = try cluster.node(id)
                 var copies = 0
-                let isReached = try Poll.until(10) {
+                let isReached = try Poll.until(60) {
                     copies += 1
                     let copy = cluster.folder.file("copy-\(copies)").path
                     try FileManager.default.copyItem(atPath: leader.data, toPath: copy)

@@ -6,7 +6,8 @@ import Testing
 extension EndToEnd {
     @Suite struct `what an operator sees` {
         @Test func `a slow write is kept with the time of each stage, counted and logged`() throws {
-            try TestCluster.run(settings: ["logging.slow_request=1ms", "logging.format=json"]) { cluster in
+            let settings = ["logging.slow_request=1ms", "logging.format=json", TestCluster.steadyLeaders]
+            try TestCluster.run(settings: settings) { cluster in
                 let leader = try #require(try cluster.leader())
                 let node = try cluster.node(leader)
                 // A write of this size should take over a millisecond on any machine; retry if one is faster.

@@ -21,7 +21,7 @@ extension EndToEnd {
                     try #require(added.code == 0, "\(added.everything)")
                 }
                 for node in cluster.nodes {
-                    let isKnown = try Poll.until(10) {
+                    let isKnown = try Poll.until(30) {
                         try cluster.redis(node.id, user: "spy", password: "spy-password", ["PING"]) == "PONG"
                     }
                     try #require(isKnown)

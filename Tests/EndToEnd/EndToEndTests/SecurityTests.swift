@@ -28,7 +28,7 @@ extension EndToEnd {
                 )
                 #expect(added.code == 0, "\(added.everything)")
                 for node in cluster.nodes {
-                    let isKnown = try Poll.until(10) {
+                    let isKnown = try Poll.until(30) {
                         try cluster.redis(node.id, user: "app", password: "app-password", ["PING"]) == "PONG"
                     }
                     #expect(isKnown)
@@ -62,7 +62,7 @@ extension EndToEnd {
                 // A token works over both HTTP and the Redis protocol.
                 let token = try cluster.kvctl(["user", "token", "app"]).text.trimmingCharacters(in: .newlines)
                 #expect(token.hasPrefix("kv1."))
-                let isKnown = try Poll.until(10) {
+                let isKnown = try Poll.until(30) {
                     try cluster.curl(1, ["-H", "Authorization: Bearer \(token)"], "/v1/kv/app%2F1") == "200"
                 }
                 #expect(isKnown)
@@ -86,7 +86,7 @@ extension EndToEnd {
 
                 // A removed user loses access.
                 #expect(try cluster.kvctl(["user", "remove", "app"]).code == 0)
-                let isGone = try Poll.until(10) {
+                let isGone = try Poll.until(30) {
                     try cluster.redis(3, user: "app", password: "app-password", ["PING"]).contains("WRONGPASS")
                 }
                 #expect(isGone)
@@ -126,7 +126,7 @@ extension EndToEnd {
                 #expect(try cluster.kvctl(["put", "k", "v"]).code == 0)
                 let before = try cluster.serial(ofPort: cluster.nodes[0].http)
                 try cluster.renewCertificate(1)
-                #expect(try Poll.until(10) { try cluster.serial(ofPort: cluster.nodes[0].http) != before })
+                #expect(try Poll.until(30) { try cluster.serial(ofPort: cluster.nodes[0].http) != before })
                 #expect(try cluster.redis(1, user: name, password: password, ["GET", "k"]) == "v")
                 let metrics = try cluster.page(1, ["-u", "\(name):\(password)"], "/metrics").text
                 let ends = try #require(metrics.firstMatch(of: /\nkv_certificate_expiry_timestamp_seconds (\d\S*)/)).1

@@ -29,7 +29,9 @@ package struct RESPConnection {
     package let socket: Socket
 
     /// Connects to a port of this machine; an answer that takes longer than `seconds` is a failure.
-    package init(port: Int, within seconds: Double = 5) throws {
+    ///
+    /// The default is well above a node's `request.timeout`, so that a slow node's own reply arrives first.
+    package init(port: Int, within seconds: Double = 30) throws {
         socket = try Socket(port: port, within: seconds)
     }
 

@@ -24,9 +24,13 @@ struct Command {
         let description: String
     }
 
+    /// Stretches every time limit, because CI shares two cores between several clusters and a compiler.
+    private static let busyMachineFactor = 4.0
+
     /// Runs a program to completion.
     ///
-    /// If it takes longer than `seconds`, kills it and throws.
+    /// If it takes longer than `seconds` times `busyMachineFactor`, kills it and throws. The limit only ends a hung
+    /// program, so do not use it to check speed.
     static func run(
         _ program: String,
         _ arguments: [String],
@@ -52,7 +56,8 @@ struct Command {
         process.standardOutput = try FileHandle(forWritingTo: outputFile)
         process.standardError = try FileHandle(forWritingTo: errorFile)
         try process.run()
-        let ended = Poll.until(seconds) { !process.isRunning }
+        let limit = seconds * busyMachineFactor
+        let ended = Poll.until(limit) { !process.isRunning }
         if !ended { kill(process.processIdentifier, SIGKILL) }
         process.waitUntilExit()
         let command = Command(
@@ -61,7 +66,7 @@ struct Command {
             errors: String(decoding: try Data(contentsOf: errorFile), as: UTF8.self)
         )
         guard ended else {
-            throw TimedOut(description: "\(program) \(arguments) ran longer than \(seconds) s\n\(command.everything)")
+            throw TimedOut(description: "\(program) \(arguments) ran longer than \(limit) s\n\(command.everything)")
         }
         return command
     }

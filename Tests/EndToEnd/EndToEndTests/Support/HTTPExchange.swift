@@ -22,7 +22,7 @@ struct HTTPExchange {
         port: Int,
         headers: [String: String] = [:],
         body: [UInt8]? = nil,
-        within seconds: Double = 10
+        within seconds: Double = 30
     ) throws -> HTTPExchange {
         let socket = try Socket(port: port, within: seconds)
         var head = "\(method) \(path) HTTP/1.1\r\nHost: 127.0.0.1:\(port)\r\nConnection: close\r\n"

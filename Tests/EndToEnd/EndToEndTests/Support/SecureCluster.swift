@@ -28,13 +28,13 @@ final class SecureCluster {
 
     var authority: String { folder.file("certs/ca.pem").path }
 
-    static func run(_ body: (SecureCluster) throws -> Void) throws {
+    static func run(nodeArguments: [String] = [], _ body: (SecureCluster) throws -> Void) throws {
         let folder = try TemporaryFolder()
         defer { folder.remove() }
         let cluster = try SecureCluster(folder)
         defer { cluster.killAll() }
         do {
-            for node in cluster.nodes { try cluster.start(node.id) }
+            for node in cluster.nodes { try cluster.start(node.id, nodeArguments) }
             try cluster.waitReady()
             try body(cluster)
         } catch {

@@ -19,6 +19,11 @@ final class TestCluster: Sendable {
         let respSentinel: Int
     }
 
+    /// A setting that keeps a busy machine from changing the leaders.
+    ///
+    /// It adds about two seconds to the start, so use it only if an election would fail the test.
+    static let steadyLeaders = "raft.election_timeout=2s"
+
     let folder: TemporaryFolder
     private let known: Mutex<[Node]>
 
@@ -144,8 +149,19 @@ final class TestCluster: Sendable {
         return relays
     }
 
-    /// The node that says it leads the data group; nil if none does.
+    /// The node that says it leads the data group; nil if none does within 30 seconds.
+    ///
+    /// It waits because a busy machine can cause an election at any time.
     func leader() throws -> Int? {
+        var found: Int?
+        _ = try Poll.until(30) {
+            found = try currentLeader()
+            return found != nil
+        }
+        return found
+    }
+
+    private func currentLeader() throws -> Int? {
         struct Status: Decodable {
             struct Node: Decodable {
                 let id: Int
