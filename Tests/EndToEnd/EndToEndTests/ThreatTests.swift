@@ -92,8 +92,10 @@ extension EndToEnd {
                 let before = try cluster.reading(1)
                 let crowd = ConnectionCrowd(50, port: node.resp)
                 #expect(
-                    Poll.until(10) {
-                        (try? RESPConnection(port: node.resp).answer()) == .error("ERR max number of clients reached")
+                    Poll.until(30) {
+                        // A connection that is admitted gets no answer, so try another one soon.
+                        let answer = try? RESPConnection(port: node.resp, within: 5).answer()
+                        return answer == .error("ERR max number of clients reached")
                     }
                 )
                 #expect(crowd.answeredCount == 0)
