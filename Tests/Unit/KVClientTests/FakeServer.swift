@@ -149,4 +149,9 @@ func deadEndpoint() async throws -> Endpoint {
     return server.endpoint
 }
 
+/// The deadlines to try in turn for a test that waits for one.
+///
+/// On a busy machine, the first may pass before any reply.
+let growingDeadlines: [Duration] = [.seconds(4), .seconds(30), .seconds(300)]
+
 func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }

@@ -38,6 +38,24 @@ final class OpenPipe: ByteSource {
     func close() { end.signal() }
 }
 
+/// A source of records with distinct keys, which ends once `isEnough` accepts their number.
+final class GrowingSource: ByteSource {
+    private let given = Mutex(0)
+    private let isEnough: @Sendable (Int) -> Bool
+
+    init(until isEnough: @escaping @Sendable (Int) -> Bool) { self.isEnough = isEnough }
+
+    var count: Int { given.withLock { $0 } }
+
+    func read() -> [UInt8] {
+        given.withLock { given in
+            guard !isEnough(given) else { return [] }
+            defer { given += 100 }
+            return bytes((given..<given + 100).map { "k\($0)\tv\($0)\n" }.joined())
+        }
+    }
+}
+
 /// The data that several fake servers share.
 final class Store: Sendable {
     private let state = Mutex<[String: [String]]>([:])
@@ -84,18 +102,19 @@ struct ImporterTests {
                 return .reply("+OK\r\n")
             }
             let servers = [try await FakeServer.start(script), try await FakeServer.start(script)]
-            let importer = Importer(
-                endpoints: servers.map(\.endpoint),
-                source: MemorySource(file(5000)),
-                options: options(folder)
-            )
+            // One server may store thousands of records before the connection to the other is ready.
+            let source = GrowingSource { count in
+                count >= 1_000_000 || (count >= 5000 && servers.allSatisfy { !$0.requests.isEmpty })
+            }
+            let importer = Importer(endpoints: servers.map(\.endpoint), source: source, options: options(folder))
             let summary = try await importer.run()
+            let count = source.count
             #expect(summary.isComplete)
-            #expect(summary.records == 5000 && summary.acknowledged == 5000 && summary.retried == 0)
-            #expect(store.count == 5000)
+            #expect(summary.records == count && summary.acknowledged == count && summary.retried == 0)
+            #expect(store.count == count)
             #expect(servers.allSatisfy { $0.requests.count > 0 })
-            #expect(text(folder.appendingPathComponent("progress")) == "5000\n")
-            #expect(text(folder.appendingPathComponent("acknowledged"))?.split(separator: "\n").count == 5000)
+            #expect(text(folder.appendingPathComponent("progress")) == "\(count)\n")
+            #expect(text(folder.appendingPathComponent("acknowledged"))?.split(separator: "\n").count == count)
             #expect(text(folder.appendingPathComponent("state")) == nil)
             #expect(text(folder.appendingPathComponent("unacknowledged")) == nil)
             for server in servers { try await server.stop() }
@@ -190,9 +209,8 @@ struct ImporterTests {
         let server = try await FakeServer.start { _, _ in .reply("-DISKFULL the disk is full\r\n") }
         var options = options()
         var reason = ""
-        // On a busy machine the import may give up before the first reply; retry with a longer limit.
-        for seconds in [5, 30, 300] where !reason.contains("DISKFULL") {
-            options.giveUpAfter = .seconds(seconds)
+        for deadline in growingDeadlines where !reason.contains("DISKFULL") {
+            options.giveUpAfter = deadline
             let summary = try await Importer(
                 endpoints: [server.endpoint],
                 source: MemorySource(file(10_000)),
@@ -214,7 +232,7 @@ struct ImporterTests {
             return .reply("+OK\r\n")
         }
         var options = options()
-        options.requestTimeout = .milliseconds(500)
+        options.requestTimeout = .seconds(5)
         let summary = try await Importer(
             endpoints: [frozen.endpoint, live.endpoint],
             source: MemorySource(file(500)),

@@ -235,11 +235,14 @@ struct KVClientTests {
 
     @Test func `nodes without a leader end in unavailable at the deadline`() async throws {
         let server = try await FakeServer.start { _, _ in .reply("-CLUSTERDOWN no leader\r\n") }
-        let client = client([server.endpoint], timeout: .seconds(4))
-        await #expect(throws: ClientError.unavailable("\(server.endpoint): CLUSTERDOWN no leader")) {
-            try await client.put("a", "b")
+        let expected = ClientError.unavailable("\(server.endpoint): CLUSTERDOWN no leader")
+        var error: ClientError?
+        for deadline in growingDeadlines where error != expected {
+            let client = client([server.endpoint], timeout: deadline)
+            error = await #expect(throws: ClientError.self) { try await client.put("a", "b") }
+            await client.shutdown()
         }
-        await client.shutdown()
+        #expect(error == expected)
         try await server.stop()
     }
 
