@@ -14,6 +14,7 @@ import ssl
 import subprocess
 import time
 
+import patience
 from local_cluster import ROOT, ClusterError, find_program, free_ports
 
 PORTS = {"resp": 6400, "resp_sentinel": 6420, "http": 8080, "grpc": 9080, "peer": 7400, "metrics": 9100}
@@ -140,7 +141,7 @@ class ShippedCluster:
         container = self.containers[host]
         text = self.local(host, container.file("/etc/kv/kvnode.yaml").decode())
         given = {name: self.local(host, value) for name, value in {**container.environment, **variables}.items()}
-        return self.written(host, text, given, *arguments)
+        return self.written(host, text, {**patience.variables(), **given}, *arguments)
 
     def written(self, host, text, variables, *arguments):
         path = self.containers[host].folder / "kvnode.yaml"

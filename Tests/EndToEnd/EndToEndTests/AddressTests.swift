@@ -51,7 +51,7 @@ extension EndToEnd {
                 try cluster.script("start", "3")
                 try expectListed([3: one], cluster)
                 #expect(try client.ask("SET", "during", "one") == .ok)
-                try cluster.waitCaughtUp([3])
+                try cluster.waitCaughtUp()
 
                 try cluster.script("stop")
                 var all: [Int: String] = [:]

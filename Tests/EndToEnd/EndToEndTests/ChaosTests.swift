@@ -10,11 +10,16 @@ extension EndToEnd {
             "KVCHAOS": Programs.kvnode.replacing("/kvnode", with: "/kvchaos"),
         ]
 
-        private func script(_ name: String, _ arguments: [String], within seconds: Double) throws -> Command {
+        private func script(
+            _ name: String,
+            _ arguments: [String],
+            variables: [String: String] = [:],
+            within seconds: Double
+        ) throws -> Command {
             try Command.run(
                 Programs.root.appending(path: "scripts/\(name)").path,
                 arguments,
-                environment: Self.programs,
+                environment: Self.programs.merging(variables) { $1 },
                 within: seconds
             )
         }
@@ -41,7 +46,12 @@ extension EndToEnd {
         func `a cluster's life from one node to a restored cluster loses nothing and reads as in the transcript`()
             throws
         {
-            let run = try script("membership-transcript", ["--records", "100"], within: 400)
+            let run = try script(
+                "membership-transcript",
+                ["--records", "100"],
+                variables: Patience.variables(),
+                within: 400
+            )
             try #require(run.code == 0, "\(run.everything)")
             try Transcript.expect(run.text, isAs: "membership.txt")
         }

@@ -120,7 +120,7 @@ extension EndToEnd {
                 try Self.write(cluster, "first")
                 try cluster.script("kill", "1")
                 try cluster.script("kill", "2")
-                let connection = try RESPConnection(port: cluster.node(3).resp, within: 20)
+                let connection = try RESPConnection(port: cluster.node(3).resp)
                 for words in [["SET", "key-1", "lost"], ["GET", "key-1"]] {
                     guard case .error = try connection.ask(words.map { Array($0.utf8) }) else {
                         Issue.record("\(words) was answered without a majority")

@@ -26,8 +26,7 @@ extension EndToEnd {
                         #expect(answer == .text("value-\(index)"), "node \(node.id)")
                     }
                 }
-                let digest = try cluster.kvctl("digest")
-                #expect(digest.code == 0, "\(digest.everything)")
+                try cluster.expectEqualReplicas(askingNode: 1)
             }
         }
 

@@ -136,8 +136,7 @@ extension EndToEnd {
         @Test(.thorough) func `of one follower leaves the cluster writing, and it catches up once there is room`()
             throws
         {
-            let settings = Self.settings + [TestCluster.steadyLeaders]
-            try TestCluster.run(settings: settings, diskBytes: Self.diskBytes) { cluster in
+            try TestCluster.run(settings: Self.settings, diskBytes: Self.diskBytes) { cluster in
                 let leader = try #require(try cluster.leader())
                 let follower = try #require(cluster.nodes.first { $0.id != leader })
                 let ballast = try SmallDisk.fill(follower.data)
@@ -150,8 +149,7 @@ extension EndToEnd {
                 #expect(try Self.alarms(follower).contains("disk is full"))
                 try FileManager.default.removeItem(at: ballast)
                 try cluster.waitCaughtUp()
-                let digest = try cluster.kvctl("digest")
-                #expect(digest.code == 0, "\(digest.everything)")
+                try cluster.expectEqualReplicas(askingNode: 1)
                 try acknowledged.expect(RESPConnection(port: follower.resp, within: 30), "from the follower")
             }
         }

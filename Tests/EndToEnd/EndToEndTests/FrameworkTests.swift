@@ -17,7 +17,7 @@ extension EndToEnd {
             let run = try Command.run(
                 python,
                 ["scripts/apps", "celery", "rq", "--seconds", "3", "--kill-every", "3"],
-                environment: ["KVNODE": Programs.kvnode],
+                environment: Patience.variables().merging(["KVNODE": Programs.kvnode]) { $1 },
                 within: 400
             )
             let rows = try run.successfulText().split(separator: "\n")

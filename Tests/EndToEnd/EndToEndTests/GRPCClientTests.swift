@@ -15,7 +15,7 @@ extension EndToEnd {
         )
         func `Python's grpcio gets what its transcript says`() throws {
             let python = try #require(ForeignClients.python)
-            try TestCluster.run(settings: [TestCluster.steadyLeaders]) { cluster in
+            try TestCluster.run { cluster in
                 let ports = try [1, 2].map { "\(try cluster.node($0).grpc)" }
                 let command = try Command.run(python, [Self.script("grpcio_transcript.py")] + ports, within: 180)
                 try #require(command.code == 0, "\(command.everything)")

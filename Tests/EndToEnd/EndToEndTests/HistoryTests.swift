@@ -52,7 +52,7 @@ extension EndToEnd {
         }
 
         @Test(.thorough) func `a history recorded while nodes are killed is linearizable`() throws {
-            try TestCluster.run { cluster in
+            try TestCluster.run(isPatient: false) { cluster in
                 let recorder = try Self.withClients(cluster) { recorder in
                     for round in 0..<3 {
                         try Self.record(recorder, 150)
@@ -68,7 +68,7 @@ extension EndToEnd {
         }
 
         @Test func `a history recorded while all nodes are killed at once is linearizable`() throws {
-            try TestCluster.run { cluster in
+            try TestCluster.run(isPatient: false) { cluster in
                 let recorder = try Self.withClients(cluster) { recorder in
                     for _ in 0..<2 {
                         try Self.record(recorder, 150)
@@ -82,7 +82,7 @@ extension EndToEnd {
         }
 
         @Test(.thorough) func `a history recorded while the leader is halted and wakes up is linearizable`() throws {
-            try TestCluster.run { cluster in
+            try TestCluster.run(isPatient: false) { cluster in
                 let recorder = try Self.withClients(cluster) { recorder in
                     for _ in 0..<2 {
                         try Self.record(recorder, 150)

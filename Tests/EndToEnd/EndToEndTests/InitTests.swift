@@ -37,7 +37,7 @@ private final class Operator {
     }
 
     func start(_ id: Int) throws {
-        let arguments = ["--config", file("node-\(id)/kvnode.yaml")]
+        let arguments = try ["--config", file("node-\(id)/kvnode.yaml")] + Patience.flags()
         nodes[id] = try BackgroundProgram(Programs.kvnode, arguments, environment: [:], in: folder)
     }
 
@@ -151,7 +151,7 @@ extension EndToEnd {
 
         @Test(.thorough, .needs("openssl")) func `gains a host, renews and changes its CA under load`() throws {
             let machine = try Operator()
-            try machine.startCluster(["--set", "tls.reload_interval=100ms", "--set", "request.timeout=14s"])
+            try machine.startCluster(["--set", "tls.reload_interval=100ms"])
             // Clients must trust the next CA before they connect, so the load starts after this step.
             try machine.change(["rotate-ca", "trust"])
             let load = ClientLoad(

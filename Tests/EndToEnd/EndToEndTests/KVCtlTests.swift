@@ -90,7 +90,7 @@ extension EndToEnd {
                 let compacted = try cluster.kvctl("compact", "-o", "json")
                 #expect(compacted.code == 0 && compacted.text.contains("bytesAfter"), "\(compacted.everything)")
                 #expect(try cluster.kvctl("compact", "--shard", "99").code == 5)
-                #expect(try cluster.kvctl("digest").code == 0)
+                try cluster.expectEqualReplicas(askingNode: 1)
                 #expect(try cluster.kvctl("get", "k3").text == "199")
 
                 let perf = try cluster.kvctl("check", "perf", "--load", "s", "--duration", "2s", "-o", "json")

@@ -37,7 +37,8 @@ extension EndToEnd {
         }
 
         @Test(.thorough) func `a snapshot at the lowest rate is sent once`() throws {
-            try TestCluster.run(nodes: 1, settings: ["peer.bulk_bytes_per_second=64KiB"]) { cluster in
+            let settings = try Patience.settings() + ["peer.bulk_bytes_per_second=64KiB"]
+            try TestCluster.run(nodes: 1, settings: settings) { cluster in
                 // Random bytes do not compress.
                 let value = (0..<600_000).map { _ in UInt8.random(in: 0...255) }
                 let connection = try RESPConnection(port: cluster.node(1).resp)
@@ -52,7 +53,7 @@ extension EndToEnd {
         func `a cluster grows from one to three to five and shrinks to three under load, and no request fails`(
             _ layout: String
         ) throws {
-            try TestCluster.run(nodes: 1, settings: [layout]) { cluster in
+            try TestCluster.run(nodes: 1, settings: Patience.settings() + [layout]) { cluster in
                 let ports = { (ids: [Int]) in try ids.map { try cluster.node($0).resp } }
                 let load = Load(ports: try ports([1]))
                 for id in 2...5 { try cluster.add(id) }
@@ -216,7 +217,7 @@ extension EndToEnd {
                     #expect(Poll.until(20) { cluster.log(leader).contains("stopped") })
                     try cluster.script("stop", "\(leader)")
                     try cluster.script("start", "\(leader)")
-                    try cluster.waitCaughtUp([leader])
+                    #expect(try Poll.until(60) { try cluster.kvctl("status").code == 0 })
                 }
                 let moved = try cluster.kvctl("member", "transfer-leader", "--to", "2")
                 #expect(moved.code == 0, "\(moved.everything)")
@@ -329,7 +330,7 @@ extension EndToEnd {
                 )
                 let added = try cluster.kvctl("member", "add", "8", "127.0.0.1:1", "--timeout", "500ms")
                 #expect(added.code == 1 && added.everything.contains("1 of 2 voters"), "\(added.everything)")
-                let moved = try cluster.kvctl("member", "transfer-leader", "--to", "\(leader)")
+                let moved = try cluster.kvctl("member", "transfer-leader", "--to", "\(leader)", "--timeout", "10s")
                 #expect(moved.code == 1 && moved.everything.contains("has no leader"), "\(moved.everything)")
                 let stopped = try cluster.kvctl("member", "stop", "\(3 - leader)")
                 #expect(stopped.code == 5, "\(stopped.everything)")

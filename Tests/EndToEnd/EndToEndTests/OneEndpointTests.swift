@@ -78,12 +78,10 @@ extension EndToEnd {
         }
 
         @Test(.thorough) func `works and is audited, even if no other node can be reached`() throws {
-            // If node 1 became the leader, it would forward nothing.
-            let steady = ["--set", TestCluster.steadyLeaders]
-            try SecureCluster.run(nodeArguments: steady) { cluster in
+            try SecureCluster.run { cluster in
                 for (id, closedPort) in zip([2, 3], try TakenPort.free(2)) {
                     cluster.stop(id)
-                    try cluster.start(id, steady + ["--set", "http.advertise=127.0.0.1:\(closedPort)"])
+                    try cluster.start(id, ["--set", "http.advertise=127.0.0.1:\(closedPort)"])
                     try cluster.waitReady()
                 }
                 var environment = try cluster.environment

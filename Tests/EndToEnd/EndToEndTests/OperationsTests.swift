@@ -6,7 +6,7 @@ import Testing
 extension EndToEnd {
     @Suite struct `what an operator sees` {
         @Test func `a slow write is kept with the time of each stage, counted and logged`() throws {
-            let settings = ["logging.slow_request=1ms", "logging.format=json", TestCluster.steadyLeaders]
+            let settings = ["logging.slow_request=1ms", "logging.format=json"]
             try TestCluster.run(settings: settings) { cluster in
                 let leader = try #require(try cluster.leader())
                 let node = try cluster.node(leader)

@@ -10,7 +10,6 @@ extension EndToEnd {
         /// No node fails here. The long election timeout keeps a busy machine from changing the leaders.
         private let threeGroups = [
             "cluster.shards=12", "placement.shards_per_group=4", "placement.replicas=3", "placement.split_size=0B",
-            TestCluster.steadyLeaders,
         ]
         private let keys = (100..<160).map { "key-\($0)" }
 

@@ -50,8 +50,7 @@ extension EndToEnd {
                     let export = try cluster.kvctl("export", "--format", "tsv", "--consistency", "stale", node: node.id)
                     #expect(export.text.split(separator: "\n").map(String.init).sorted() == expected, "node \(node.id)")
                 }
-                let digest = try cluster.kvctl("digest")
-                #expect(digest.code == 0, "\(digest.everything)")
+                try cluster.expectEqualReplicas(askingNode: 1)
             }
         }
 

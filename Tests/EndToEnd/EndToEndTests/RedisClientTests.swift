@@ -63,7 +63,7 @@ extension EndToEnd {
             )
         )
         func `random commands in bursts are answered as by redis-server`() throws {
-            try TestCluster.run(settings: [TestCluster.steadyLeaders]) { cluster in
+            try TestCluster.run { cluster in
                 let python = try #require(ForeignClients.systemPython)
                 let script = Programs.root.appending(path: "scripts/compare-redis").path
                 let words = [script, "\(try cluster.node(2).resp)", "--seeds", "6", "--commands", "600"]
@@ -106,7 +106,7 @@ extension EndToEnd {
         @Test(.thorough, .needs("redis-cli"))
         func `redis-cli works, also as a cluster client`() throws {
             let program = try #require(ForeignClients.redisCLI)
-            try TestCluster.run(settings: [TestCluster.steadyLeaders], options: ["--cluster-listeners"]) { cluster in
+            try TestCluster.run(options: ["--cluster-listeners"]) { cluster in
                 let ports = try cluster.clusterPorts()
                 func cli(_ port: Int, _ words: String...) throws -> String {
                     let command = try Command.run(program, ["-p", "\(port)"] + words, within: 20)
@@ -138,7 +138,7 @@ extension EndToEnd {
         @Test(.thorough, .needs("redis-benchmark"))
         func `redis-benchmark runs its tests on strings`() throws {
             let program = try #require(ForeignClients.redisBenchmark)
-            try TestCluster.run(settings: [TestCluster.steadyLeaders]) { cluster in
+            try TestCluster.run { cluster in
                 let port = try cluster.node(3).resp
                 let arguments = [
                     "-p", "\(port)", "-t", "ping,set,get,incr,mset", "-n", "2000", "-c", "20", "-P", "4", "-q", "--csv",

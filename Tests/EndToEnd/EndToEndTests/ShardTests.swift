@@ -72,11 +72,10 @@ extension EndToEnd {
         }
 
         @Test func `clients of Redis Cluster are sent to the leader of the group that has the slot now`() throws {
-            try TestCluster.run(settings: [TestCluster.steadyLeaders], options: ["--cluster-listeners"]) { cluster in
+            try TestCluster.run(options: ["--cluster-listeners"]) { cluster in
                 let ports = try cluster.clusterPorts()
                 try cluster.change("group", "add")
-                // kvctl retries until the new group has a leader, which can take most of the default timeout.
-                try cluster.change("shard", "join", "2", "--wait", "--wait-timeout", "60s", "--timeout", "30s")
+                try cluster.change("shard", "join", "2", "--wait", "--wait-timeout", "60s")
                 let connections = try ports.mapValues { try RESPConnection(port: $0) }
                 let apart: Set = [try #require(ports[1]), try #require(ports[2])]
                 let areApart = Poll.until(60) {

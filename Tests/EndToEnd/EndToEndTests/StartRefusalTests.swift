@@ -261,7 +261,7 @@ extension EndToEnd {
                 #expect(isTold && ready?.status == 503, "\(ready?.text ?? "no answer")")
                 // With a second node down, the intact nodes have no majority, so the cluster must be unavailable.
                 try cluster.script("kill", "2")
-                let alone = try RESPConnection(port: cluster.node(1).resp, within: 20)
+                let alone = try RESPConnection(port: cluster.node(1).resp)
                 // Use a separate key, because this write may still take effect when the majority returns.
                 guard case .error = try alone.ask("SET", "unknown", "x") else {
                     Issue.record("a write was accepted with the help of a node that lost its data")

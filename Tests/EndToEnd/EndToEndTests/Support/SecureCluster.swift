@@ -28,13 +28,13 @@ final class SecureCluster {
 
     var authority: String { folder.file("certs/ca.pem").path }
 
-    static func run(nodeArguments: [String] = [], _ body: (SecureCluster) throws -> Void) throws {
+    static func run(_ body: (SecureCluster) throws -> Void) throws {
         let folder = try TemporaryFolder()
         defer { folder.remove() }
         let cluster = try SecureCluster(folder)
         defer { cluster.killAll() }
         do {
-            for node in cluster.nodes { try cluster.start(node.id, nodeArguments) }
+            for node in cluster.nodes { try cluster.start(node.id) }
             try cluster.waitReady()
             try body(cluster)
         } catch {
@@ -80,7 +80,7 @@ final class SecureCluster {
     func start(_ id: Int, _ more: [String] = []) throws {
         let process = Process()
         process.executableURL = URL(filePath: Programs.kvnode)
-        process.arguments = ["--config", folder.file("n\(id).yaml").path] + more
+        process.arguments = try ["--config", folder.file("n\(id).yaml").path] + Patience.flags() + more
         process.currentDirectoryURL = folder.url
         let log = folder.file("n\(id).log")
         if !FileManager.default.fileExists(atPath: log.path) { try Data().write(to: log) }

@@ -76,7 +76,8 @@ struct StoredArchive {
         }
         for id in 1...count {
             let file = try writeConfiguration(of: id, nodeCount: count, dataPrefix: dataPrefix)
-            nodes.append(try BackgroundProgram(Programs.kvnode, ["--config", file.path], environment: [:], in: folder))
+            let arguments = try ["--config", file.path] + Patience.flags()
+            nodes.append(try BackgroundProgram(Programs.kvnode, arguments, environment: [:], in: folder))
         }
         let endpoints = Endpoints(
             resp: try (1...count).map { try port(.resp, $0) },

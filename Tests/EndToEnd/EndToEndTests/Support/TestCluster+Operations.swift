@@ -5,7 +5,8 @@ extension TestCluster {
     /// Runs a kvctl command that must succeed and may wait for a minute; returns what it printed.
     @discardableResult
     func change(_ words: String...) throws -> String {
-        let done = try Command.run(Programs.kvctl, words, environment: environment, within: 90)
+        let arguments = Patience.extending(kvctl: words)
+        let done = try Command.run(Programs.kvctl, arguments, environment: environment, within: 90)
         try #require(done.code == 0, "\(words): \(done.everything)")
         return done.everything
     }

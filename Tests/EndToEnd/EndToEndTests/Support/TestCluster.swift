@@ -19,11 +19,6 @@ final class TestCluster: Sendable {
         let respSentinel: Int
     }
 
-    /// A setting that keeps a busy machine from changing the leaders.
-    ///
-    /// It adds about two seconds to the start, so use it only if an election would fail the test.
-    static let steadyLeaders = "raft.election_timeout=2s"
-
     let folder: TemporaryFolder
     private let known: Mutex<[Node]>
 
@@ -39,10 +34,14 @@ final class TestCluster: Sendable {
     ///
     /// If `body` fails, the tails of the nodes' logs are attached to the failure. With `diskBytes`, each node gets a
     /// `SmallDisk` of that size. `options` are passed to `scripts/cluster start`.
+    ///
+    /// The nodes have the timeouts of `Patience`, which `settings` override. A test that tolerates an election at any
+    /// time can clear `isPatient` to get the defaults.
     static func run(
         nodes count: Int = 3,
         settings: [String] = [],
         options: [String] = [],
+        isPatient: Bool = true,
         hasSentinels: Bool = false,
         diskBytes: Int? = nil,
         _ body: (TestCluster) throws -> Void
@@ -53,7 +52,9 @@ final class TestCluster: Sendable {
             try (1...count).map { try SmallDisk(at: folder.file("n\($0)"), bytes: bytes) }
         }
         defer { for disk in disks ?? [] { disk.remove() } }
-        let flags = options + (hasSentinels ? [] : ["--no-sentinels"]) + settings.flatMap { ["--config-set", $0] }
+        let patience = isPatient ? try Patience.settings(forNodes: count) : []
+        let overrides = (patience + settings).flatMap { ["--config-set", $0] }
+        let flags = options + (hasSentinels ? [] : ["--no-sentinels"]) + overrides
         let started = try script(
             folder,
             ["start", "--nodes", "\(count)", "--base-port", "auto", "--timeout", "60"] + flags,
@@ -279,7 +280,8 @@ final class TestCluster: Sendable {
     /// Runs kvctl against all nodes, or one.
     func kvctl(_ arguments: String..., node id: Int? = nil, input: [UInt8] = []) throws -> Command {
         let environment = Self.environment(nodes.filter { id == nil || $0.id == id })
-        return try Command.run(Programs.kvctl, arguments, input: input, environment: environment, within: 60)
+        let words = Patience.extending(kvctl: arguments)
+        return try Command.run(Programs.kvctl, words, input: input, environment: environment, within: 60)
     }
 
     /// The environment that gives kvctl the nodes' endpoints.
