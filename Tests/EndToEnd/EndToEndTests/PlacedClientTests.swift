@@ -6,8 +6,6 @@ import Testing
 extension EndToEnd {
     @Suite struct `clients of a node that lacks the group of their key` {
         /// Three groups of three replicas on six nodes, so no node hosts every group.
-        ///
-        /// No node fails here. The long election timeout keeps a busy machine from changing the leaders.
         private let threeGroups = [
             "cluster.shards=12", "placement.shards_per_group=4", "placement.replicas=3", "placement.split_size=0B",
         ]
