@@ -57,8 +57,8 @@ def module_of(test: str) -> str:
     return test.partition(".")[0]
 
 
-def lanes(tests: list[str], clusters: int) -> list[Lane]:
-    """The lanes run side by side."""
+def lanes(tests: list[str], clusters: int, end_to_end_set: str) -> list[Lane]:
+    """The lanes run side by side. The end-to-end tests get their own value of KV_TEST_SET."""
     units: list[str] = []
     computing: list[str] = []
     suites: dict[str, list[str]] = collections.defaultdict(list)
@@ -68,7 +68,8 @@ def lanes(tests: list[str], clusters: int) -> list[Lane]:
         else:
             (computing if module_of(test) in COMPUTING else units).append(test)
     # The largest suites start first, so that none runs alone at the end.
-    end_to_end = [Part("end to end", name, suites[name]) for name in sorted(suites, key=lambda one: -len(suites[one]))]
+    end_to_end = [Part("end to end", name, suites[name], {"KV_TEST_SET": end_to_end_set})
+                  for name in sorted(suites, key=lambda one: -len(suites[one]))]
     unit_parts = [Part("unit", "protocols, nodes and tools", units, NARROW)] if units else []
     environment = REPEATABLE | fast_allocator()
     computing_parts = [Part(SIMULATION, "storage, Raft and whole clusters", computing, environment, True)]
