@@ -111,6 +111,11 @@ package struct PlantedBugs: OptionSet, Sendable {
     /// Reads that must be served together are served one by one.
     package static let readsKeysApart = PlantedBugs(rawValue: 1 << 53)
 
+    // MARK: Redis connections
+
+    /// A transaction of one slot is logged untried, although one of its commands could exceed a size limit.
+    package static let logsWhatMayExceedLimit = PlantedBugs(rawValue: 1 << 100)
+
     // MARK: Blocking commands
 
     /// An element is popped for a blocked client without recording the claim that makes a retry safe.

@@ -76,7 +76,9 @@ extension RequestBatch {
         if onlyReads(from: first) || !layout.hasLeaderExecutor || layout.plantedBugs.contains(.chainsWhatMayFail) {
             return true
         }
-        guard parts.count * Self.shortReplyBytesMax <= SessionLimits.transactionReplyBytesMax else { return false }
+        guard parts.count * Self.shortReplyBytesMax <= SessionLimits.transactionReplyBytesMax,
+            !mayExceedLimitInPart(from: first)
+        else { return false }
         var load = EntryLoad()
         return parts.allSatisfy { item in
             withRequest(item) { bytes in

@@ -145,6 +145,11 @@ extension Request {
         return inner.first == Operation.across.rawValue
     }
 
+    /// Whether an encoded `inSession` request has the flag `triedFirst`.
+    package static func isTriedFirst(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        bytes.count > 1 && RequestFlags(rawValue: bytes[1]).contains(.triedFirst)
+    }
+
     /// The lowest feature level at which every node can decode the request; 0 if all releases can.
     package var featureLevel: UInt8 { max(bodyFeatureLevel, key.hasDatabasePrefix ? FeatureLevel.applications : 0) }
 

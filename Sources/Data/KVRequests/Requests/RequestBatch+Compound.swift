@@ -160,8 +160,8 @@ extension RequestBatch {
     /// Wraps the last request in a session.
     ///
     /// - Precondition: the request is a key write or a transaction.
-    package mutating func putLastInSession(_ stamp: SessionStamp, tag: UInt64? = nil) {
-        wrapLast(.inSession, tag: tag) {
+    package mutating func putLastInSession(_ stamp: SessionStamp, flags: RequestFlags = [], tag: UInt64? = nil) {
+        wrapLast(.inSession, flags: flags, tag: tag) {
             $0.append(littleEndian: stamp.session)
             $0.append(varint: stamp.sequence)
             $0.append(varint: stamp.lowestOutstanding)
@@ -179,7 +179,7 @@ extension RequestBatch {
         }
     }
 
-    mutating func wrapLast(_ operation: Operation, tag: UInt64?, _ header: (inout [UInt8]) -> Void) {
+    mutating func wrapLast(_ operation: Operation, flags: RequestFlags = [], tag: UInt64?, _ header: (inout [UInt8]) -> Void) {
         guard let last = items.last else { preconditionFailure("the batch is empty") }
         precondition(
             last.operation.mayBeOnce || operation == .across || operation == .claim,
@@ -188,7 +188,7 @@ extension RequestBatch {
         let needs = Needs(items.suffix(1))
         let inner = Array(bytes[Int(last.offset)...])
         removeItems(from: items.count - 1)
-        addKeyless(operation, last.slot, tag: tag ?? last.tag) {
+        addKeyless(operation, last.slot, flags: flags, tag: tag ?? last.tag) {
             header(&$0)
             $0.append(contentsOf: inner)
         }

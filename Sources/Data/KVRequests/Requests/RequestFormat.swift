@@ -162,6 +162,10 @@ package struct RequestFlags: OptionSet, Sendable {
     package static let blind = RequestFlags(rawValue: 2)
     /// Rolls back the whole transaction if one of its requests fails or has a false condition.
     package static let allOrNothing = RequestFlags(rawValue: 4)
+    /// The leader tries this `inSession` request in its executor before it logs the request.
+    ///
+    /// The flag shares its bit with `blind`, so older releases accept it. It has no effect in the log.
+    package static let triedFirst = RequestFlags(rawValue: 2)
     /// All bits that this version knows; a request with any other bit is refused.
     package static let known: RequestFlags = [.returnPrevious, .blind, .allOrNothing]
 }

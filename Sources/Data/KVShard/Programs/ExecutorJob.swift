@@ -83,7 +83,8 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
                 trial.runAcross(moved, body)
             }
         default:
-            inLoggedTime(bytes, of: request.slot, isTransaction: request.operation == .transaction, body) {
+            let isTransaction = request.operation == .transaction || request.operation == .inSession
+            inLoggedTime(bytes, of: request.slot, isTransaction: isTransaction, body) {
                 trial.run($0, $1)
             }
         }

@@ -65,9 +65,9 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
                     obstacle: trial.obstacle
                 )
             )
-            // Never report a blocking pop (`claim`) as having no effect: an earlier attempt may have popped an element.
-            outcomes[outcomes.count - 1].changesNothing =
-                trial.writes.count == writeCount && program.item.operation != .claim
+            // Never report a request that can be a retry as having no effect, because an earlier attempt may have had one.
+            let mayBeRetry = program.item.operation == .claim || program.item.operation == .inSession
+            outcomes[outcomes.count - 1].changesNothing = trial.writes.count == writeCount && !mayBeRetry
             if trial.needsParts { parted = trial.takeParts() }
             if trial.needsParts || trial.writtenBytes >= Self.bytesMax || clock.monotonicNanoseconds >= end { return }
         }

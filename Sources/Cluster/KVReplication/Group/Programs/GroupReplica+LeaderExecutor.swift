@@ -131,6 +131,8 @@ extension GroupReplica {
                 LockQueue.Place(shard: shard, slot: slot), .init(shard: program.shard, slot: program.item.slot),
             ]
             lockKeeper?.hold([program], as: .write, at: places)
+        // A request in a session has one slot, so its shard must have left this group.
+        case .otherGroup where program.item.operation == .inSession: returnMoving(program)
         case .otherGroup:
             program.withRequest {
                 if observer?.passToCoordinator($0, origin: program.origin) != true { program.origin.fail(error) }

@@ -61,6 +61,7 @@ extension GroupReplica {
         case .collectionWrite: return false
         case .coordinated: observer?.coordinate(request, origin: origin)
         case .round: lockKeeper.map(RoundServer.init)?.serve(request, origin: origin)
+        case .inSession where Request.isTriedFirst(request.bytes): executor.add(HeldRequest(request, origin))
         case let operation where Request.isForExecutor(request.bytes, operation):
             executor.add(HeldRequest(request, origin))
         default: return false

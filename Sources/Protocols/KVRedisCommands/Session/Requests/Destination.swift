@@ -207,38 +207,38 @@ struct Destination: SessionPart {
                 ? .line("EXECABORT a session cannot hold scripts, MSETNX, MSETEX or keys of several slots") : .crossSlot
         }
         capture.changesNothing = stamp == nil && batch.onlyReads(from: first)
-        let layout = !hasOneSlot && isSimple && !isLong && capture.checks == 0 ? service.shardLayout : nil
-        if let layout, batch.mayChain(from: first, in: layout) {
+        let route = batch.atomicRoute(from: first, in: service.shardLayout)
+        guard route != .chain else {
             let tag = expect(parts: batch.chainLength(from: first), .chain, .write)
             session.replies[tag >> 20].aggregate?.capture = capture
-            if !layout.isDivided { capture.chain = DividedChains.Requests(batch, from: first) }
+            if !service.shardLayout.isDivided { capture.chain = DividedChains.Requests(batch, from: first) }
             return batch.joinAsChain(from: first, tag: tag)
         }
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.capture = capture
-        guard hasOneSlot, isSimple, !isLong else {
-            let tag = expect(.transaction, .write, detail)
-            let isCoordinated = capture.spansGroups || (!hasOneSlot && spansGroups(from: first, in: layout))
-            if layout?.hasLeaderExecutor == true {
+        let isView = route == .transaction && mayBeView && capture.changesNothing
+        let tag = expect(.transaction, isView ? .read : .write, detail)
+        if route == .transaction || stamp != nil {
+            // Joining cannot fail, because all keys are in one slot.
+            _ = batch.joinAsTransaction(from: first, flags: isView ? .allOrNothing : [], tag: tag)
+            if let stamp { batch.putLastInSession(stamp, flags: route == .tried ? .triedFirst : []) }
+        } else {
+            let isCoordinated = capture.spansGroups || (!hasOneSlot && spansGroups(from: first))
+            if route == .tried {
                 batch.joinForExecutor(from: first, tag: tag)
             } else {
                 batch.joinAcrossSlots(from: first, tag: tag)
             }
             if isLong { batch.requireForLast(FeatureLevel.largeWrites) }
             if isCoordinated { batch.coordinateLast() }
-            return session.pipeline.sendLastAlone()
         }
-        let isView = mayBeView && capture.changesNothing
-        let tag = expect(.transaction, isView ? .read : .write, detail)
-        // Joining cannot fail, because all keys are in one slot.
-        _ = batch.joinAsTransaction(from: first, flags: isView ? .allOrNothing : [], tag: tag)
-        if let stamp { batch.putLastInSession(stamp) }
+        if route != .transaction { session.pipeline.sendLastAlone() }
     }
 
-    private func spansGroups(from first: Int, in layout: ShardLayout?) -> Bool {
+    private func spansGroups(from first: Int) -> Bool {
         // Ignore scripts without keys. They are routed by the empty key, whose slot 0 says nothing about the groups
         // that they use.
-        (layout ?? service.shardLayout).needsCoordinator(
+        service.shardLayout.needsCoordinator(
             for: batch.items[first...].lazy.filter { $0.operation != .program || $0.slot.rawValue != 0 }.map { $0.slot }
         )
     }

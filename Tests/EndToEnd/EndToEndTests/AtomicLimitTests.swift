@@ -1,0 +1,36 @@
+import KVHistoryClient
+import KVTestSupport
+import Testing
+
+extension EndToEnd {
+    @Suite struct `a transaction at a size limit` {
+        private static let settings = [
+            "limits.atomic_bytes=16MiB", "placement.replicas=all", "request.timeout=120s", "raft.election_timeout=5s",
+        ]
+
+        @Test func `changes nothing, also in a session, and leaves the feature level alone`() throws {
+            try TestCluster.run(nodes: 1, settings: Self.settings) { cluster in
+                let client = try RESPConnection(port: cluster.node(1).resp, within: 180)
+                let push = ["RPUSH", "queue"].map { Array($0.utf8) } + [[UInt8](repeating: 120, count: 1 << 20)]
+                for _ in 0..<17 { _ = try client.ask(push) }
+                let session = "\(try client.ask("KV.SESSION", "OPEN"))".dropFirst()
+                func drain(through last: String, _ exec: [String]) throws -> RESPConnection.Answer {
+                    _ = try client.ask("MULTI")
+                    _ = try client.ask("LRANGE", "queue", "0", last)
+                    _ = try client.ask("LPOP", "queue")
+                    return try client.ask(exec.map { Array($0.utf8) })
+                }
+                let inSession = ["KV.SESSION", "DO", String(session), "1", "1", "EXEC"]
+                for exec in [["EXEC"], inSession] {
+                    let isRefused = if case .error = try drain(through: "-1", exec) { true } else { false }
+                    #expect(isRefused)
+                    #expect(try client.ask("LLEN", "queue") == .number(17))
+                }
+                for exec in [["EXEC"], inSession, inSession] { _ = try drain(through: "0", exec) }
+                #expect(try client.ask("LLEN", "queue") == .number(15))
+                let metrics = try HTTPExchange.send("GET", "/metrics", port: cluster.node(1).http, within: 30).text
+                #expect(metrics.contains("kv_feature_level 4\n"))
+            }
+        }
+    }
+}
