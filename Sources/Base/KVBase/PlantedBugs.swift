@@ -115,6 +115,8 @@ package struct PlantedBugs: OptionSet, Sendable {
 
     /// A transaction of one slot is logged untried, although one of its commands could exceed a size limit.
     package static let logsWhatMayExceedLimit = PlantedBugs(rawValue: 1 << 100)
+    /// The parts of a large write are applied with the random seed of the executor's previous round.
+    package static let partsUseStaleSeed = PlantedBugs(rawValue: 1 << 101)
 
     // MARK: Blocking commands
 

@@ -134,13 +134,16 @@ package final class GroupTrial<Store: RowStore> {
     ///
     /// Freeing them here keeps that work on the worker, off the home scheduler.
     package func takeParts() -> PartedWrite {
-        let stagedBytes = overlays.mapValues(\.trialHeldBytes)
+        // The parts must run with the seed that the overlay had. In a continued round, the store's mark is older.
+        let states = overlays.mapValues { (mark: $0.mark, stagedBytes: $0.trialHeldBytes) }
         overlays = [:]
         var parted = PartedWrite(stamp, partBytes: limits.partBytes)
         let byShard = Dictionary(grouping: exchange(&writes, with: []), by: \.shard)
         for (shard, writes) in byShard.ordered(by: { $0.key < $1.key }) {
-            guard let mark = seed(shard)?.mark else { preconditionFailure("a shard without a seed was written") }
-            parted.add(writes.map(\.request), in: writes[0].slot, of: shard, mark, stagedBytes: stagedBytes[shard] ?? 0)
+            guard let seed = seed(shard) else { preconditionFailure("a shard without a seed was written") }
+            let state = states[shard] ?? (mark: seed.mark, stagedBytes: 0)
+            let mark = seed.plantedBugs.contains(.partsUseStaleSeed) ? seed.mark : state.mark
+            parted.add(writes.map(\.request), in: writes[0].slot, of: shard, mark, stagedBytes: state.stagedBytes)
         }
         for copy in exchange(&copies, with: []) { copy.deallocate() }
         return parted

@@ -84,8 +84,11 @@ private final class ExecutorHarness {
     }
 
     /// Runs a request that is logged in parts, and applies the parts; returns its reply and the unapplied last entry.
-    func storeParts(_ fill: (inout RequestBatch) -> Void) throws -> (answer: OwnedReply, payload: [UInt8]) {
-        let trial = makeTrial()
+    func storeParts(
+        on given: GroupTrial<MemoryRowStore>? = nil,
+        _ fill: (inout RequestBatch) -> Void
+    ) throws -> (answer: OwnedReply, payload: [UInt8]) {
+        let trial = given ?? makeTrial()
         let answer = try decide(on: trial, fill).answer.get()
         try #require(trial.needsParts)
         var (parted, last) = (trial.takeParts(), EntryBuilder())
@@ -292,6 +295,17 @@ private final class ExecutorHarness {
         }
         try harness.bench.apply(first)
         #expect(try harness.bench.apply(second).first?.reply.value == answer.get().value)
+    }
+
+    @Test func `a continued trial that is logged in parts removes the members that it returned`() throws {
+        try harness.call(.sadd, "{a}set \(many)")
+        harness.limits.entryBytesMax = 0
+        let trial = harness.makeTrial()
+        let first = harness.decide(on: trial) { $0.increment("{a}count") }.payload
+        trial.continueWithNextEntry()
+        try harness.bench.apply(first)
+        let (answer, last) = try harness.storeParts(on: trial) { $0.collection(.spop, words("{a}set 5"), tag: 0) }
+        #expect(try harness.bench.apply(last).first?.reply.value == answer.value)
     }
 
     private func addRandomRequest(to batch: inout RequestBatch, _ below: (Int) -> Int) {
