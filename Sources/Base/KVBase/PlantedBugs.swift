@@ -117,6 +117,8 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let logsWhatMayExceedLimit = PlantedBugs(rawValue: 1 << 100)
     /// The parts of a large write are applied with the random seed of the executor's previous round.
     package static let partsUseStaleSeed = PlantedBugs(rawValue: 1 << 101)
+    /// A connection's later commands do not wait for its FLUSHDB or FLUSHALL.
+    package static let flushIsOvertaken = PlantedBugs(rawValue: 1 << 102)
 
     // MARK: Blocking commands
 

@@ -80,19 +80,22 @@ import Testing
 
     /// The service may reorder requests, so the server holds back any command that depends on an earlier one.
     @Test(arguments: [
-        (["SET k v", "GET k"], 2), (["SET {k}a v", "GET k"], 1), (["SET k v", "GET other"], 2),
-        (["MSET a 1 b 2", "MGET x b"], 2),
-        (["GET k", "DEL k"], 1), (["GET k", "SET other v"], 2), (["SET k v", "GETEX k"], 1),
-        (["GET k", "GETEX k EX 5"], 1),
+        (["SET k v", "GET k"], 2), (["SET {k}a v", "GET k"], 2), (["SET k v", "GET other"], 2),
+        (["MSET a 1 b 2", "MGET x b"], 2), (["MSET a 1 b 2", "GET x"], 2),
+        (["GET k", "DEL k"], 1), (["GET k", "SET other v"], 1), (["SET k v", "GETEX k"], 1),
+        (["GET k", "GETEX k EX 5"], 1), (["SET k v", "LRANGE other 0 -1"], 1),
         (["SET k v", "TTL k"], 2), (["SET k v", "STRLEN other", "SET k w", "APPEND k w"], 4),
         (["SET k v", "GET k", "SET k w", "GET k"], 4), (["SET k v", "MGET k"], 2), (["SET k v", "MGET k l"], 1),
-        (["GET k", "SET k v", "GET k"], 1),
-        (["GET k", "MULTI", "SET a 1", "EXEC"], 1), (["MULTI", "SET k 1", "EXEC", "GET k"], 1),
+        (["GET k", "SET k v", "GET k"], 1), (["SET k v"] + Array(repeating: "GET k", count: 20), 17),
+        (["GET k", "MULTI", "SET a 1", "EXEC"], 1), (["MULTI", "SET k 1", "EXEC", "GET k"], 2),
         (["GET k", "MULTI", "GET k", "EXEC"], 2), (["MULTI", "GET k", "EXEC", "SET k v"], 1),
+        (["GET k", "MULTI", "GET a", "GET b", "EXEC"], 1),
         (["SET k v", "MULTI", "GET k", "EXEC"], 2), (["SET k v", "MULTI", "GET k", "EXEC", "GET other"], 3),
-        (["GET k", "FLUSHALL"], 1), (["SET k v", "FLUSHALL"], 2), (["SET k v", "DBSIZE"], 1),
+        (["GET k", "FLUSHALL"], 1), (["SET k v", "FLUSHALL"], 1), (["SET k v", "DBSIZE"], 1),
+        (["FLUSHDB", "SET k v"], 1), (["KV.SESSION KEEP 1", "SET k v"], 1),
+        (["GET k", "PING", "SELECT 1", "CLIENT REPLY ON", "GET k"], 2),
     ])
-    func `a command does not overtake an earlier one of its burst on the same key`(
+    func `a command does not overtake an earlier one of its burst`(
         lines: [String],
         submitted: Int
     ) throws {
@@ -100,6 +103,32 @@ import Testing
         harness.service.hold()
         _ = try harness.send(lines.flatMap { encode(line: $0) })
         #expect(harness.service.counts.requests == submitted)
+    }
+
+    @Test func `a batch of reads waits for the one before it`() throws {
+        let harness = try RESPHarness()
+        harness.service.hold()
+        _ = try harness.pipeline("GET a", "GET b")
+        _ = try harness.pipeline("GET c")
+        #expect(harness.service.counts.requests == 2)
+        harness.service.release()
+        #expect(try harness.received() == "$-1\r\n$-1\r\n$-1\r\n")
+    }
+
+    @Test func `a read behind a write does not raise the feature level`() throws {
+        let harness = try RESPHarness()
+        harness.service.featureLevel = 1
+        #expect(try harness.pipeline("SET k v", "HLEN other") == "+OK :0")
+        #expect(harness.service.featureLevel == 1)
+    }
+
+    @Test func `only the commands that say so skip the wait for earlier requests`() {
+        let keyless = commandTable.commands.filter { $0.keys.first == 0 && !$0.keys.areMovable && $0.order != .alone }
+        let expected = """
+            asking client discard echo exec kv.session multi ping psubscribe punsubscribe select ssubscribe subscribe \
+            sunsubscribe unsubscribe unwatch
+            """
+        #expect(keyless.map(\.name).sorted().joined(separator: " ") == expected)
     }
 
     @Test func `reads behind writes of the same key are answered as if each had waited`() throws {

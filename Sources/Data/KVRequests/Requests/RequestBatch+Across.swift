@@ -45,11 +45,11 @@ extension RequestBatch {
         return view
     }
 
-    /// Removes the last request, and returns it as a batch of its own.
-    package mutating func takeLast() -> RequestBatch {
+    /// Removes the last `count` requests, and returns them as a batch of their own.
+    package mutating func takeLast(_ count: Int = 1) -> RequestBatch {
         var last = RequestBatch()
-        append(items.count - 1..<items.count, to: &last)
-        removeItems(from: items.count - 1)
+        append(items.count - count..<items.count, to: &last)
+        removeItems(from: items.count - count)
         return last
     }
 

@@ -44,9 +44,7 @@ struct UserCommands: CommandHandlers {
         _ write: @escaping @Sendable (_ removedCount: Int, inout ByteBuffer) -> Void
     ) throws(RESPError) {
         guard let changeUsers = shared.settings.changeUsers else { throw .line("ERR this server cannot change users") }
-        // Submit the earlier commands first, so that they still run under the old rules.
-        session.pipeline.submitBatch()
-        let sequence = session.dispatcher.beginExclusive()
+        let sequence = session.pipeline.expectCustom()
         changeUsers(command) { result in
             // Finish in a later task, because the current command must first be removed from the input buffer.
             loop.eventLoop.execute {
@@ -54,10 +52,10 @@ struct UserCommands: CommandHandlers {
                 switch result {
                 case .success(let count):
                     write(count, &answer)
-                    session.dispatcher.endExclusive(sequence) { [answer] in $0.writeImmutableBuffer(answer) }
+                    session.replies.answer(sequence) { [answer] in $0.writeImmutableBuffer(answer) }
                 case .failure(let error):
                     let line = error.code == .accessConflict ? "ERR \(error.message)" : error.respLine
-                    session.dispatcher.endExclusive(sequence, .failed) { $0.writeError(line) }
+                    session.replies.answer(sequence, .failed) { $0.writeError(line) }
                 }
             }
         }

@@ -59,7 +59,7 @@ struct Blocking: CommandHandlers {
     /// Pass the `arguments` of a command that waits for keys.
     func begin(_ arguments: Arguments? = nil, _ start: @escaping (_ sequence: UInt64) -> Void) {
         state.command = arguments.map { CommandQueue.Queued(Int(session.dispatcher.current.command), $0) }
-        let sequence = expectCustom(.write)
+        let sequence = expectCustom()
         (state.sequence, state.isInterrupted, state.errorLine) = (sequence, false, nil)
         session.pipeline.runAlone(sequence) { start(sequence) }
     }

@@ -19,7 +19,7 @@ extension Command {
         var flags: Flags = command.isWrite ? .write : .readOnly
         if command.isQuick != ratedOtherwiseByRedis.contains(command) { flags.insert(.fast) }
         if !command.isQuick, !command.isWrite { flags.insert(.mayBeLong) }
-        if command.keyLayout == .radius { flags.formUnion([.mayOnlyRead, .mayBeLong]) }
+        if command.keyLayout == .radius { flags.insert(.mayBeLong) }
         self.init(name ?? command.name, command.arity, flags, keys: CommandKeys(of: command), summary) {
             (session, arguments) throws(RESPError) in
             try CollectionCommands(session: session).send(

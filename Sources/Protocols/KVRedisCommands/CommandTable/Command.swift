@@ -7,22 +7,16 @@ struct Command: Sendable {
         static let fast = Flags(rawValue: 1 << 2)
         static let admin = Flags(rawValue: 1 << 3)
         static let loading = Flags(rawValue: 1 << 4)
-        /// Waits for all earlier writes of the connection, including those that are batched but not yet submitted.
-        static let waitsForWrites = Flags(rawValue: 1 << 5)
+        /// Sends a message to subscribers.
+        static let publishes = Flags(rawValue: 1 << 5)
         /// Inside MULTI, runs immediately instead of being queued.
         static let transaction = Flags(rawValue: 1 << 6)
-        /// Waits until the versions that WATCH asked for are known.
-        static let waitsForWatch = Flags(rawValue: 1 << 7)
         /// The command involves more than one shard, so it cannot be part of a transaction's log entry.
         static let alone = Flags(rawValue: 1 << 8)
         /// Allowed before authentication.
         static let open = Flags(rawValue: 1 << 9)
         /// The command has subcommands; `Command.init` sets this flag automatically.
         static let container = Flags(rawValue: 1 << 10)
-        /// Marks a write command that is read-only when it is called with certain arguments.
-        ///
-        /// Like a read, it waits for earlier writes.
-        static let mayOnlyRead = Flags(rawValue: 1 << 11)
         /// Runs a script; the second argument is the number of keys that follow.
         static let script = Flags(rawValue: 1 << 12)
         /// Scripts may call the command even though it takes no keys.
@@ -61,6 +55,9 @@ struct Command: Sendable {
     ///
     /// It equals `handler` unless the command was declared with `Command.nested`.
     private(set) var nestedHandler: Handler
+    private(set) var order: CommandOrder
+    /// Chooses the order of one call, if `order` is `.byArguments`.
+    private(set) var orderOfCall: (@Sendable (Arguments) -> CommandOrder)?
     /// The group's name in COMMAND DOCS.
     private(set) var group = ""
     /// Why `redis.call` refuses the command, or nil if scripts may call it.
@@ -89,6 +86,21 @@ struct Command: Sendable {
         self.summary = summary
         self.handler = handler
         nestedHandler = handler
+        order = CommandOrder(flags: flags, keys: keys)
+    }
+
+    /// Returns a copy of this command with another order than its keys imply.
+    func ordered(as order: CommandOrder) -> Command {
+        var command = self
+        command.order = order
+        return command
+    }
+
+    /// Returns a copy of this command whose order depends on its arguments, which have not been checked yet.
+    func ordered(by choose: @escaping @Sendable (Arguments) -> CommandOrder) -> Command {
+        var command = ordered(as: .byArguments)
+        command.orderOfCall = choose
+        return command
     }
 
     /// Returns a copy of this command that uses the given handler inside transactions and scripts.

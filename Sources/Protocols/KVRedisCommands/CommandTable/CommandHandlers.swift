@@ -9,7 +9,7 @@ import NIOCore
 ///
 /// - It adds requests to `batch`, with a tag from `expect`.
 /// - It answers immediately with `reply`.
-/// - It takes a slot with `expectCustom`, and answers later with `finish` or `fail`.
+/// - It takes a slot with `expectCustom`, and answers later with `finish` or `fail`. Later commands wait until then.
 ///
 /// The first two also work inside transactions and scripts. The third needs the flag `alone` or `Command.nested`.
 protocol CommandHandlers: SessionPart {}
@@ -42,7 +42,7 @@ extension CommandHandlers {
 
     func afterCommit(_ action: @escaping @Sendable () -> Void) { session.destination.afterCommit(action) }
 
-    func expectCustom(_ access: PendingReply.Access = .none) -> UInt64 { session.pipeline.expectCustom(access) }
+    func expectCustom() -> UInt64 { session.pipeline.expectCustom() }
 
     func finish(
         _ sequence: UInt64,

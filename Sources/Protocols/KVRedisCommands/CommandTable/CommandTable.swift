@@ -24,12 +24,12 @@ final class CommandTable: Sendable {
         var flags: Command.Flags
         var firstKey: Int8
         var lastKey: Int8
-        var keyStep: Int8
+        var order: CommandOrder
 
         init(_ command: Command) {
             arity = Int16(command.arity)
-            flags = command.flags
-            (firstKey, lastKey, keyStep) = (Int8(command.keys.first), Int8(command.keys.last), Int8(command.keys.step))
+            (flags, order) = (command.flags, command.order)
+            (firstKey, lastKey) = (Int8(command.keys.first), Int8(command.keys.last))
         }
 
         func accepts(argumentCount: Int) -> Bool {

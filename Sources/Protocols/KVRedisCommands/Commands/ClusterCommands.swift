@@ -30,7 +30,7 @@ private let entries: [Command] = [
     Command("asking", 1, [.fast, .loading], categories: [.connection], "Does nothing: no shard is ever half moved.") {
         (session, arguments) throws(RESPError) in
         try ClusterCommands(session: session).asking(arguments)
-    },
+    }.ordered(as: .local),
 ]
 
 private let clusterSubcommands: [Subcommand] = [
@@ -117,7 +117,7 @@ struct ClusterCommands: CommandHandlers {
     ///
     /// This scans the slot's whole shard, because keys are not sorted by slot.
     private func keysInSlot(_ slot: Slot, limit: Int?) throws(RESPError) {
-        let collector = SlotCollector(session: session, sequence: expectCustom(.read), slot: slot, limit: limit)
+        let collector = SlotCollector(session: session, sequence: expectCustom(), slot: slot, limit: limit)
         collector.readPage(from: [])
     }
 

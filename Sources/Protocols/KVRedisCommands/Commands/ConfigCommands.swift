@@ -20,7 +20,7 @@ struct ConfigCommands: CommandHandlers {
             shared.oversight.dataLimit.measure(status)
             shared.oversight.replicas.measure(status)
             shared.messages.hub.whenSettled {
-                loop.eventLoop.execute { session.dispatcher.endExclusive(sequence) { $0.writeSimple("OK") } }
+                loop.eventLoop.execute { session.replies.answer(sequence) { $0.writeSimple("OK") } }
             }
         }
     }
@@ -31,7 +31,7 @@ struct ConfigCommands: CommandHandlers {
         guard !session.destination.isCapturing else {
             throw .line("ERR eviction rules cannot be changed inside MULTI or a script; send CONFIG SET by itself")
         }
-        let (sequence, limit) = (session.dispatcher.beginExclusive(), shared.oversight.dataLimit)
+        let (sequence, limit) = (session.pipeline.expectCustom(), shared.oversight.dataLimit)
         let (changes, nodeBytesMax) = (NIOLoopBound(changes, eventLoop: loop.eventLoop), limit.nodeBytesMax)
         eviction.changeRules {
             settings.apply(to: &$0, nodeBytesMax: nodeBytesMax)
@@ -39,7 +39,7 @@ struct ConfigCommands: CommandHandlers {
             loop.eventLoop.execute {
                 if let error {
                     let line = "ERR CONFIG SET failed to change the cluster's eviction rules - \(error.message)"
-                    return session.dispatcher.endExclusive(sequence, .failed) { $0.writeError(line) }
+                    return session.replies.answer(sequence, .failed) { $0.writeError(line) }
                 }
                 for change in changes.value { change() }
                 for scope in settings.scopes {
@@ -200,11 +200,11 @@ struct ConfigCommands: CommandHandlers {
         if named.contains(EvictionSettings.limitName) || named.contains(ReplicaMinimum.setting) {
             return session.destination.replyAfterWaiting(
                 { output, _ in output.writeSimple("OK") },
-                wait: { finishWhenMeasured(session.dispatcher.beginExclusive()) }
+                wait: { finishWhenMeasured(session.pipeline.expectCustom()) }
             )
         }
         guard named.contains(Self.keyspaceSetting) else { return replyOK() }
-        session.subscriber.replyWhenSettled(holdingCommands: true) { output, _ in output.writeSimple("OK") }
+        session.subscriber.replyWhenSettled { output, _ in output.writeSimple("OK") }
     }
 
     private func number(_ text: String, _ bounds: ClosedRange<Int64>, _ name: String) throws(RESPError) -> Int64 {

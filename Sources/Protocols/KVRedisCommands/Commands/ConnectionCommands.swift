@@ -20,21 +20,21 @@ private let entries: [Command] = [
         try ConnectionCommands(session: session).pingInCurrentMode(arguments)
     }.nested { (session, arguments) throws(RESPError) in
         try ConnectionCommands(session: session).ping(arguments)
-    },
+    }.ordered(as: .local),
     Command("echo", 2, [.fast, .allowedInScripts], "Returns the argument.") { (session, arguments) throws(RESPError) in
         try ConnectionCommands(session: session).echo(arguments)
-    },
+    }.ordered(as: .local),
     Command("select", 2, [.fast, .loading, .allowedInScripts], "Chooses one of the databases 0 to 15.") {
         (session, arguments) throws(RESPError) in
         try session.databases.select(arguments)
     }.nested { (session, arguments) throws(RESPError) in
         try session.databases.selectTentatively(arguments)
-    },
+    }.ordered(as: .local),
     Command("quit", -1, [.fast, .loading, .transaction, .open], "Closes the connection.") {
         (session, arguments) throws(RESPError) in
         try ConnectionCommands(session: session).quit(arguments)
     },
-    Command("reset", 1, [.fast, .loading, .transaction, .open, .waitsForWatch], "Resets the connection's state.") {
+    Command("reset", 1, [.fast, .loading, .transaction, .open], "Resets the connection's state.") {
         (session, arguments) throws(RESPError) in
         try ConnectionCommands(session: session).resetConnection(arguments)
     },
@@ -51,6 +51,9 @@ private let entries: [Command] = [
         try ClientCommands(session: session).client(arguments)
     }.nested { (session, arguments) throws(RESPError) in
         try ClientCommands(session: session).clientInTransaction(arguments)
+    }.ordered { arguments in
+        // Clients put these two in front of single commands.
+        arguments.count > 1 && (arguments.matches(1, "CACHING") || arguments.matches(1, "REPLY")) ? .local : .alone
     },
 ]
 
@@ -149,8 +152,6 @@ struct ConnectionCommands: CommandHandlers {
     }
 
     fileprivate func resetConnection(_ arguments: Arguments) throws(RESPError) {
-        // Submit the pending commands first, so that they still run as the previous user.
-        session.pipeline.submitBatch()
         session.subscriber.stopListening()
         session.isRESP3 = false
         session.consistency = .linearizable
@@ -196,11 +197,7 @@ struct ConnectionCommands: CommandHandlers {
         return !control.isRequired && control.user("default").map { $0.rules != nil } != false
     }
 
-    private func becomeDefault() {
-        // Submit the pending commands first, so that they still run as the previous user.
-        session.pipeline.submitBatch()
-        session.login.become(nil)
-    }
+    private func becomeDefault() { session.login.become(nil) }
 
     /// HELLO [protocol [AUTH user password] [SETNAME name]].
     fileprivate func hello(_ arguments: Arguments) throws(RESPError) {

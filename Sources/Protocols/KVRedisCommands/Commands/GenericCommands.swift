@@ -136,28 +136,28 @@ private let entries: [Command] = [
     },
     Command(.sort).categorized(as: [.list, .set, .sortedset, .dangerous]),
     Command(.sortRO).categorized(as: [.list, .set, .sortedset, .dangerous]),
-    Command("scan", -2, [.readOnly, .waitsForWrites, .alone], routing: .special, "Goes through the keys page by page.")
-    { (session, arguments) throws(RESPError) in
+    Command("scan", -2, [.readOnly, .alone], routing: .special, "Goes through the keys page by page.") {
+        (session, arguments) throws(RESPError) in
         try ScanCommands(session: session).scan(arguments)
     },
     Command(
         "keys",
         2,
-        [.readOnly, .waitsForWrites, .alone],
+        [.readOnly, .alone],
         categories: [.keyspace, .dangerous],
         routing: .allShards(),
         "Lists the keys that match a pattern."
     ) { (session, arguments) throws(RESPError) in
         try ScanCommands(session: session).keys(arguments)
     },
-    Command("randomkey", 1, [.readOnly, .waitsForWrites, .alone], routing: .allShards(), "Returns a random key.") {
+    Command("randomkey", 1, [.readOnly, .alone], routing: .allShards(), "Returns a random key.") {
         (session, arguments) throws(RESPError) in
         try ScanCommands(session: session).randomKey(arguments)
     },
     Command(
         "wait",
         3,
-        [.readOnly, .waitsForWrites, .alone, .allowedInScripts],
+        [.readOnly, .alone, .allowedInScripts],
         categories: [.connection, .blocking],
         routing: .allShards(.min),
         "Waits for earlier writes; a majority has them."

@@ -14,13 +14,6 @@ extension CommandGroup {
     )
 }
 
-extension Command.Flags {
-    /// The flags of PUBLISH.
-    ///
-    /// It waits for the connection's earlier writes, so that they are visible when the message arrives.
-    static let publishes: Self = [.mayOnlyRead, .waitsForWrites]
-}
-
 private let entries: [Command] = [
     subscribing("subscribe", .channel, "Listens for messages on channels."),
     subscribing("psubscribe", .pattern, "Listens for messages on the channels that match patterns."),
@@ -56,7 +49,7 @@ private func subscribing(_ name: String, _ kind: Subscription.Kind, _ summary: S
         try session.subscriber.subscribe(kind, arguments)
     }.nested { (session, arguments) throws(RESPError) in
         session.subscriber.plan(try session.subscriber.subscriptions(toAdd: kind, arguments), kind, isOn: true)
-    }
+    }.ordered(as: .subscription)
 }
 
 private func unsubscribing(_ name: String, _ kind: Subscription.Kind, _ summary: String) -> Command {
@@ -64,7 +57,7 @@ private func unsubscribing(_ name: String, _ kind: Subscription.Kind, _ summary:
         session.subscriber.unsubscribe(kind, arguments)
     }.nested { session, arguments in
         session.subscriber.plan(session.subscriber.subscriptions(toEnd: kind, arguments), kind, isOn: false)
-    }
+    }.ordered(as: .subscription)
 }
 
 private func publishing(_ name: String, _ kind: Subscription.Kind, _ summary: String) -> Command {
@@ -106,7 +99,7 @@ struct PubSubCommands: CommandHandlers {
         let hub = shared.messages.hub
         let (count, isCongested) = hub.publish(arguments[2], on: arguments[1], kind)
         guard isCongested else { return reply { output, _ in output.writeNumber(Int64(count)) } }
-        session.subscriber.replyWhenSettled(holdingCommands: true) { output, _ in output.writeNumber(Int64(count)) }
+        session.subscriber.replyWhenSettled { output, _ in output.writeNumber(Int64(count)) }
     }
 
     /// Handles PUBSUB; users see only the channels to which they may subscribe.

@@ -137,8 +137,8 @@ private let functionSubcommands: [Subcommand] = [
 
 private let refusals = [RefusedCommands(of: "script", "debug", "there is no debugger")]
 
-private let writingScript: Command.Flags = [.write, .mayOnlyRead, .waitsForWrites, .script]
-private let readingScript: Command.Flags = [.readOnly, .waitsForWrites, .script]
+private let writingScript: Command.Flags = [.write, .script]
+private let readingScript: Command.Flags = [.readOnly, .script]
 
 private let unknownScript = RESPError.line("NOSCRIPT No matching script. Please use EVAL.")
 
@@ -174,13 +174,13 @@ struct ScriptingCommands: CommandHandlers {
         if let script = scriptStore.leased(digest) {
             return session.scripts.start(try session.scripts.order(script, input))
         }
-        let sequence = session.dispatcher.beginExclusive()
+        let sequence = session.pipeline.expectCustom()
         scriptStore.fetch([digest]) { failure in
             do throws(RESPError) {
                 guard let script = shared.script(digest) else { throw failure ?? unknownScript }
                 ScriptCall(try session.scripts.order(script, input), session, sequence).begin()
             } catch {
-                session.dispatcher.endExclusive(sequence, .failed) { $0.writeError(error.text) }
+                session.replies.answer(sequence, .failed) { $0.writeError(error.text) }
             }
         }
     }
@@ -210,11 +210,11 @@ struct ScriptingCommands: CommandHandlers {
     ///
     /// Later commands wait until it is called. An error also makes an open transaction fail.
     private func replyLater(_ write: @escaping @Sendable (inout ByteBuffer) -> Void) -> ScriptStore.Completion {
-        let sequence = session.dispatcher.beginExclusive()
+        let sequence = session.pipeline.expectCustom()
         return { error in
-            guard let error else { return session.dispatcher.endExclusive(sequence, .ok, write) }
+            guard let error else { return session.replies.answer(sequence, .ok, write) }
             session.transaction.markRefused()
-            session.dispatcher.endExclusive(sequence, .failed) { $0.writeError(error.text) }
+            session.replies.answer(sequence, .failed) { $0.writeError(error.text) }
         }
     }
 

@@ -34,7 +34,7 @@ private let entries: [Command] = [
     Command(
         "dbsize",
         1,
-        [.readOnly, .waitsForWrites, .alone],
+        [.readOnly, .alone],
         categories: [.keyspace, .fast],
         routing: .allShards(.sum),
         "Counts the keys of the selected database."
@@ -259,7 +259,7 @@ struct ServerCommands: CommandHandlers {
     }
 
     fileprivate func countKeys(_ arguments: Arguments) throws(RESPError) {
-        let sequence = expectCustom(.read)
+        let sequence = expectCustom()
         shared.findScope { [consistency, database] slots in
             service.census(consistency, of: database, in: slots) { result in
                 switch result.map({ $0[database].keys }) {
@@ -275,7 +275,8 @@ struct ServerCommands: CommandHandlers {
             let isKnown = arguments.matches(1, "ASYNC") || arguments.matches(1, "SYNC")
             guard arguments.count == 2, isKnown else { throw .syntax }
         }
-        let sequence = expectCustom(.write)
+        let sequence = expectCustom()
+        if service.shardLayout.plantedBugs.contains(.flushIsOvertaken) { session.pipeline.releaseLaterCommands() }
         service.submit(.clearDatabases(databases)) { result in
             switch result {
             case .failure(let error): fail(sequence, error)

@@ -27,11 +27,11 @@ private let entries: [Command] = [
     Command(
         "kv.session",
         -2,
-        [.write, .transaction, .waitsForWatch],
+        [.write, .transaction],
         "Manages sessions, in which a retried write takes effect only once."
     ) { (session, arguments) throws(RESPError) in
         try SessionCommands(session: session).manage(arguments)
-    }
+    }.ordered { $0.count > 1 && $0.matches(1, "DO") ? .write : .alone }
 ]
 
 // MARK: Handlers
@@ -70,7 +70,7 @@ struct SessionCommands: CommandHandlers {
         }
         // The id must fit Redis's signed integers, and 0 means no session.
         let id = UInt64.random(in: 1...UInt64(Int64.max))
-        let sequence = expectCustom(.write)
+        let sequence = expectCustom()
         let answer: @Sendable (Result<Bool, ServiceError>) -> Void = { result in
             switch result {
             case .failure(let error): fail(sequence, error)
@@ -85,7 +85,7 @@ struct SessionCommands: CommandHandlers {
     }
 
     private func submit(_ request: ShardRequest) {
-        let sequence = expectCustom(.write)
+        let sequence = expectCustom()
         service.submit(request) { result in
             switch result {
             case .failure(let error): fail(sequence, error)

@@ -44,7 +44,7 @@ private let entries: [Command] = [
     Command(
         "getex",
         -2,
-        [.write, .fast, .mayOnlyRead],
+        [.write, .fast],
         keys: .first(.readAndUpdate),
         "Reads a value and changes its expiry."
     ) { (session, arguments) throws(RESPError) in

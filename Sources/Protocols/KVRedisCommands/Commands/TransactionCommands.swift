@@ -22,30 +22,30 @@ private let entries: [Command] = [
     Command("multi", 1, [.fast, .transaction], "Starts a transaction; commands are queued until EXEC.") {
         (session, arguments) throws(RESPError) in
         try session.transaction.multi(arguments)
-    },
+    }.ordered(as: .local),
     Command(
         "exec",
         1,
-        [.write, .transaction, .waitsForWatch],
+        [.write, .transaction],
         "Runs the queued commands atomically, unless a watched key changed."
     ) { (session, arguments) throws(RESPError) in
         try session.transaction.exec(arguments)
-    },
-    Command("discard", 1, [.fast, .transaction, .waitsForWatch], "Discards the queued commands.") {
+    }.ordered(as: .write),
+    Command("discard", 1, [.fast, .transaction], "Discards the queued commands.") {
         (session, arguments) throws(RESPError) in
         try session.transaction.discard(arguments)
-    },
+    }.ordered(as: .local),
     Command(
         "watch",
         -2,
-        [.fast, .readOnly, .transaction, .waitsForWatch, .waitsForWrites],
+        [.fast, .readOnly, .transaction],
         keys: .all(.inspect),
         "Makes the next EXEC fail if one of these keys changes."
     ) { (session, arguments) throws(RESPError) in
         try session.transaction.watchKeys(arguments)
     },
-    Command("unwatch", 1, [.fast, .waitsForWatch], "Forgets the watched keys.") {
+    Command("unwatch", 1, [.fast], "Forgets the watched keys.") {
         (session, arguments) throws(RESPError) in
         try session.transaction.unwatch(arguments)
-    },
+    }.ordered(as: .local),
 ]

@@ -46,7 +46,7 @@ struct ScanCommands: CommandHandlers {
     func scan(_ arguments: Arguments) throws(RESPError) {
         guard let cursor = scanCursor(arguments[1]) else { throw .line("ERR invalid cursor") }
         let options = try ScanOptions(arguments)
-        let sequence = expectCustom(.read)
+        let sequence = expectCustom()
         let scan = { @Sendable [consistency, database] (position: ScanPosition) in
             let request = ScanRequest(
                 start: position.key,
@@ -96,7 +96,7 @@ struct ScanCommands: CommandHandlers {
     /// KEYS pattern; fails if more than `keysMax` keys match.
     func keys(_ arguments: Arguments) throws(RESPError) {
         let pattern = try GlobPattern(argument: Array(arguments[1]))
-        let sequence = expectCustom(.read)
+        let sequence = expectCustom()
         shared.findScope { [consistency, database] slots in
             let request = ScanRequest(
                 prefix: pattern.prefix,
@@ -111,7 +111,7 @@ struct ScanCommands: CommandHandlers {
     }
 
     func randomKey(_ arguments: Arguments) throws(RESPError) {
-        let sequence = expectCustom(.read)
+        let sequence = expectCustom()
         shared.findScope { [consistency, database] slots in
             findRandomKey(
                 ScanRequest(limit: 100, keysOnly: true, consistency: consistency, slots: slots),

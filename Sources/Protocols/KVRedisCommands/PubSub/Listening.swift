@@ -36,8 +36,6 @@ final class Listening {
     /// The user's permissions at the last check, kept to detect revoked ones.
     var readablePrefixes: [[UInt8]] = []
     var permit: Permit?
-    /// Whether later commands must wait until the other nodes have received the queued pub/sub updates.
-    var holdsCommands = false
 }
 
 /// The fields of CLIENT LIST about subscriptions and tracking.

@@ -67,16 +67,15 @@ struct Subscriber: CommandHandlers {
 
     /// Delivers pending pushes before a command, and enforces the restrictions on RESP2 subscribers.
     ///
-    /// - Returns: nil if the command may run, false if it must wait, and true if it was refused.
-    func intercept(_ index: Int) -> Bool? {
-        guard let listening = state.listening else { return nil }
-        if listening.holdsCommands { return false }
+    /// - Returns: whether the command was refused.
+    func refuses(_ index: Int) -> Bool {
+        guard let listening = state.listening else { return false }
         listening.planned = nil
         // Deliver pending pushes first, so that this command's reply cannot overtake a push about an earlier change.
         loop.subscribers?.drain()
         guard isInSubscriberMode, case let name = shared.table.commands[index].name,
             !Self.commandsOfSubscribers.contains(name)
-        else { return nil }
+        else { return false }
         session.dispatcher.attribute(to: index)
         session.destination.replyError(
             "ERR Can't execute '\(name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
@@ -87,16 +86,10 @@ struct Subscriber: CommandHandlers {
     /// Replies once all queued messages and subscription changes have reached the other nodes.
     ///
     /// Inside a transaction, it replies immediately.
-    func replyWhenSettled(holdingCommands: Bool, _ write: @escaping @Sendable (inout ByteBuffer, Bool) -> Void) {
+    func replyWhenSettled(_ write: @escaping @Sendable (inout ByteBuffer, Bool) -> Void) {
         session.destination.replyAfterWaiting(write) {
-            if holdingCommands { startListening().holdsCommands = true }
             let sequence = expectCustom()
-            shared.messages.hub.whenSettled {
-                loop.eventLoop.execute {
-                    if holdingCommands { state.listening?.holdsCommands = false }
-                    finish(sequence, .ok, write)
-                }
-            }
+            shared.messages.hub.whenSettled { loop.eventLoop.execute { finish(sequence, .ok, write) } }
         }
     }
 
@@ -137,7 +130,7 @@ struct Subscriber: CommandHandlers {
         let asked = try subscriptions(toAdd: kind, arguments)
         let confirmations = Confirmations(asked, kind, isOn: true, startListening().subscriptions)
         do { try subscribe(to: asked) } catch { throw .line(error.respLine) }
-        replyWhenSettled(holdingCommands: false, confirmations.write)
+        replyWhenSettled(confirmations.write)
     }
 
     /// The subscriptions listed in the arguments or, if none are listed, all of the client's subscriptions of this
@@ -157,7 +150,7 @@ struct Subscriber: CommandHandlers {
         let asked = subscriptions(toEnd: kind, arguments)
         let confirmations = Confirmations(asked, kind, isOn: false, startListening().subscriptions)
         unsubscribe(from: asked)
-        replyWhenSettled(holdingCommands: false, confirmations.write)
+        replyWhenSettled(confirmations.write)
     }
 
     /// Replies to a subscribe or unsubscribe command inside a transaction.

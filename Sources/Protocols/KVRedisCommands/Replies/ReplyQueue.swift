@@ -139,6 +139,15 @@ struct ReplyQueue: SessionPart {
         }
     }
 
+    /// Like `finish`, for a reply that is the same in RESP2 and RESP3.
+    func answer(
+        _ sequence: UInt64,
+        _ outcome: OperationOutcome = .ok,
+        _ write: @escaping @Sendable (inout ByteBuffer) -> Void
+    ) {
+        finish(sequence, outcome) { output, _ in write(&output) }
+    }
+
     /// Like `finish`, with a service error as the reply.
     func fail(_ sequence: UInt64, _ error: ServiceError) {
         finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
@@ -252,7 +261,12 @@ struct ReplyQueue: SessionPart {
         _ reply: borrowing Reply
     ) {
         let now = shared.settings.now
-        emit(sequence, slot, reply.operationOutcome) { output in
+        var outcome = reply.operationOutcome
+        if outcome == .ok, let capture = aggregate.capture, capture.isSingle, capture.changesNothing {
+            // A read that went through the log is a hit or a miss like any other.
+            try? ReplyFormat.decode(reply.value ?? .empty) { _, read in outcome = read.operationOutcome }
+        }
+        emit(sequence, slot, outcome) { output in
             output.write(reply, as: slot.shape, aggregate, isRESP3: slot.isRESP3, now: now)
         }
     }

@@ -85,7 +85,7 @@ final class ScriptCall: @unchecked Sendable {
         endWatch()
         session.shared.count(tally)
         if let charge = room.end(answerBytes: whole.count) { session.keep(charge, for: sequence << 20) }
-        session.dispatcher.endExclusive(sequence, answer.first == UInt8(ascii: "-") ? .failed : .ok) {
+        session.replies.answer(sequence, answer.first == UInt8(ascii: "-") ? .failed : .ok) {
             $0.writeBytes(answer)
         }
         leaveGate()
@@ -96,7 +96,7 @@ final class ScriptCall: @unchecked Sendable {
         endWatch()
         session.shared.count(tally)
         _ = room.end(answerBytes: 0)
-        session.dispatcher.endExclusive(sequence, .failed) { $0.writeError(line) }
+        session.replies.answer(sequence, .failed) { $0.writeError(line) }
         leaveGate()
     }
 

@@ -58,7 +58,7 @@ struct ScriptLauncher: CommandHandlers {
 
     /// Starts a script; later commands wait until it has ended.
     func start(_ order: ScriptOrder) {
-        let call = ScriptCall(order, session, session.dispatcher.beginExclusive())
+        let call = ScriptCall(order, session, session.pipeline.expectCustom())
         // Start in a later task, because the current command must first be removed from the input buffer.
         loop.eventLoop.execute { call.begin() }
     }

@@ -63,7 +63,7 @@ struct Tracking: CommandHandlers {
         shared.messages.tracking.change { $0.prefixes += options.prefixes.count - (before?.prefixes.count ?? 0) }
         session.subscriber.noteListening()
 
-        session.subscriber.replyWhenSettled(holdingCommands: true) { output, _ in output.writeSimple("OK") }
+        session.subscriber.replyWhenSettled { output, _ in output.writeSimple("OK") }
     }
 
     /// Throws unless the target of REDIRECT exists and belongs to the same user; administrators may choose any target.

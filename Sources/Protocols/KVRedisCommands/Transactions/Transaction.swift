@@ -23,6 +23,8 @@ struct Transaction: CommandHandlers {
     var queue: CommandQueue? { state.queue }
     var watch: WatchedKeys { state.watch }
     var isOpen: Bool { state.queue != nil }
+    /// Whether a transaction is open, and none of its commands can write.
+    var onlyReads: Bool { state.queue?.onlyReads == true }
     var isAskingVersions: Bool { state.watch.isAsking }
     var watchedCount: Int { state.watch.count }
     /// The approximate memory of the queued commands and the watched keys.
@@ -142,7 +144,7 @@ struct Transaction: CommandHandlers {
             mayWrite: entry.flags.contains(.write) || entry.flags.contains(.publishes)
         )
         if command.flags.contains(.script), command.name.hasPrefix("fcall") {
-            session.catalog.refreshCatalogForTransaction()
+            return session.catalog.refreshCatalogForTransaction()
         }
         if entry.flags.contains(.script) || entry.flags.contains(.container),
             ScriptingCommands(session: session).prepareScripts(forQueued: command.name, arguments)

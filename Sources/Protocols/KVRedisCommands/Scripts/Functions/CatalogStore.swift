@@ -90,13 +90,12 @@ struct CatalogStore: SessionPart {
 
     /// Refreshes the listener's catalog when an FCALL is queued in a transaction.
     ///
-    /// This must happen in advance, because EXEC cannot wait for the catalog to be read.
+    /// This must happen in advance, because EXEC cannot wait for the catalog to be read. The method replies QUEUED.
     func refreshCatalogForTransaction() {
-        session.dispatcher.holdCommands()
+        let sequence = session.pipeline.expectCustom()
         readCatalog { result in
             if case .failure = result { session.transaction.markRefused() }
-            session.dispatcher.releaseCommands()
-            session.markDirty()
+            session.replies.answer(sequence) { $0.writeSimple("QUEUED") }
         }
     }
 

@@ -30,12 +30,12 @@ struct FunctionCommands: CommandHandlers {
     /// Handles `FCALL function numkeys [key ...] [arg ...]`.
     func callFunction(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
         let find = try parseCall(arguments, isReadOnly: isReadOnly)
-        let sequence = session.dispatcher.beginExclusive()
+        let sequence = session.pipeline.expectCustom()
         session.catalog.readCatalog { result in
             do throws(RESPError) {
                 ScriptCall(try find(try result.get()), session, sequence).begin()
             } catch {
-                session.dispatcher.endExclusive(sequence, .failed) { $0.writeError(error.text) }
+                session.replies.answer(sequence, .failed) { $0.writeError(error.text) }
             }
         }
     }
@@ -79,13 +79,13 @@ struct FunctionCommands: CommandHandlers {
         cleanUp: (@Sendable (_ replaced: FunctionCatalog) -> Void)? = nil,
         _ change: @escaping @Sendable (KnownCatalog) throws(RESPError) -> FunctionCatalog
     ) {
-        let sequence = session.dispatcher.beginExclusive()
+        let sequence = session.pipeline.expectCustom()
         session.catalog.changeCatalog(change) { result in
             if case .failure(let error) = result {
-                return session.dispatcher.endExclusive(sequence, .failed) { $0.writeError(error.text) }
+                return session.replies.answer(sequence, .failed) { $0.writeError(error.text) }
             }
             if case .success(let replaced) = result { cleanUp?(replaced) }
-            session.dispatcher.endExclusive(sequence) { output in
+            session.replies.answer(sequence) { output in
                 if let name { output.writeBulk(name) } else { output.writeSimple("OK") }
             }
         }
@@ -191,13 +191,13 @@ struct FunctionCommands: CommandHandlers {
     }
 
     private func showCatalog(_ write: @escaping @Sendable (FunctionCatalog, inout ByteBuffer, Bool) -> Void) {
-        let sequence = session.dispatcher.beginExclusive()
+        let sequence = session.pipeline.expectCustom()
         session.catalog.readCatalog { [isRESP3] result in
             do throws(RESPError) {
                 let catalog = try result.get().intact()
-                session.dispatcher.endExclusive(sequence) { write(catalog, &$0, isRESP3) }
+                session.replies.answer(sequence) { write(catalog, &$0, isRESP3) }
             } catch {
-                session.dispatcher.endExclusive(sequence, .failed) { $0.writeError(error.text) }
+                session.replies.answer(sequence, .failed) { $0.writeError(error.text) }
             }
         }
     }

@@ -16,8 +16,6 @@ enum ReplyMode {
 struct Dispatcher: SessionPart {
     struct State {
         fileprivate var current: (command: CommandTable.Index, startedAt: UInt64) = (0, 0)
-        /// Whether later commands wait for a script or for another command that takes several steps.
-        fileprivate var holdsCommands = false
         fileprivate var replyMode = ReplyMode.on
         fileprivate var isSilent = false
     }
@@ -33,18 +31,11 @@ struct Dispatcher: SessionPart {
     var replyMode: ReplyMode { state.replyMode }
     /// Whether CLIENT REPLY drops the reply of the current command, which still runs like any other.
     var isSilent: Bool { state.isSilent }
-    private var isHeld: Bool {
-        session.login.isAuthenticating || state.holdsCommands || session.pipeline.isTakenByLoneCommand
-    }
 
     func beginBurst() { state.current.startedAt = loop.turnTime() }
 
     /// Attributes subsequent replies to the command at `index` in the per-command statistics.
     func attribute(to index: Int) { state.current.command = CommandTable.Index(index) }
-
-    func holdCommands() { state.holdsCommands = true }
-
-    func releaseCommands() { state.holdsCommands = false }
 
     /// Runs the command that the parser found.
     /// - Returns: false if the command must wait for earlier ones; nothing was done in that case.
@@ -56,6 +47,7 @@ struct Dispatcher: SessionPart {
     private func dispatch(_ arguments: Arguments) -> Bool {
         let table = shared.table
         guard let index = table.find(arguments[0]) else {
+            if session.pipeline.holdsCommands { return false }
             state.current.command = CommandTable.Index(table.commands.count)
             if isWord(arguments[0], "POST") || isWord(arguments[0], "HOST:") {
                 refuseForeignProtocol(arguments)
@@ -66,19 +58,17 @@ struct Dispatcher: SessionPart {
             return true
         }
         let entry = table.entries[index]
-        if isHeld { return false }
+        let turn = session.pipeline.turn(of: index, entry, arguments)
+        if turn == .later { return false }
         if session.authorization.refuses(index, entry, arguments) { return true }
         if entry.flags.contains(.container), let refusal = refusalOfPart(table.commands[index], arguments) {
             reject(index, refusal.text)
             return true
         }
-        if session.subscriber.isListening, let isTaken = session.subscriber.intercept(index) { return isTaken }
+        if session.subscriber.isListening, session.subscriber.refuses(index) { return true }
         if shared.oversight.restraints.isAny, let isTaken = session.admission.restrain(index, arguments) {
             return isTaken
         }
-        // EXEC runs commands such as DBSIZE without waiting for the client's earlier commands to finish. So wait for
-        // the earlier commands here, before adding such a command to the transaction.
-        if session.transaction.isOpen, !session.replies.isEmpty, session.transaction.isSurvey(index) { return false }
         if entry.flags.contains(.write), session.admission.hasDataLimit,
             session.admission.isRefusedByDataLimit(index, arguments)
         {
@@ -86,12 +76,9 @@ struct Dispatcher: SessionPart {
         }
         if entry.flags.contains(.admin) { session.auditor.audit(table.commands[index], arguments) }
         if session.transaction.isOpen, !entry.flags.contains(.transaction) {
-            if entry.flags.contains(.publishes), session.pipeline.hasWritesInFlight { return false }
             session.transaction.enqueue(index, entry, arguments)
             return true
         }
-        let turn = session.pipeline.turn(of: entry, arguments)
-        if turn == .later { return false }
         state.current.command = CommandTable.Index(index)
         guard entry.accepts(argumentCount: arguments.count) else {
             refuseArity(of: index)
@@ -110,6 +97,7 @@ struct Dispatcher: SessionPart {
         } catch {
             session.destination.replyError(error.text)
         }
+        session.pipeline.endCommand()
         return true
     }
 
@@ -125,7 +113,7 @@ struct Dispatcher: SessionPart {
     ///
     /// Returns false if the rejection must wait for earlier commands.
     func refuseOversized(_ reason: String) -> Bool {
-        if isHeld { return false }
+        if session.pipeline.holdsCommands { return false }
         guard !service.isLocked else {
             refuse("Protocol error: too many bytes before authentication")
             return true
@@ -236,20 +224,5 @@ struct Dispatcher: SessionPart {
         guard shared.table.commands[index].name == "exec" else { return reject(index, line) }
         session.transaction.reset()
         reject(index, "EXECABORT Transaction discarded because of: \(line.dropFirst(line.hasPrefix("ERR ") ? 4 : 0))")
-    }
-
-    /// Reserves a place in the reply queue, and holds back later commands until `endExclusive` writes the reply.
-    func beginExclusive() -> UInt64 {
-        state.holdsCommands = true
-        return session.pipeline.expectCustom(.write)
-    }
-
-    func endExclusive(
-        _ sequence: UInt64,
-        _ outcome: OperationOutcome = .ok,
-        _ write: @escaping @Sendable (inout ByteBuffer) -> Void
-    ) {
-        state.holdsCommands = false
-        session.replies.finish(sequence, outcome) { output, _ in write(&output) }
     }
 }

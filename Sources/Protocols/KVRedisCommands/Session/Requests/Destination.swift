@@ -141,12 +141,15 @@ struct Destination: SessionPart {
     // MARK: Capturing
 
     /// Runs a read as a transaction, so that the log orders it after the connection's earlier writes.
+    ///
+    /// A read must not raise the feature level. If logging it would, it waits for the writes instead.
     func readBehindWrite(_ index: Int, _ arguments: Arguments) throws(RESPError) {
         let first = batch.items.count
         let capture = Capture()
         capture.isSingle = true
         run(index, arguments, capture)
-        try submitCapture(capture, from: first, in: nil, mayBeView: false)
+        let isTooNew = batch.items[first...].contains { $0.featureLevel > 0 && $0.featureLevel > service.featureLevel }
+        try submitCapture(capture, from: first, in: nil, mayBeView: isTooNew)
     }
 
     /// Runs a command's handler, and records its reply or error in `capture`.

@@ -5,18 +5,19 @@ import KVRequests
 import KVService
 import Synchronization
 
-/// A command that starts when all earlier commands are answered; later commands wait for its answer.
+/// A command that starts when all earlier requests are answered; later commands wait for its answer.
 struct LoneCommand {
     let sequence: UInt64
     /// The closure that starts the command; nil once the command has started.
     var start: (() -> Void)?
+    /// Whether the command only changes subscriptions, in which case further such commands need not wait.
+    var isSubscription = false
 }
 
 /// Batches a client's requests, counts those in flight, and keeps them in order.
 ///
-/// Each command sees the effects of the client's earlier commands and of no later one. Batches may overtake each other
-/// in the node. A read therefore waits for the writes of earlier batches, and a write waits for the reads of earlier
-/// batches.
+/// At any time, a connection has only one of these in flight: one batch of reads, any number of writes, or one
+/// `LoneCommand`. The node keeps the first two in order.
 struct Pipeline: SessionPart {
     final class State {
         fileprivate var batch = RequestBatch()
@@ -27,6 +28,10 @@ struct Pipeline: SessionPart {
         fileprivate var submitted = (reads: 0, writes: 0)
         fileprivate var batched = (reads: 0, writes: 0)
         fileprivate var sendsMuch = false
+        /// The number of reads that have followed the connection's last write through the log.
+        fileprivate var loggedReadCount = 0
+        /// Whether the current command has made requests that must not be in flight together with the earlier ones.
+        fileprivate var isOutOfTurn = false
         fileprivate var loneCommand: LoneCommand?
         /// The number of commands that wait in `DividedChains`.
         fileprivate var refusedChainCount = 0
@@ -40,8 +45,8 @@ struct Pipeline: SessionPart {
     let session: RedisSession
     private var state: State { session.pipelineState }
 
-    /// Batches with more requests than this are not searched for conflicts with a new command.
-    private static let lookedAtMax = 512
+    /// How many reads may follow a write through the log. Further reads wait, because every replica runs a logged read.
+    private static let loggedReadsMax = 16
 
     /// The requests that have not been submitted yet.
     var batch: RequestBatch {
@@ -52,6 +57,8 @@ struct Pipeline: SessionPart {
     /// Whether the last batch was large.
     var sendsMuch: Bool { state.sendsMuch }
     var hasWritesInFlight: Bool { state.submitted.writes + state.batched.writes > 0 }
+    private var hasReadsInFlight: Bool { state.submitted.reads + state.batched.reads > 0 }
+
     /// Whether enough requests were answered for a paused client to continue.
     var mayResume: Bool { state.requestsInFlight <= countMax / 2 || session.replies.isEmpty }
     private var countMax: Int { shared.requestsInFlightMax.load(ordering: .relaxed) }
@@ -79,7 +86,21 @@ struct Pipeline: SessionPart {
 
     func countBatched(_ count: Int, _ access: PendingReply.Access) {
         state.requestsInFlight += count
-        if access == .write { state.batched.writes += count } else { state.batched.reads += count }
+        if access == .write {
+            state.isOutOfTurn = hasReadsInFlight
+            state.batched.writes += count
+        } else {
+            state.isOutOfTurn = hasWritesInFlight || state.submitted.reads > 0
+            state.batched.reads += count
+        }
+    }
+
+    /// Sends the requests of the command that has just run alone, if they are not of the kind that its order implied.
+    ///
+    /// For example, GETEX is a write, but only reads if it has no options.
+    @inline(__always)
+    func endCommand() {
+        if state.isOutOfTurn { sendLastAlone() }
     }
 
     /// Frees the memory of a long pipeline if the client is idle and memory is scarce.
@@ -105,12 +126,25 @@ struct Pipeline: SessionPart {
 
     // MARK: Lone commands
 
-    // Two kinds of command run alone: blocking commands, and commands for the leader executor or the coordinator. The
-    // node does not keep such commands in order with other writes, or with each other.
+    // Every command that does not travel in the batch runs alone: blocking commands, commands for the leader executor or
+    // the coordinator, and all that answer through `expectCustom`.
 
     /// Whether new commands must wait for an unanswered `LoneCommand`.
     @inline(__always)
-    var isTakenByLoneCommand: Bool { state.loneCommand.map { session.replies.contains($0.sequence) } ?? false }
+    var holdsCommands: Bool {
+        guard let sequence = state.loneCommand?.sequence else { return false }
+        return session.replies.contains(sequence)
+    }
+
+    /// Makes later commands wait until the command `sequence` is answered.
+    func holdCommands(until sequence: UInt64) {
+        let (command, entries) = (Int(session.dispatcher.current.command), shared.table.entries)
+        let isSubscription = command < entries.count && entries[command].order == .subscription
+        state.loneCommand = LoneCommand(sequence: sequence, isSubscription: isSubscription)
+    }
+
+    /// For a planted bug.
+    func releaseLaterCommands() { state.loneCommand = nil }
 
     /// Calls `start` once all commands before `sequence` have been answered.
     func runAlone(_ sequence: UInt64, _ start: @escaping () -> Void) {
@@ -129,13 +163,18 @@ struct Pipeline: SessionPart {
         start()
     }
 
+    /// Takes the last command's requests out of the batch, and submits them once all earlier commands are answered.
     func sendLastAlone() {
-        let lone = state.batch.takeLast()
-        let sequence = lone.items[0].tag >> 20
+        state.isOutOfTurn = false
+        let sequence = session.replies.tail - 1
+        let count = state.batch.items.reversed().prefix { $0.tag >> 20 == sequence }.count
+        let lone = state.batch.takeLast(count)
         if session.replies[sequence].access == .write {
-            (state.batched.writes, state.submitted.writes) = (state.batched.writes - 1, state.submitted.writes + 1)
+            state.batched.writes -= count
+            state.submitted.writes += count
         } else {
-            (state.batched.reads, state.submitted.reads) = (state.batched.reads - 1, state.submitted.reads + 1)
+            state.batched.reads -= count
+            state.submitted.reads += count
         }
         runAlone(sequence) { service.submit(lone, to: session) }
     }
@@ -145,7 +184,7 @@ struct Pipeline: SessionPart {
         state.refusedChainCount += 1
         state.requestsInFlight += 1
         state.submitted.writes += 1
-        if !isTakenByLoneCommand { state.loneCommand = LoneCommand(sequence: session.replies.tail - 1) }
+        if !holdsCommands { state.loneCommand = LoneCommand(sequence: session.replies.tail - 1) }
     }
 
     private func resolveRefusedChains() {
@@ -158,96 +197,59 @@ struct Pipeline: SessionPart {
     /// When a command may run.
     enum Turn {
         case now
-        /// The command must wait until earlier commands are answered, because the service does not order concurrent
-        /// reads and writes.
+        /// The command must wait until earlier commands are answered.
         case later
         /// The read can run now, but must go through the log so that it is ordered after an earlier write.
         case behindWrite
     }
 
     /// Decides when a command may run, so that the command does not overtake an earlier one.
-    func turn(of entry: CommandTable.Entry, _ arguments: Arguments) -> Turn {
-        if entry.flags.contains(.waitsForWatch), session.transaction.isAskingVersions { return .later }
+    func turn(of index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) -> Turn {
+        var order = entry.order
+        if order == .byArguments { order = shared.table.commands[index].orderOfCall?(arguments) ?? .alone }
+        if holdsCommands, order != .subscription || state.loneCommand?.isSubscription == false { return .later }
+        if session.transaction.isAskingVersions, order != .read || entry.flags.contains(.transaction) { return .later }
+        switch order {
+        case .local: return .now
+        // Inside MULTI, such a command waits before it is queued. Its EXEC then has nothing to overtake.
+        case .alone, .subscription, .byArguments: return hasReadsInFlight || hasWritesInFlight ? .later : .now
+        case .read, .write: break
+        }
+        if session.transaction.isOpen {
+            guard entry.flags.contains(.transaction) else { return .now }
+            // A read-only EXEC joins the reads of this batch, or else follows the writes through the log.
+            if session.transaction.onlyReads { return state.submitted.reads > 0 ? .later : .now }
+        }
+        guard order == .read else {
+            state.loggedReadCount = 0
+            return hasReadsInFlight ? .later : .now
+        }
+        if state.submitted.reads + state.submitted.writes > 0 { return .later }
         if entry.flags.contains(.mayBeLong), !session.replies.hasRoomForLongReply { return .later }
-        // A read-only EXEC does not have to wait. If writes precede the EXEC, it is sent through the log, which
-        // guarantees that it runs after those writes.
-        if entry.flags.isSuperset(of: [.write, .transaction]), session.transaction.queue?.onlyReads == true {
-            return .now
-        }
-        if entry.flags.contains(.readOnly) || entry.flags.contains(.mayOnlyRead) {
-            if state.submitted.writes > 0 { return .later }
-            if state.batched.writes > 0 {
-                if entry.flags.contains(.waitsForWrites) { return .later }
-                if meets(writes: true, entry, arguments) { return follows(entry, arguments) ? .behindWrite : .later }
-            }
-        }
-        guard entry.flags.contains(.write) else { return .now }
-        // FLUSHALL, FLUSHDB and KV.SESSION CLOSE bypass the batch. They must wait for the writes in flight, or they
-        // could overtake a write that is waiting for memory.
-        let bypasses =
-            entry.flags.contains(.alone)
-            || (entry.flags.contains(.transaction) && arguments.count == 3 && arguments.matches(1, "CLOSE"))
-        if bypasses, session.replies.charges != nil, hasWritesInFlight { return .later }
-        return state.submitted.reads > 0 || (state.batched.reads > 0 && meets(writes: false, entry, arguments))
-            ? .later : .now
+        guard state.batched.writes > 0 else { return .now }
+        guard mayFollowThroughLog(entry, arguments) else { return .later }
+        state.loggedReadCount += 1
+        return .behindWrite
     }
 
-    /// Whether any of the command's keys is in the same slot as a batched write (or a batched read, if `writes` is
-    /// false).
-    ///
-    /// Also true if the command has no keys, or if the check would take too long.
-    private func meets(writes: Bool, _ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
-        guard entry.firstKey > 0, state.batch.items.count <= Self.lookedAtMax, arguments.count <= 64 else {
-            return true
-        }
-        let last =
-            entry.lastKey < 0 ? arguments.count + Int(entry.lastKey) : min(Int(entry.lastKey), arguments.count - 1)
-        for index in stride(from: Int(entry.firstKey), through: last, by: max(1, Int(entry.keyStep))) {
-            let slot = Slot(key: arguments[index])
-            if state.batch.items.contains(where: { $0.isWrite == writes && $0.slot == slot }) { return true }
-        }
-        return false
-    }
-
-    /// Whether the command reads a single key that the current batch also writes.
-    ///
-    /// Such a read is cheap to send through the log, because no replica has to read the disk for it.
-    private func follows(_ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
-        guard entry.flags.contains(.readOnly), entry.flags.isDisjoint(with: [.alone, .mayBeLong]), entry.firstKey == 1,
-            entry.lastKey == 1 || arguments.count == 2, entry.accepts(argumentCount: arguments.count),
-            state.batch.items.count <= Self.lookedAtMax,
+    /// Whether a read can join the batch's writes, which saves waiting for their commit.
+    private func mayFollowThroughLog(_ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
+        // A chain may be refused and sent again, which a later request in the log would make impossible.
+        state.loggedReadCount < Self.loggedReadsMax && !state.batch.joins && consistency != .stale
+            && entry.flags.isDisjoint(with: [.transaction, .mayBeLong, .blocking]) && entry.firstKey == 1
+            && (entry.lastKey == 1 || arguments.count == 2) && entry.accepts(argumentCount: arguments.count)
             // A transaction's reply must have room for a value of the maximum size, plus framing.
-            shared.limits.valueBytesMax <= SessionLimits.transactionReplyBytesMax / 2
-        else { return false }
-        let key = arguments[1]
-        let slot = Slot(key: key)
-        return state.batch.bytes.withUnsafeBytes { bytes in
-            state.batch.items.contains { item in
-                guard item.isWrite, item.slot == slot else { return false }
-                let start = Int(item.offset)
-                let request = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
-                // This connection encoded the request, so decoding succeeds.
-                guard let written = (try? Request(request))?.key else { return false }
-                return written.dropFirst(database == .first ? 0 : Database.prefixCount).elementsEqual(key)
-            }
-        }
+            && shared.limits.valueBytesMax <= SessionLimits.transactionReplyBytesMax / 2
     }
 
     // MARK: Requests outside the batch
 
-    /// Reserves a slot for a reply that `finish` will write.
-    ///
-    /// If `access` is `.write`, the pending batch is submitted first. Otherwise the caller's write, which goes directly
-    /// to the service, would overtake the batch.
-    func expectCustom(_ access: PendingReply.Access = .none) -> UInt64 {
-        if access == .write { submitBatch() }
+    /// Reserves a slot for a reply that `finish` will write, and makes later commands wait for that reply.
+    func expectCustom() -> UInt64 {
         state.requestsInFlight += 1
-        switch access {
-        case .none: break
-        case .read: state.submitted.reads += 1
-        case .write: state.submitted.writes += 1
-        }
-        return session.replies.takeSlot(.custom, access)
+        let sequence = session.replies.takeSlot(.custom, .none)
+        holdCommands(until: sequence)
+        return sequence
     }
 
     func countAnswered(_ access: PendingReply.Access) {
