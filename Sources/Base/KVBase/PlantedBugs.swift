@@ -119,6 +119,8 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let partsUseStaleSeed = PlantedBugs(rawValue: 1 << 101)
     /// A connection's later commands do not wait for its FLUSHDB or FLUSHALL.
     package static let flushIsOvertaken = PlantedBugs(rawValue: 1 << 102)
+    /// Reads do not wait for an earlier WATCH, which reads the newest version if it needs the disk.
+    package static let readOvertakesWatch = PlantedBugs(rawValue: 1 << 103)
 
     // MARK: Blocking commands
 

@@ -92,7 +92,7 @@ import Testing
         (["GET k", "MULTI", "GET a", "GET b", "EXEC"], 1),
         (["SET k v", "MULTI", "GET k", "EXEC"], 2), (["SET k v", "MULTI", "GET k", "EXEC", "GET other"], 3),
         (["GET k", "FLUSHALL"], 1), (["SET k v", "FLUSHALL"], 1), (["SET k v", "DBSIZE"], 1),
-        (["FLUSHDB", "SET k v"], 1), (["KV.SESSION KEEP 1", "SET k v"], 1),
+        (["FLUSHDB", "SET k v"], 1), (["KV.SESSION KEEP 1", "SET k v"], 1), (["WATCH k", "HGET k n"], 1),
         (["GET k", "PING", "SELECT 1", "CLIENT REPLY ON", "GET k"], 2),
     ])
     func `a command does not overtake an earlier one of its burst`(

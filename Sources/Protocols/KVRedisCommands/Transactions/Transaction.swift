@@ -25,7 +25,6 @@ struct Transaction: CommandHandlers {
     var isOpen: Bool { state.queue != nil }
     /// Whether a transaction is open, and none of its commands can write.
     var onlyReads: Bool { state.queue?.onlyReads == true }
-    var isAskingVersions: Bool { state.watch.isAsking }
     var watchedCount: Int { state.watch.count }
     /// The approximate memory of the queued commands and the watched keys.
     var byteCount: Int { (state.queue?.byteCount ?? 0) + state.watch.byteCount }
@@ -76,6 +75,10 @@ struct Transaction: CommandHandlers {
         let tag = expect(parts: parts, .watched, .read)
         session.replies[tag >> 20].aggregate?.versions = Array(repeating: 0, count: parts)
         state.watch.ask(keys)
+        // A watched key can guard keys of other groups, so no later read may see an older state than WATCH does.
+        if !service.shardLayout.plantedBugs.contains(.readOvertakesWatch) {
+            session.pipeline.holdCommands(until: tag >> 20)
+        }
         for part in 0..<parts { batch.head(arguments[part + 1], tag: tag + UInt64(part)) }
     }
 

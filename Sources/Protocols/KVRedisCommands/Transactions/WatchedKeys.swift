@@ -14,8 +14,6 @@ struct WatchedKeys {
         names = Set(keys.map(\.key))
     }
 
-    /// Whether WATCH is still reading versions.
-    var isAsking: Bool { !asked.isEmpty }
     var count: Int { keys.count + asked.count }
     var isEmpty: Bool { keys.isEmpty && !isBroken }
 

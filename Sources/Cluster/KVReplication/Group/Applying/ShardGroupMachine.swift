@@ -282,9 +282,10 @@ package final class ShardGroupMachine: GroupStateMachine {
         case .answered: return .done
         case .needsTime: return .needsTime
         case .needsDisk:
-            // The replica keeps applying entries while the worker reads. A read of several rows therefore needs a
-            // snapshot to see consistent data.
-            let reader = decoded.operation == .get || decoded.operation == .head ? machine.reader : machine.readerOfNow
+            // The replica keeps applying entries while the worker reads. Without a snapshot, the read could see rows of
+            // different entries, or a newer state than the client's next read.
+            let isLoose = decoded.operation == .head && plantedBugs.contains(.readOvertakesWatch)
+            let reader = isLoose ? machine.reader : machine.readerOfNow
             return .onWorker(reader, loggedTime: loggedTime)
         }
     }

@@ -208,7 +208,6 @@ struct Pipeline: SessionPart {
         var order = entry.order
         if order == .byArguments { order = shared.table.commands[index].orderOfCall?(arguments) ?? .alone }
         if holdsCommands, order != .subscription || state.loneCommand?.isSubscription == false { return .later }
-        if session.transaction.isAskingVersions, order != .read || entry.flags.contains(.transaction) { return .later }
         switch order {
         case .local: return .now
         // Inside MULTI, such a command waits before it is queued. Its EXEC then has nothing to overtake.
