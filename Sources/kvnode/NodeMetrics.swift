@@ -108,6 +108,7 @@ final class NodeMetrics: Sendable {
         registry.gauge(.placementUnderReplicatedGroups).set(Double(driver.underReplicatedGroups))
         registry.counter(.placementMovedBytesTotal).set(driver.movedBytes)
         registry.counter(.multiSlotRequestsTotal).set(node.multiSlotRequests)
+        registry.counter(.repeatedReadsTotal).set(node.repeatedReads)
     }
 
     private func showProcess(in registry: MetricRegistry) {

@@ -121,6 +121,8 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let flushIsOvertaken = PlantedBugs(rawValue: 1 << 102)
     /// Reads do not wait for an earlier WATCH, which reads the newest version if it needs the disk.
     package static let readOvertakesWatch = PlantedBugs(rawValue: 1 << 103)
+    /// If a read runs late, the later reads of its connection keep their older results.
+    package static let repeatsReadOutOfOrder = PlantedBugs(rawValue: 1 << 104)
 
     // MARK: Blocking commands
 

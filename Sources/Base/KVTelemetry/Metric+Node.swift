@@ -21,6 +21,11 @@ extension Metric {
         labels: [.group],
         help: "Reads served under a leader lease, without contacting followers."
     )
+    package static let repeatedReadsTotal = Metric(
+        "kv_repeated_reads_total",
+        .counter,
+        help: "Pipelined reads that ran again, because an earlier read of their connection ran late."
+    )
     package static let raftBatchRequests = Metric(
         "raft_batch_requests",
         .histogram(bounds: countBounds),

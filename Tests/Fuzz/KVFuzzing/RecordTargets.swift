@@ -22,7 +22,7 @@ enum RecordTargets {
             var batch = RequestBatch()
             try? ProxyFormat.decodeRequests(rest, into: &batch)
             consume(batch.items.count)
-        case 3: try? ProxyFormat.decodeReplies(rest) { consume($0 + $1.version) }
+        case 3: try? ProxyFormat.decodeReplies(rest) { consume($0 &+ $1.version &+ ($2?.index ?? 0)) }
         case 4:
             consume(try? GroupMembership(decoding: Array(rest)))
             consume(try? GroupMembership.Context(decoding: Array(rest)))

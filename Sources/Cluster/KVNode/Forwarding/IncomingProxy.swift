@@ -21,6 +21,8 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     private let turnEnd: TurnEnd
     private let enlist: (IncomingProxy) -> Void
     private var encoded: [UInt8] = []
+    /// The last read position in `encoded`.
+    private var position: ReadPosition?
     private(set) var sentBytes = 0
     private var isEnlisted = false
 
@@ -41,6 +43,13 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
         self.outbox = outbox
         self.turnEnd = turnEnd
         self.enlist = enlist
+    }
+
+    func complete(_ tag: UInt64, _ reply: borrowing Reply, readAt position: ReadPosition?) {
+        if let position, exchange(&self.position, with: position) != position {
+            ProxyFormat.append(position, to: &encoded)
+        }
+        complete(tag, reply)
     }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
@@ -89,6 +98,6 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
         } else {
             outbox.add(.replies(replies), to: from)
         }
-        encoded = []
+        (encoded, position) = ([], nil)
     }
 }

@@ -130,7 +130,8 @@ struct LongForwarding: Sendable {
         from leader: NodeID,
         to request: [UInt8],
         item: RequestBatch.Item,
-        origin: Origin
+        origin: Origin,
+        readAt position: ReadPosition? = nil
     ) {
         if !item.isWrite, let memory = router.memory {
             let isAdmitted = request.withUnsafeBytes {
@@ -139,7 +140,7 @@ struct LongForwarding: Sendable {
             guard isAdmitted else { return }
         }
         Fetch(message, from: leader, at: router) { result in
-            decode(result, for: item, origin) { origin.complete($0) }
+            decode(result, for: item, origin) { origin.complete($0, readAt: position) }
         }.askForNextPart()
     }
 

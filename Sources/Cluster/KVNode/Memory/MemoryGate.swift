@@ -171,10 +171,12 @@ final class MemoryGate: @unchecked Sendable {
             return sink
         }
 
-        func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+        func complete(_ tag: UInt64, _ reply: borrowing Reply) { complete(tag, reply, readAt: nil) }
+
+        func complete(_ tag: UInt64, _ reply: borrowing Reply, readAt position: ReadPosition?) {
             let client = MemoryGate.client(sink, tag)
             client.sink.keep(ReplyCharge(reply.value?.count ?? 0, to: gate.budget), for: client.tag)
-            end().complete(tag, reply)
+            end().complete(tag, reply, readAt: position)
             gate.lookSoon()
         }
     }

@@ -82,11 +82,13 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
     /// The destination of the next reply: the client's sink, and the tag of the first unanswered read.
     var nextReader: (sink: any ReplySink, tag: UInt64) { (sink, unanswered.first?.tag ?? 0) }
 
-    func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+    func complete(_ tag: UInt64, _ reply: borrowing Reply) { complete(tag, reply, readAt: nil) }
+
+    func complete(_ tag: UInt64, _ reply: borrowing Reply, readAt position: ReadPosition?) {
         if let error = reply.error { return error.isApart ? divideAgain() : fail(error) }
         let before = unanswered.count
         let decoded: Void? = try? ReplyFormat.decode(reply.value ?? .empty) { _, answer in
-            if let read = unanswered.popFirst() { sink.complete(read.tag, answer) }
+            if let read = unanswered.popFirst() { sink.complete(read.tag, answer, readAt: position) }
         }
         guard let next = unanswered.first else { return }
         guard decoded != nil, unanswered.count < before, reply.integer != 0, let router else {

@@ -32,6 +32,8 @@ final class Router: @unchecked Sendable {
     let longMessages = LongMessages()
     /// The number of atomic multi-slot requests that this process has served as leader, by group.
     private(set) var multiSlotRequests: [GroupID: UInt64] = [:]
+    /// The number of reads that ran again, because they saw an older state than their client's previous read.
+    var repeatedReads: UInt64 = 0
     var slotLoad = SlotLoad()
     private var proxies: OutgoingProxies
     var gate = FeatureGate()
@@ -113,17 +115,36 @@ final class Router: @unchecked Sendable {
     }
 
     func routePastGate(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
+        if batch.items.count > 1, !batch.items[0].isWrite, sink.keepsReadsInOrder,
+            !settings.plantedBugs.contains(.repeatsReadOutOfOrder)
+        {
+            return OrderedReads.route(copy batch, to: sink, at: self)
+        }
         if batch.joins, let rest = routingJoinedReads(copy batch, to: sink) { return routePastGate(rest, to: sink) }
         if let rest = batch.withoutOutgrown({ sink.complete($0, .failed(RequestBatch.outgrownError(bytes: $1))) }) {
             return routePastGate(rest, to: sink)
         }
         if let undivided = withoutDivided(batch, to: sink) { return routePastGate(undivided, to: sink) }
-        let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
         if batch.joins { countMultiSlotRequests(in: batch.items) }
         var items = batch.items
-        let map = cluster.shardMap
-        if batch.joins, controller.state.hasFurtherGroups { items.joinByGroup { map.locate($0).group } }
-        let first = takeArrivals(items.count)
+        if batch.joins, controller.state.hasFurtherGroups { items.joinByGroup { cluster.shardMap.locate($0).group } }
+        routeEach(items[...], of: batch, to: sink)
+    }
+
+    /// Routes some reads of a batch, which may be joined.
+    func routeReads(_ reads: ArraySlice<RequestBatch.Item>, of batch: RequestBatch, to sink: any ReplySink) {
+        guard batch.joins else { return routeEach(reads, of: batch, to: sink) }
+        let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
+        JoinedReads.route(reads, of: batch, to: sink, deadline: deadline, at: self)
+    }
+
+    private func routeEach(
+        _ items: ArraySlice<RequestBatch.Item>,
+        of batch: borrowing RequestBatch,
+        to sink: any ReplySink
+    ) {
+        let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
+        let (map, first) = (cluster.shardMap, takeArrivals(items.count))
         batch.bytes.withUnsafeBytes { bytes in
             // Retaining a replica is slow, because it has weak references, so consecutive requests share one lookup.
             var (id, group) = (GroupID?.none, GroupReplica?.none)
@@ -391,8 +412,8 @@ final class Router: @unchecked Sendable {
         let parkedBefore = parking.parkedCount(.leader) + parking.parkedCount(.shard)
         do {
             try replies.payload.withUnsafeBufferPointer { (bytes) throws(DecodingError) in
-                try ProxyFormat.decodeReplies(UnsafeRawBufferPointer(bytes)) { position, reply in
-                    answered(replies.id, position, reply)
+                try ProxyFormat.decodeReplies(UnsafeRawBufferPointer(bytes)) { position, reply, readAt in
+                    answered(replies.id, position, reply, readAt: readAt)
                 }
             }
             for (origin, item) in proxies.takeReturned(replies.id) {
@@ -413,7 +434,7 @@ final class Router: @unchecked Sendable {
         if let leader = leaders.reachableLeader(of: refuser.group), leader != refuser.node { retryWaiting() }
     }
 
-    private func answered(_ id: UInt64, _ position: UInt64, _ reply: borrowing Reply) {
+    private func answered(_ id: UInt64, _ position: UInt64, _ reply: borrowing Reply, readAt: ReadPosition?) {
         if let bytes = ForwardedReplies.refusedBytes(in: reply), let memory {
             proxies.extend(id, until: clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds)
             guard let (origin, item) = proxies.answer(id, position) else { return }
@@ -427,7 +448,14 @@ final class Router: @unchecked Sendable {
         guard let (origin, item) = proxies.answer(id, position) else { return }
         if let message = LongForwarding.announced(in: reply), let leader = proxies.destination(of: id)?.node {
             let request = item.isWrite ? [] : proxies.bytes(id, item)
-            LongForwarding(self).fetchReply(message, from: leader, to: request, item: item, origin: origin)
+            LongForwarding(self).fetchReply(
+                message,
+                from: leader,
+                to: request,
+                item: item,
+                origin: origin,
+                readAt: readAt
+            )
         } else if reply.error?.code == .tooLarge && item.operation == .get
             || reply.error?.code == .unknownOutcome && !item.isWrite && clock.monotonicNanoseconds < origin.deadline
         {
@@ -441,9 +469,11 @@ final class Router: @unchecked Sendable {
             let isAdmitted = proxies.bytes(id, item).withUnsafeBytes {
                 memory.admitsReply(of: bytes, to: $0, item, origin, at: self)
             }
-            if isAdmitted { origin.complete(reply) }
-        } else {
+            if isAdmitted { origin.complete(reply, readAt: readAt) }
+        } else if item.isWrite {
             origin.complete(reply)
+        } else {
+            origin.complete(reply, readAt: readAt)
         }
     }
 

@@ -7,7 +7,8 @@ package import KVRequests
 //              flags: bits 0…1 consistency · bit 2 joins the previous request
 //   replies    those of ReplyFormat
 //
-// A reply's tag is the index of its request in the batch, from 0.
+// A reply's tag is the index of its request in the batch, from 0. A reply with `positionTag` answers no request. It gives
+// the position of the reads that follow it in the payload: the index as its version, and the group as its integer.
 
 package enum ProxyFormat {
     /// The size limit of a payload, in bytes; further requests go into the next payload.
@@ -22,6 +23,8 @@ package enum ProxyFormat {
     /// The maximum size of a request's flags and length.
     package static let overheadBytesMax = 1 + 5
 
+    /// No batch has this many requests, so older releases ignore a reply with this tag.
+    static let positionTag: UInt64 = 1 << 27
     static let consistencyMask: UInt8 = 3
     static let joinsPrevious: UInt8 = 4
     static let knownRequestFlags: UInt8 = 7
@@ -64,13 +67,23 @@ package enum ProxyFormat {
         ReplyFormat.append(reply, tag: tag, to: &payload)
     }
 
-    /// Calls `body` with each reply, as a view into the payload.
+    /// Appends the position of the replies that follow.
+    package static func append(_ position: ReadPosition, to payload: inout [UInt8]) {
+        let reply = Reply(.done, version: position.index, integer: Int64(position.group.rawValue))
+        ReplyFormat.append(reply, tag: positionTag, to: &payload)
+    }
+
+    /// Calls `body` with each reply, as a view into the payload, and with the last position before it.
     ///
     /// - Throws: at the first malformed reply, after delivering the earlier ones.
     package static func decodeReplies(
         _ payload: UnsafeRawBufferPointer,
-        _ body: (_ tag: UInt64, _ reply: borrowing Reply) -> Void
+        _ body: (_ tag: UInt64, _ reply: borrowing Reply, _ position: ReadPosition?) -> Void
     ) throws(DecodingError) {
-        try ReplyFormat.decode(payload, body)
+        var position: ReadPosition?
+        try ReplyFormat.decode(payload) { tag, reply in
+            guard tag == positionTag else { return body(tag, reply, position) }
+            position = ReadPosition(group: GroupID(UInt32(truncatingIfNeeded: reply.integer)), index: reply.version)
+        }
     }
 }

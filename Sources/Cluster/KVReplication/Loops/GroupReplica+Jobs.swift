@@ -48,15 +48,15 @@ extension GroupReplica {
         guard let shards = workingShards else { return nil }
         var lookups = ReadLookups()
         while let batch = reads.takeServable(applied: core.log.applied) { lookups.add(batch) }
-        let (now, bytesMax) = (logTime, settings.readBytesMax)
+        let (now, bytesMax, position) = (logTime, settings.readBytesMax, readPosition)
         return LoopJob {
             lookups.run(in: shards, now: now, bytesMax: bytesMax)
         } finish: { [self] in
-            answer(lookups, now: now)
+            answer(lookups, at: position, now: now)
         }
     }
 
-    private func answer(_ lookups: ReadLookups, now: UInt64) {
+    private func answer(_ lookups: ReadLookups, at position: ReadPosition, now: UInt64) {
         for batch in lookups.untouched.reversed() { reads.putBack(batch) }
         // Another group's job may have stopped this replica. `stop` could not reroute the reads that this job was
         // holding, so reroute them here.
@@ -72,7 +72,12 @@ extension GroupReplica {
                     admitsReply(of: count, to: read.request(in: $0), read.origin)
                 }
                 guard isAdmitted else { return }
-                shift.complete(read.origin, reply, isOfTransaction: read.item.operation == .transaction)
+                shift.complete(
+                    read.origin,
+                    reply,
+                    readAt: position,
+                    isOfTransaction: read.item.operation == .transaction
+                )
             } unanswered: { request, origin in
                 serve(request, origin: origin, now: now)
             }

@@ -17,7 +17,7 @@ struct ReadLookups {
         ) {
             replies.withUnsafeBytes { bytes in
                 do throws(DecodingError) {
-                    try ProxyFormat.decodeReplies(bytes) { answered(batch.items[Int($0)], $1) }
+                    try ReplyFormat.decode(bytes) { answered(batch.items[Int($0)], $1) }
                 } catch {
                     preconditionFailure("cannot decode the replies of a loop: \(error)")
                 }

@@ -81,6 +81,14 @@ package protocol ReplySink: AnyObject, Sendable {
     /// copy `reply.value` to use it later.
     func complete(_ tag: UInt64, _ reply: borrowing Reply)
 
+    /// Like `complete`, for a read whose position may be known.
+    func complete(_ tag: UInt64, _ reply: borrowing Reply, readAt position: ReadPosition?)
+
+    /// Whether the reads of one batch must see their group's states in the order of their tags.
+    ///
+    /// Such a sink never mixes reads and writes in a batch.
+    var keepsReadsInOrder: Bool { get }
+
     /// Whether the sink can accept a reply of this size now.
     ///
     /// The home scheduler polls this until the sink is ready.
@@ -93,6 +101,10 @@ package protocol ReplySink: AnyObject, Sendable {
 }
 
 extension ReplySink {
+    package func complete(_ tag: UInt64, _ reply: borrowing Reply, readAt position: ReadPosition?) {
+        complete(tag, reply)
+    }
+    package var keepsReadsInOrder: Bool { false }
     package func demand(for tag: UInt64, bytes: Int) -> ReplyDemand { .ready }
     package func keep(_ charge: ReplyCharge, for tag: UInt64) {}
 }

@@ -152,6 +152,8 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
 
     package func complete(_ tag: UInt64, _ reply: borrowing Reply) { replies.complete(tag, reply) }
 
+    package var keepsReadsInOrder: Bool { true }
+
     package func demand(for tag: UInt64, bytes: Int) -> ReplyDemand {
         replies.charges?.demand(for: tag, bytes: bytes) ?? .ready
     }

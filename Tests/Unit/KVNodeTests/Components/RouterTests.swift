@@ -1,6 +1,8 @@
 import KVBase
+import KVReplication
 import KVRequests
 import KVService
+import KVTransport
 import Testing
 
 @testable import KVNode
@@ -41,5 +43,65 @@ struct RouterTests {
         bench.run(for: .milliseconds(milliseconds))
         router.expireRequests(at: bench.context.clock.monotonicNanoseconds)
         #expect(reply.error?.code == (hasFailed ? .noLeader : nil))
+    }
+}
+
+struct OrderedReadsTests {
+    /// Notes the tag of each reply, and the index that the test has put into its version.
+    ///
+    /// SENDABLE: a simulated world has one thread.
+    private final class Connection: ReplySink, @unchecked Sendable {
+        var seen: [[UInt64]] = []
+        var keepsReadsInOrder: Bool { true }
+
+        func complete(_ tag: UInt64, _ reply: borrowing Reply) { seen.append([tag, reply.version]) }
+    }
+
+    private let bench: ComponentBench
+    private let router: Router
+    private let connection = Connection()
+
+    init() throws {
+        bench = try ComponentBench()
+        router = bench.makeRouter()
+        bench.elect(NodeID(2))
+        var batch = RequestBatch()
+        for tag: UInt64 in 0..<4 { Array("key".utf8).withUnsafeBytes { batch.get($0, tag: tag) } }
+        router.submit(batch, to: connection)
+    }
+
+    /// Answers reads of the newest forwarded batch as the leader would; each pair is a read and the index that it saw.
+    private func answer(_ reads: (read: UInt64, index: LogIndex)...) {
+        bench.run()
+        router.sendForwarded()
+        bench.run()
+        var payload: [UInt8] = []
+        for (read, index) in reads {
+            ProxyFormat.append(ReadPosition(group: GroupID(1), index: index), to: &payload)
+            ProxyFormat.append(Reply(.found, version: index), tag: read, to: &payload)
+        }
+        for case (_, .requests(let requests)) in bench.transport.sent.suffix(1) {
+            router.receive(ProxiedReplies(id: requests.id, payload: payload))
+        }
+    }
+
+    @Test func `replies that arrive early wait for their turn`() {
+        answer((2, 6), (1, 5), (0, 5), (3, 6))
+        #expect(connection.seen == [[0, 5], [1, 5], [2, 6], [3, 6]])
+        #expect(router.repeatedReads == 0)
+    }
+
+    @Test func `reads that saw an older state than a late read run again`() {
+        answer((0, 5), (2, 5), (3, 5), (1, 7))
+        #expect(connection.seen == [[0, 5], [1, 7]])
+        answer((0, 8), (1, 8))
+        #expect(connection.seen == [[0, 5], [1, 7], [2, 8], [3, 8]])
+    }
+
+    @Test func `after an early setback the reads are repeated a few at a time`() {
+        answer((1, 5), (0, 7), (2, 5), (3, 5))
+        answer((0, 8))
+        answer((0, 9), (1, 9))
+        #expect(connection.seen == [[0, 7], [1, 8], [2, 9], [3, 9]])
     }
 }

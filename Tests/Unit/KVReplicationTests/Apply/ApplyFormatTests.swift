@@ -28,7 +28,7 @@ private struct Copied: Equatable {
 private func decodedReplies(_ payload: [UInt8]) throws -> [Copied] {
     var copies: [Copied] = []
     try payload.withUnsafeBytes { (buffer) throws in
-        try ProxyFormat.decodeReplies(buffer) { tag, reply in
+        try ProxyFormat.decodeReplies(buffer) { tag, reply, _ in
             copies.append(Copied(tag: tag, reply: OwnedReply(copying: reply), error: reply.error))
         }
     }

@@ -60,11 +60,13 @@ struct DiskAnswer: Sendable {
     ///
     /// Returns false if there is no reply yet. The read must then be retried after the leader has advanced the logged
     /// time.
-    func deliver(to origin: Origin, _ shift: MomentShift, isOfTransaction: Bool) -> Bool {
+    func deliver(to origin: Origin, readAt position: ReadPosition?, _ shift: MomentShift, isOfTransaction: Bool) -> Bool
+    {
         switch reply {
         case nil: return false
-        case .failure(let error): origin.fail(error)
-        case .success(let owned): owned.lend { shift.complete(origin, $0, isOfTransaction: isOfTransaction) }
+        case .failure(let error): origin.complete(.failed(error), readAt: position)
+        case .success(let owned):
+            owned.lend { shift.complete(origin, $0, readAt: position, isOfTransaction: isOfTransaction) }
         }
         return true
     }

@@ -7,6 +7,8 @@ import KVStorage
 // Confirms reads and answers them, from memory or on a worker.
 
 extension GroupReplica {
+    /// The state that a read sees if it is served now.
+    var readPosition: ReadPosition { ReadPosition(group: id, index: core.log.applied) }
     /// Confirms pending lease reads at the current commit index.
     ///
     /// If the lease is not valid, the reads wait for the next read-index round instead.
@@ -66,7 +68,7 @@ extension GroupReplica {
         let now = request.item.hasWaitedForTime ? nil : now
         var bytes = 0
         guard request.item.operation != .across else { return serveView(request, origin: origin, now: now) }
-        let shift = momentShift
+        let (shift, position) = (momentShift, readPosition)
         do {
             var isMoving = false
             let outcome = try machine.read(request, now: now) { reply in
@@ -76,14 +78,19 @@ extension GroupReplica {
                 } else if !admitsReply(of: bytes, to: request, origin) {
                     bytes = ReplyBudget.chargedBytesMin
                 } else {
-                    shift.complete(origin, reply, isOfTransaction: request.item.operation == .transaction)
+                    shift.complete(
+                        origin,
+                        reply,
+                        readAt: position,
+                        isOfTransaction: request.item.operation == .transaction
+                    )
                 }
             }
             switch outcome {
             case .done:
                 if isMoving { observer?.shardMoves(request.bytes, item: request.item, origin: origin) }
             case .onWorker(let reader, let loggedTime):
-                serveFromDisk(HeldRequest(request, origin), reader, loggedTime, now: now)
+                serveFromDisk(HeldRequest(request, origin), reader, loggedTime, at: position, now: now)
             case .needsTime: expiryReads.append(HeldRequest(request, origin))
             case .locked:
                 let place = LockQueue.Place(shard: request.shard, slot: request.item.slot)
@@ -99,6 +106,7 @@ extension GroupReplica {
         _ held: HeldRequest,
         _ reader: ShardReader<Tablet>,
         _ loggedTime: UInt64,
+        at position: ReadPosition,
         now: UInt64?,
         isAlone: Bool = false
     ) {
@@ -125,12 +133,13 @@ extension GroupReplica {
                     break
                 }
                 guard let self else { return origin.fail(ServiceError(.unavailable, "the replica has stopped")) }
-                largeReads.enter { self.serveFromDisk(held, reader, loggedTime, now: now, isAlone: true) }
+                largeReads.enter { self.serveFromDisk(held, reader, loggedTime, at: position, now: now, isAlone: true) }
             case .success(var answer):
                 guard self?.admitsReply(of: answer.byteCount, to: held) != false else { break }
                 if let self { self.keepRest(of: &answer, reader, loggedTime: loggedTime) }
                 let shift = self?.momentShift ?? MomentShift(milliseconds: 0)
-                if !answer.deliver(to: origin, shift, isOfTransaction: held.item.operation == .transaction) {
+                let isOfTransaction = held.item.operation == .transaction
+                if !answer.deliver(to: origin, readAt: position, shift, isOfTransaction: isOfTransaction) {
                     self?.expiryReads.append(held)
                 }
             }
@@ -164,7 +173,7 @@ extension GroupReplica {
             case .failure(let error): origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
             case .success(var answer):
                 keepRest(of: &answer, rest.reader, loggedTime: rest.loggedTime)
-                _ = answer.deliver(to: origin, momentShift, isOfTransaction: false)
+                _ = answer.deliver(to: origin, readAt: nil, momentShift, isOfTransaction: false)
             }
             askForTurn()
         }

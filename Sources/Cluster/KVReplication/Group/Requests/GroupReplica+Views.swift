@@ -12,14 +12,16 @@ extension GroupReplica {
         }
         var part = GroupView.Part()
         do {
-            var view = try GroupView(request.bytes, of: id, shards, locate)
+            var view = try GroupView(request.bytes, at: readPosition, shards, locate)
             if locks.isActive, shards.heedsLocks(request.item), view.places.contains(where: shards.isLocked) {
                 lockKeeper?.hold([HeldRequest(request, origin)], as: .read, at: view.places)
                 return 0
             }
             switch try view.readInMemory(into: &part, now: now) {
             case .answered:
-                if admitsReply(of: part.replies.count, to: request, origin) { send(part, next: 0, to: origin) }
+                if admitsReply(of: part.replies.count, to: request, origin) {
+                    send(part, of: view, next: 0, to: origin)
+                }
             case .needsTime: expiryReads.append(HeldRequest(request, origin))
             case .needsDisk:
                 view.pin()
@@ -80,16 +82,17 @@ extension GroupReplica {
     private func send(_ part: GroupView.Part, of view: GroupView, keptAs id: Int64?, to origin: Origin) {
         let (isLast, now) = (part.next == view.count, host.clock.monotonicNanoseconds)
         if let id { longReplies.views.notePart(of: id, isLast: isLast, now: now) }
-        guard !isLast else { return send(part, next: 0, to: origin) }
+        guard !isLast else { return send(part, of: view, next: 0, to: origin) }
         guard
             let id = id ?? longReplies.views.keep(view, bytes: view.byteCount, random: host.randomness.next(), now: now)
         else { return origin.fail(ServiceError(.overloaded, "too many long reads are open; try again")) }
-        send(part, next: id + Int64(part.next), to: origin)
+        send(part, of: view, next: id + Int64(part.next), to: origin)
     }
 
-    private func send(_ part: GroupView.Part, next number: Int64, to origin: Origin) {
+    private func send(_ part: GroupView.Part, of view: GroupView, next number: Int64, to origin: Origin) {
         part.replies.withUnsafeBytes {
-            momentShift.complete(origin, Reply(.done, integer: number, value: $0), isOfTransaction: true)
+            let reply = Reply(.done, integer: number, value: $0)
+            momentShift.complete(origin, reply, readAt: view.position, isOfTransaction: true)
         }
     }
 }

@@ -29,6 +29,8 @@ struct GroupView: Sendable {
     private static let homeBytesMax = 256 << 10
     private static let homeReadsMax = 2_048
 
+    /// The state that all parts are read from.
+    let position: ReadPosition
     private let bytes: [UInt8]
     private var reads: [Read] = []
     private var shards: [ShardID: ShardReader<Tablet>] = [:]
@@ -41,12 +43,13 @@ struct GroupView: Sendable {
     /// - Throws: if a key belongs to another group, or its shard is moving.
     init(
         _ request: UnsafeRawBufferPointer,
-        of group: GroupID,
+        at position: ReadPosition,
         _ machine: ShardGroupMachine,
         _ locate: ShardLocator
     ) throws(ServiceError) {
         guard let encoded = (try? Request(request, from: .logged))?.readsOfGroupView else { throw Self.undecodable }
-        (bytes, loggedTime) = (Array(encoded), machine.loggedTime)
+        (bytes, loggedTime, self.position) = (Array(encoded), machine.loggedTime, position)
+        let group = position.group
         var reader = ByteReader(encoded)
         while !reader.isAtEnd {
             guard let read = try? reader.readLengthPrefixed(), let slot = try? Request(read, from: .logged).slot else {

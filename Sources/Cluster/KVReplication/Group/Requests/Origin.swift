@@ -22,6 +22,10 @@ package struct Origin: Sendable {
         sink.complete(tag, reply)
     }
 
+    package func complete(_ reply: borrowing Reply, readAt position: ReadPosition?) {
+        sink.complete(tag, reply, readAt: position)
+    }
+
     package func fail(_ error: ServiceError) {
         sink.complete(tag, .failed(error))
     }

@@ -15,6 +15,19 @@ struct MomentShift {
         guard milliseconds > 0 else { return origin.complete(reply) }
         reply.movingMoments(earlierBy: milliseconds, isOfTransaction: isOfTransaction()) { origin.complete($0) }
     }
+
+    /// Like `complete`, for a read.
+    func complete(
+        _ origin: Origin,
+        _ reply: borrowing Reply,
+        readAt position: ReadPosition?,
+        isOfTransaction: @autoclosure () -> Bool
+    ) {
+        guard milliseconds > 0 else { return origin.complete(reply, readAt: position) }
+        reply.movingMoments(earlierBy: milliseconds, isOfTransaction: isOfTransaction()) {
+            origin.complete($0, readAt: position)
+        }
+    }
 }
 
 extension GroupReplica {
