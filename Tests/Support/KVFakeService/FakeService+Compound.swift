@@ -33,7 +33,13 @@ extension FakeService.State {
             return FakeReply(outcome: .done)
         case .inSession(let stamp, let bytes):
             guard let results = sessions[stamp.session] else { return failure(.unknownOutcome, "no such session") }
-            if let kept = results[stamp.sequence] { return kept }
+            if var kept = results[stamp.sequence] {
+                let inner = try Request(bytes, from: .logged)
+                if inner.operation == .transaction, !inner.flags.contains(.allOrNothing), kept.outcome == .done {
+                    kept.integer = SessionStamp.replayMark
+                }
+                return kept
+            }
             let reply = serve(bytes)
             sessions[stamp.session]?[stamp.sequence] = reply
             return reply

@@ -218,6 +218,26 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
         #expect(try last(harness, "KV.SESSION DO \(session) 3 1 INCR n").hasPrefix("-UNKNOWN"))
     }
 
+    @Test(arguments: [true, false])
+    func `a retry gets the first reply, whichever attempt watches keys`(watchesFirst: Bool) throws {
+        let harness = try RESPHarness()
+        let exec = "KV.SESSION DO \(try open(harness)) 1 1 EXEC"
+        for watches in [watchesFirst, !watchesFirst] {
+            if watches { _ = try last(harness, "WATCH {k}n {k}other") }
+            #expect(
+                try last(harness, "MULTI", "INCR {k}n", "PING", "RPUSH {k}l a b", exec) == "*3\r\n:1\r\n+PONG\r\n:2\r\n"
+            )
+        }
+    }
+
+    @Test func `a retry does not publish its messages again`() throws {
+        let harness = try RESPHarness()
+        let (exec, listener) = ("KV.SESSION DO \(try open(harness)) 1 1 EXEC", try harness.connect())
+        _ = try harness.pipeline("SUBSCRIBE news", on: listener)
+        for _ in 0..<2 { _ = try last(harness, "MULTI", "INCR n", "PUBLISH news paid", exec) }
+        #expect(try harness.received(on: listener) == "*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$4\r\npaid\r\n")
+    }
+
     @Test func `a session can be opened for one key`() throws {
         let harness = try RESPHarness()
         let session = try last(harness, "KV.SESSION OPEN 60000 n").filter(\.isNumber)

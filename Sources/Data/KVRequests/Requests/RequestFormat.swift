@@ -261,6 +261,9 @@ package struct RenameOptions: OptionSet, Sendable {
 
 /// Identifies a request within a session.
 package struct SessionStamp: Sendable, Equatable {
+    /// The integer in a retry's reply to a transaction that had already succeeded, unless it was all-or-nothing.
+    package static let replayMark: Int64 = 1
+
     package var session: UInt64
     /// The request's number in the session; a retry reuses it.
     package var sequence: UInt64

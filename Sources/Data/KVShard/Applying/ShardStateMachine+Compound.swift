@@ -314,7 +314,13 @@ extension ShardStateMachine {
                 )
             )
         }
-        if session.hasResult(stamp.sequence) { return try replay(stamp) }
+        if session.hasResult(stamp.sequence) {
+            var answer = try replay(stamp)
+            if request.operation == .transaction, !request.flags.contains(.allOrNothing), answer?.outcome == .done {
+                answer?.integer = SessionStamp.replayMark
+            }
+            return answer
+        }
         guard stamp.sequence >= session.lowest, stamp.sequence > session.forgotten else {
             return failed(
                 ServiceError(

@@ -88,7 +88,7 @@ struct PubSubCommands: CommandHandlers {
         try checkMessage(arguments)
         let hub = shared.messages.hub
         let (channel, payload) = (Array(arguments[1]), Array(arguments[2]))
-        afterCommit {
+        session.destination.afterFirstCommit {
             channel.withUnsafeBytes { name in payload.withUnsafeBytes { _ = hub.publish($0, on: name, kind) } }
         }
         return reply { output, _ in output.writeNumber(Int64(hub.receiverCount(on: arguments[1], kind))) }

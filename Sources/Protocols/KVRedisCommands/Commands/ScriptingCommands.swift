@@ -250,7 +250,7 @@ struct ScriptingCommands: CommandHandlers {
             reply { output, _ in writePresence(of: (2..<arguments.count).map(arguments.digest), to: &output) }
         } else if arguments.matches(1, "FLUSH") {
             try flushCache(arguments)
-            afterCommit { store.flush(store.logFailure) }
+            session.destination.afterFirstCommit { store.flush(store.logFailure) }
             replyOK()
         } else {
             try script(arguments)

@@ -278,11 +278,7 @@ struct ReplyQueue: SessionPart {
         _ write: (inout ByteBuffer) -> Void
     ) {
         state.pending[sequence].aggregate = nil
-        defer {
-            if let capture = slot.aggregate?.capture, capture.hasTakenEffect {
-                for action in capture.actions { action() }
-            }
-        }
+        defer { slot.aggregate?.capture?.runActions() }
         if sequence == state.pending.head {
             let start = state.output.writerIndex
             write(&state.output)

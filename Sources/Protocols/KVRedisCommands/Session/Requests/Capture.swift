@@ -1,3 +1,4 @@
+import KVBase
 import KVRequests
 import NIOCore
 
@@ -31,8 +32,14 @@ final class Capture {
     var chain: DividedChains.Requests?
     /// The closures to run after the commands have taken effect.
     var actions: [@Sendable () -> Void] = []
+    /// The positions in `actions` of those that a retry must not repeat, because they reach beyond the connection.
+    var unrepeatableActions: Set<Int> = []
+    /// Whether the request is in a KV.SESSION, so that its reply may be that of an earlier attempt.
+    var isInSession = false
+    /// Whether the reply is that of an earlier attempt.
+    fileprivate var isReplay = false
     /// Whether the service has reported success.
-    fileprivate(set) var hasTakenEffect = false
+    fileprivate var hasTakenEffect = false
     /// The offsets of the errors among the written replies, for INFO errorstats.
     fileprivate(set) var errorOffsets: [Int] = []
 
@@ -40,6 +47,22 @@ final class Capture {
     func expect(_ shape: ReplyShape, _ requests: Int, _ detail: Aggregate?) -> UInt64 {
         parts.append(Part(shape: shape, requests: requests, detail: detail))
         return 0
+    }
+
+    /// Runs the deferred actions, if the reply that was written reported success.
+    func runActions() {
+        guard hasTakenEffect else { return }
+        for (position, action) in actions.enumerated() where !isReplay || !unrepeatableActions.contains(position) {
+            action()
+        }
+    }
+
+    /// Learns from the reply how many keys were watched, because an earlier attempt may have watched other keys.
+    fileprivate func adopt(attemptOf reply: borrowing Reply) {
+        var count = 0
+        try? ReplyFormat.decode(reply.value ?? .empty) { _, _ in count += 1 }
+        checks = max(0, count - parts.reduce(0) { $0 + $1.requests })
+        isReplay = reply.integer == SessionStamp.replayMark
     }
 
     /// Records an immediate reply, or an error if the replies so far exceed their limit.
@@ -66,6 +89,7 @@ extension ByteBuffer {
         if reply.outcome == .failed { return writeError(reply.errorLine) }
         if reply.outcome == .conditionFailed { return writeNullArray(isRESP3: isRESP3) }
         capture.hasTakenEffect = true
+        if capture.isInSession { capture.adopt(attemptOf: reply) }
         let start = writerIndex
         if !capture.isSingle { writeArrayHead(capture.parts.count) }
         var writer = PartWriter(capture, isRESP3: isRESP3)

@@ -138,6 +138,12 @@ struct Destination: SessionPart {
         if let capture = state.capture { capture.actions.append(action) } else { action() }
     }
 
+    /// Like `afterCommit`, but a retry in a session does not run the action again.
+    func afterFirstCommit(_ action: @escaping @Sendable () -> Void) {
+        if let capture = state.capture { capture.unrepeatableActions.insert(capture.actions.count) }
+        afterCommit(action)
+    }
+
     // MARK: Capturing
 
     /// Runs a read as a transaction, so that the log orders it after the connection's earlier writes.
@@ -209,6 +215,7 @@ struct Destination: SessionPart {
             throw hasOneSlot
                 ? .line("EXECABORT a session cannot hold scripts, MSETNX, MSETEX or keys of several slots") : .crossSlot
         }
+        capture.isInSession = stamp != nil
         capture.changesNothing = stamp == nil && batch.onlyReads(from: first)
         let route = batch.atomicRoute(from: first, in: service.shardLayout)
         guard route != .chain else {
