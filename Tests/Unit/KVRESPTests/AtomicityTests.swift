@@ -17,6 +17,8 @@ import Testing
 
     @Test(arguments: ["MGET a b", "EXISTS a b", "TOUCH a b", "DEL a b", "UNLINK a b", "EVAL error() 2 {t}a {t}b"])
     func `join their requests`(line: String) throws {
+        // At this level, a script reads its keys at the client's node.
+        harness.service.featureLevel = FeatureLevel.collections
         try send(line)
         #expect(harness.service.lastItems.map(\.joinsPrevious) == [false, true])
     }

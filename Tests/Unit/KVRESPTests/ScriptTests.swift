@@ -18,10 +18,8 @@ func eval(
     try harness.send(encode(["EVAL", script, "\(keys.count)"] + keys + arguments))
 }
 
-private func isLong(_ harness: RESPHarness, _ script: String) throws -> Bool {
-    let connection = try harness.channel.pipeline.syncOperations.handler(type: RESPConnection.self)
-    return try connection.session.shared.scripts.compile(Array(script.utf8)).isLong.load(ordering: .relaxed)
-}
+/// Whether the last request to the service was a script for the leader.
+private func ranAtLeader(_ harness: RESPHarness) -> Bool { harness.service.lastItems.first?.operation == .program }
 
 /// Discards replies.
 private final class Nobody: ReplySink {
@@ -184,6 +182,7 @@ private final class Nobody: ReplySink {
 
     @Test func `a script that begins again draws the same numbers`() throws {
         let harness = try RESPHarness()
+        harness.service.featureLevel = FeatureLevel.collections
         for number in 1...3 { _ = try harness.call("SET", "{k}\(number)", "v") }
         let script =
             "local n = math.random(3) redis.call('GET', KEYS[1] .. n) return redis.call('SET', KEYS[1] .. n, n, 'GET')"
@@ -195,16 +194,18 @@ private final class Nobody: ReplySink {
     /// A long script must not block the event loop, which also handles heartbeats.
     @Test func `a long script moves to the leader`() throws {
         let harness = try RESPHarness()
+        harness.service.featureLevel = FeatureLevel.collections
         let script =
             "for i = 1, ARGV[1] do redis.call('SET', KEYS[1], i) for j = 1, 1000 do end end return redis.call('GET', KEYS[1])"
         #expect(try eval(harness, script, ["a"], "100") == "$3\r\n100\r\n")
-        #expect(try !isLong(harness, script))
+        #expect(!ranAtLeader(harness))
         #expect(try eval(harness, script, ["a"], "2000") == "$4\r\n2000\r\n")
-        #expect(try isLong(harness, script))
+        #expect(ranAtLeader(harness))
     }
 
     @Test func `however many scripts wait for one, they end one after the other`() throws {
         let harness = try RESPHarness { $0.connectionsMax = 50_000 }
+        harness.service.featureLevel = FeatureLevel.collections
         harness.service.hold()
         #expect(try eval(harness, "return redis.call('SET', KEYS[1], 'v')", ["a"]) == "")
         // Each script starts the next one as it ends.
@@ -226,6 +227,7 @@ private final class Nobody: ReplySink {
 
     @Test func `a script runs again if a key changed under it`() throws {
         let harness = try RESPHarness()
+        harness.service.featureLevel = FeatureLevel.collections
         _ = try harness.call("SET", "n", "1")
         harness.service.hold()
         let script = "return redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]) * 10, 'GET')"
@@ -248,8 +250,17 @@ private final class Nobody: ReplySink {
         #expect(try harness.send(burst) == "+OK\r\n:1\r\n$9\r\nby script\r\n$4\r\nlast\r\n")
     }
 
-    @Test func `a script costs a read and a write`() throws {
+    @Test func `a script costs one request once the leader knows it`() throws {
+        let (harness, script) = (try RESPHarness(), "return redis.call('INCR', KEYS[1])")
+        _ = try eval(harness, script, ["n"])
+        let before = harness.service.counts.requests
+        #expect(try eval(harness, script, ["n"]) == ":2\r\n")
+        #expect(harness.service.counts.requests == before + 1)
+    }
+
+    @Test func `below level 5 a script costs a read and a write`() throws {
         let harness = try RESPHarness()
+        harness.service.featureLevel = FeatureLevel.collections
         _ = try eval(harness, "return redis.call('INCR', KEYS[1]) + redis.call('INCR', KEYS[2])", ["{k}a", "{k}b"])
         #expect(harness.service.counts.requests == 3)
         _ = try eval(harness, "return redis.call('GET', KEYS[1])", ["{k}a"])
@@ -275,6 +286,7 @@ private final class Nobody: ReplySink {
 
     @Test func `keys that a script makes cost nothing more, and those that are there begin it again`() throws {
         let harness = try RESPHarness()
+        harness.service.featureLevel = FeatureLevel.collections
         let script = "for i = 1, 500 do redis.call('INCR', KEYS[1] .. i) end return redis.call('GET', KEYS[1] .. 7)"
         #expect(try eval(harness, script, ["{k}"]) == "$1\r\n1\r\n")
         // The script needs only two requests: one read and one transaction.

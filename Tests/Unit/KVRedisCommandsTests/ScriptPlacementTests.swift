@@ -11,12 +11,12 @@ import Testing
 
     private func start(
         _ keys: [[UInt8]],
-        _ history: ScriptPlacement.History = .init(),
+        neededLeader: Bool = false,
         isUpgraded: Bool = true,
-        hasThread: Bool = false
+        prefersHere: Bool = false
     ) -> ScriptPlacement.Place {
         var placement = ScriptPlacement(keys: keys)
-        return placement.start(history, isUpgraded: isUpgraded, hasThread: hasThread)
+        return placement.start(neededLeader: neededLeader, isUpgraded: isUpgraded, prefersHere: prefersHere)
     }
 
     private func steps(
@@ -29,18 +29,21 @@ import Testing
         return ends.map { placement.step(after: $0, hasGuessed: hasGuessed, isUpgraded: isUpgraded) }
     }
 
-    @Test func `a script starts here only with up to 1024 keys of one slot`() {
+    @Test func `a script with keys starts at the leader`() {
         #expect(start([]) == .hereWithoutKeys)
-        #expect(start(Array(repeating: key, count: 1_024)) == .here(Slot(key: key)))
-        #expect(start(Array(repeating: key, count: 1_025)) == .leader(key))
-        #expect(start([key, other]) == .leader(key))
+        #expect(start([key]) == .leader(key))
     }
 
-    @Test func `a script that moved before starts at a leader that accepts scripts`() {
-        #expect(start([key], .init(neededLeader: true)) == .leader(key))
-        #expect(start([key], .init(neededLeader: true), isUpgraded: false) == .here(Slot(key: key)))
-        #expect(start([key], .init(wasLong: true)) == .leader(key))
-        #expect(start([key], .init(wasLong: true), hasThread: true) == .here(Slot(key: key)))
+    @Test func `below level 5 a script starts here, with up to 1024 keys of one slot`() {
+        #expect(start(Array(repeating: key, count: 1_024), isUpgraded: false) == .here(Slot(key: key)))
+        #expect(start([key], neededLeader: true, isUpgraded: false) == .here(Slot(key: key)))
+        #expect(start(Array(repeating: key, count: 1_025), isUpgraded: false) == .leader(key))
+        #expect(start([key, other], isUpgraded: false) == .leader(key))
+    }
+
+    @Test func `a script that may have to be killed starts here, unless it is known to need the leader`() {
+        #expect(start([key], prefersHere: true) == .here(Slot(key: key)))
+        #expect(start([key], neededLeader: true, prefersHere: true) == .leader(key))
     }
 
     @Test func `a long script gets the thread once, and not after a guess`() {

@@ -11,8 +11,16 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     private let trial: GroupTrial<Store>
     private let runner: (any ProgramRunner)?
     private let millisecondsAhead: UInt64
+    private let growthRefusal: ServiceError?
 
-    package init(_ trial: GroupTrial<Store>, _ runner: (any ProgramRunner)?, millisecondsAhead: UInt64) {
+    /// Creates a job; if `growthRefusal` is set, a program that does more than read and remove data fails with it.
+    package init(
+        _ trial: GroupTrial<Store>,
+        _ runner: (any ProgramRunner)?,
+        millisecondsAhead: UInt64,
+        growthRefusal: ServiceError? = nil
+    ) {
+        self.growthRefusal = growthRefusal
         (self.trial, self.runner, self.millisecondsAhead) = (trial, runner, millisecondsAhead)
     }
 
@@ -134,7 +142,13 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         var answer: [UInt8] = []
         trial.pass?.beginProgram()
         trial.attempt {
+            let writeCount = trial.writes.count
             let outcome = runner.run(code, on: self)
+            if let growthRefusal, outcome.isCommitted,
+                !trial.writes[writeCount...].allSatisfy({ Request.isRemoval($0.request) })
+            {
+                trial.fail(growthRefusal)
+            }
             answer = outcome.answer
             if outcome.isCommitted { afterCommit += outcome.afterCommit }
             return outcome.isCommitted

@@ -16,10 +16,6 @@ final class CachedScript: Sendable {
     ///
     /// If so, later runs go directly to the leader.
     let needsLeader = Atomic(false)
-    /// Whether this script has ever been moved to the leader because it did too much work.
-    ///
-    /// The flag is ignored if the thread for long scripts is enabled.
-    let isLong = Atomic(false)
     /// The expected size of the script's next answer, estimated from recent answers.
     let answerBytes = Atomic(0)
 

@@ -10,12 +10,14 @@ import Synchronization
 
 /// One running EVAL or FCALL; it carries out the decisions of `ScriptPlacement`.
 ///
+/// A script with keys is normally sent to the leader (`ScriptRunner`). A script that runs at this node takes three steps:
+///
 /// 1. The named keys are read from one snapshot. Other keys of their slot are assumed to be absent.
 /// 2. The script runs on that copy: `redis.call` changes a `KeyView`, and nothing is sent.
 /// 3. The changes are committed in one transaction if no key has changed. Otherwise the script starts again.
 ///
-/// This works for short scripts on the strings of one slot. Other scripts are sent to the leader (`ScriptRunner`). With
-/// a `busy-reply-threshold`, a long script first gets one run on a thread of this node, where it can be killed.
+/// That works for short scripts on the strings of one slot, and others move to the leader. With a
+/// `busy-reply-threshold`, a long script first gets one run on a thread of this node, where it can be killed.
 ///
 /// A script is atomic even if it fails. See docs/design/scripts.md.
 ///
@@ -56,11 +58,9 @@ final class ScriptCall: @unchecked Sendable {
     }
 
     func begin() {
-        let history = ScriptPlacement.History(
-            neededLeader: order.script.needsLeader.load(ordering: .relaxed),
-            wasLong: order.script.isLong.load(ordering: .relaxed)
-        )
-        start(at: placement.start(history, isUpgraded: isUpgraded, hasThread: busy.threshold != nil))
+        let neededLeader = order.script.needsLeader.load(ordering: .relaxed)
+        let prefersHere = busy.threshold != nil || session.tracking.tracker?.options.skipsOwnWrites == true
+        start(at: placement.start(neededLeader: neededLeader, isUpgraded: isUpgraded, prefersHere: prefersHere))
     }
 
     private func start(at place: ScriptPlacement.Place) {
@@ -285,11 +285,7 @@ final class ScriptCall: @unchecked Sendable {
     private func moveToLeader(_ move: ScriptPlacement.Move) {
         session.tracking.distrustOwnWrites()
         tally = CallTally()
-        if move.isLong {
-            order.script.isLong.store(true, ordering: .relaxed)
-        } else {
-            order.script.needsLeader.store(true, ordering: .relaxed)
-        }
+        if !move.isLong { order.script.needsLeader.store(true, ordering: .relaxed) }
         leaveGate()
         sendToLeader(of: move.key)
     }

@@ -4,6 +4,9 @@ import KVService
 
 /// Decides where one call of a script runs: on the client's event loop, on the long-script thread, or at the leader.
 ///
+/// A script with keys goes to the leader. It starts at the client's node only if the leader may not accept scripts, or if
+/// SCRIPT KILL or NOLOOP depends on that.
+///
 /// A script can move to a later place in that list, but never back. This type does no I/O; `ScriptCall` carries out its
 /// decisions. The parameter `isUpgraded` says whether the leader is known to accept scripts.
 struct ScriptPlacement {
@@ -13,12 +16,6 @@ struct ScriptPlacement {
     static let keysMax = 1_024
     /// How often a script is sent again while its leader has not yet learned of a higher feature level.
     static let upgradeTriesMax = 100
-
-    /// Why earlier calls of the same script moved to the leader.
-    struct History {
-        var neededLeader = false
-        var wasLong = false
-    }
 
     enum Place: Equatable {
         case hereWithoutKeys
@@ -71,12 +68,17 @@ struct ScriptPlacement {
 
     init(keys: [[UInt8]]) { self.keys = keys }
 
-    /// Chooses where the script runs first; `hasThread` says whether the long-script thread is enabled.
-    mutating func start(_ history: History, isUpgraded: Bool, hasThread: Bool) -> Place {
+    /// Chooses where the script runs first.
+    ///
+    /// - Parameters:
+    ///   - neededLeader: whether an earlier call of the script moved to the leader because of its keys.
+    ///   - isUpgraded: whether the leader is known to accept scripts.
+    ///   - prefersHere: whether the long-script thread is enabled, or the client tracks keys with NOLOOP.
+    mutating func start(neededLeader: Bool, isUpgraded: Bool, prefersHere: Bool) -> Place {
         guard let first = keys.first else { return .hereWithoutKeys }
         let slot = Slot(key: first)
-        let wouldMove = history.neededLeader || (history.wasLong && !hasThread)
-        isAtLeader = (isUpgraded && wouldMove) || keys.count > Self.keysMax || keys.contains { Slot(key: $0) != slot }
+        let prefersLeader = isUpgraded && (neededLeader || !prefersHere)
+        isAtLeader = prefersLeader || keys.count > Self.keysMax || keys.contains { Slot(key: $0) != slot }
         return isAtLeader ? .leader(first) : .here(slot)
     }
 

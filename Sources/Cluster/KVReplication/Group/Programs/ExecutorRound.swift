@@ -37,8 +37,12 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
     /// The changes that the round's entry makes, kept so that the leader need not recompute them to apply the entry.
     private(set) var changes: [ComputedChanges] = []
     private let millisecondsAhead: UInt64
+    /// The error for scripts that add data, while a disk is full.
+    private let growthRefusal: ServiceError?
 
-    init(_ programs: [HeldRequest], _ trial: GroupTrial<Store>, millisecondsAhead: UInt64) {
+    init(_ programs: [HeldRequest], _ trial: GroupTrial<Store>, millisecondsAhead: UInt64, growthRefusal: ServiceError?)
+    {
+        self.growthRefusal = growthRefusal
         (self.programs, self.trial, self.millisecondsAhead) = (programs, trial, millisecondsAhead)
     }
 
@@ -53,7 +57,7 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
         defer { changes = trial.endRound() }
         for program in programs {
-            let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead)
+            let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead, growthRefusal: growthRefusal)
             let writeCount = trial.writes.count
             let answer = program.bytes.withUnsafeBytes(job.run)
             if trial.needsAppliedState { return }

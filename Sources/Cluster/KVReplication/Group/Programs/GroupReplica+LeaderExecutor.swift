@@ -37,7 +37,8 @@ extension GroupReplica {
         let round = ExecutorRound(
             programs,
             continued ?? GroupTrial(id, shards.seeds, locate, stamp, limits: settings.atomicLimits),
-            millisecondsAhead: millisecondsAhead
+            millisecondsAhead: millisecondsAhead,
+            growthRefusal: pressure.isFull ? diskFullError : nil
         )
         round.trial.recordEvents(eventDemand)
         host.readers.submit { [weak self, home = host.home, clock = host.clock, runner = host.programRunner] in

@@ -71,9 +71,11 @@ extension GroupReplica {
 
     /// Whether a write must be refused because a disk is full.
     ///
-    /// Removals are accepted because they free space. During a leadership transfer, writes wait for the new leader.
+    /// Removals are accepted because they free space, and a script is judged by its writes after it has run. During a
+    /// leadership transfer, writes wait for the new leader.
     private func hasNoRoom(for request: RoutedRequest) -> Bool {
-        pressure.isFull && core.transferTarget == nil && !Request.isRemoval(request.bytes)
+        pressure.isFull && core.transferTarget == nil && request.item.operation != .program
+            && !Request.isRemoval(request.bytes)
             && RoundCommand(request: request.bytes)?.unlocks != true
     }
 
