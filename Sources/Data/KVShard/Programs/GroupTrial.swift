@@ -58,8 +58,7 @@ package final class GroupTrial<Store: RowStore> {
     let pass: Pass?
     private let seed: (ShardID) -> ShardStateMachine<Store>.Seed?
     private var overlays: [ShardID: ShardStateMachine<Store>] = [:]
-    private var copies: [UnsafeMutableRawBufferPointer] = []
-    private var copiedBytes = 0
+    private var copies = RequestArena()
     /// The value of `writtenBytes` when the current job started.
     private var jobStart = 0
     private var heldBytes = 0
@@ -86,13 +85,11 @@ package final class GroupTrial<Store: RowStore> {
         locate = { [locate = pass.work.inputs.locate] in (locate($0).shard, .controller, Epoch(0)) }
     }
 
-    deinit { for copy in copies { copy.deallocate() } }
-
     // MARK: Rounds
 
     package var canContinue: Bool {
         !hasUndone && !needsParts
-            && overlays.values.reduce(copiedBytes) { $0 + $1.trialBytes } <= Self.continuedBytesMax
+            && overlays.values.reduce(copies.byteCount) { $0 + $1.trialBytes } <= Self.continuedBytesMax
             && overlays.values.reduce(0) { $0 + $1.known.count } <= Self.continuedRowsMax
     }
 
@@ -145,7 +142,7 @@ package final class GroupTrial<Store: RowStore> {
             let mark = seed.plantedBugs.contains(.partsUseStaleSeed) ? seed.mark : state.mark
             parted.add(writes.map(\.request), in: writes[0].slot, of: shard, mark, stagedBytes: state.stagedBytes)
         }
-        for copy in exchange(&copies, with: []) { copy.deallocate() }
+        copies = RequestArena()
         return parted
     }
 
@@ -258,7 +255,7 @@ package final class GroupTrial<Store: RowStore> {
     /// If `isKept` is false, the change is then undone.
     @discardableResult
     func run(_ encoded: UnsafeRawBufferPointer, isKept: Bool = true, _ body: (borrowing Reply) -> Void) -> Bool {
-        let bytes = keep(encoded)
+        let bytes = copies.keep(encoded)
         do {
             let request = try Request(bytes, from: .logged)
             let overlay = try overlay(for: request.slot, key: request.key)
@@ -297,14 +294,6 @@ package final class GroupTrial<Store: RowStore> {
         writtenBytes += request.count + EntryFormat.overheadBytesMax
         if writtenBytes - jobStart > limits.entryBytesMax || overlay.allowance.use == .used { needsParts = true }
         if writtenBytes - jobStart > limits.writtenBytesMax { fail(limits.tooLarge) }
-    }
-
-    private func keep(_ request: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
-        let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: request.count, alignment: 1)
-        copy.copyMemory(from: request)
-        copies.append(copy)
-        copiedBytes += request.count
-        return UnsafeRawBufferPointer(copy)
     }
 }
 

@@ -48,6 +48,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private var ranges: [ArgumentRange] = []
     private var replies: [UInt8] = []
     private var output = ByteBuffer()
+    private let capture = Capture()
 
     init(
         _ order: ScriptOrder,
@@ -68,8 +69,13 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         var job = ScriptJob(order.script.code, order.function.map { .call($0) } ?? .evaluate)
         (job.keys, job.arguments, job.isRESP3) = (order.keys, order.arguments, order.isRESP3)
         (job.seed, job.limits) = (seed, limits)
-        let before = (exchange(&session.pipeline.batch, with: RequestBatch()), session.isRESP3, session.database)
-        defer { (session.pipeline.batch, session.isRESP3, session.database) = before }
+        // A script runs alone, so it can borrow its session's batch.
+        assert(session.pipeline.batch.items.isEmpty)
+        let before = (session.isRESP3, session.database)
+        defer {
+            session.pipeline.batch.removeAll(keepingAtMost: RedisSession.keptBytesMax)
+            (session.isRESP3, session.database) = before
+        }
         session.database = order.database
         switch engine.run(job, self) {
         case .returned(let answer):
@@ -262,7 +268,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private func translate(_ index: Int, _ arguments: Arguments, isRESP3: Bool) -> Capture {
         session.pipeline.batch.removeAll()
         session.isRESP3 = isRESP3
-        let capture = Capture()
+        capture.reuse()
         capture.isSingle = true
         session.destination.run(index, arguments, capture)
         return capture

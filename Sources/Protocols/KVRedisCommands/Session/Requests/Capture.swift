@@ -49,6 +49,13 @@ final class Capture {
         return 0
     }
 
+    /// Forgets the command that a script has run, so that this object can record the next one.
+    func reuse() {
+        parts.removeAll(keepingCapacity: true)
+        if !actions.isEmpty { (actions, unrepeatableActions) = ([], []) }
+        answerBytes = 0
+    }
+
     /// Runs the deferred actions, if the reply that was written reported success.
     func runActions() {
         guard hasTakenEffect else { return }

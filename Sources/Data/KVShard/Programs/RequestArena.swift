@@ -1,0 +1,33 @@
+/// Holds copies of the requests that a trial has run, in a few large allocations.
+///
+/// SAFETY: a copy stays at its address until the arena is emptied or destroyed.
+struct RequestArena: ~Copyable {
+    private static let chunkBytes = 8 << 10
+
+    private var chunks: [UnsafeMutableRawBufferPointer] = []
+    /// The unused end of the newest shared chunk.
+    private var free = UnsafeMutableRawBufferPointer(start: nil, count: 0)
+    private(set) var byteCount = 0
+
+    deinit { for chunk in chunks { chunk.deallocate() } }
+
+    mutating func keep(_ request: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        byteCount += request.count
+        let copy: UnsafeMutableRawBufferPointer
+        if request.count > Self.chunkBytes / 4 {
+            copy = allocate(request.count)
+        } else {
+            if free.count < request.count { free = allocate(Self.chunkBytes) }
+            copy = UnsafeMutableRawBufferPointer(rebasing: free[..<request.count])
+            free = UnsafeMutableRawBufferPointer(rebasing: free[request.count...])
+        }
+        copy.copyMemory(from: request)
+        return UnsafeRawBufferPointer(copy)
+    }
+
+    private mutating func allocate(_ count: Int) -> UnsafeMutableRawBufferPointer {
+        let chunk = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 1)
+        chunks.append(chunk)
+        return chunk
+    }
+}
