@@ -84,6 +84,34 @@ import Testing
         #expect(effects() == ["3 takes 1"])
     }
 
+    @Test mutating func `a client whose keys are filled together is served from the first`() throws {
+        add(Self.order(1, keys: [1, 2]), finds: [0, 0])
+        for key: UInt8 in [2, 1] { queues.keyChanged([key]) }
+        for case .probe(let id) in queues.takeEffects() { queues.probed(id, .success(1)) }
+        #expect(effects() == [])
+        queues.looked(try ticket(1), [.success(1), .success(1)])
+        #expect(effects() == ["1 takes 1"])
+    }
+
+    @Test mutating func `a later key is served after one more look, however busy the earlier key is`() throws {
+        add(Self.order(1, keys: [1, 2]), finds: [0, 0])
+        queues.keyChanged([2])
+        for case .probe(let id) in queues.takeEffects() { queues.probed(id, .success(1), hasLocks: true) }
+        #expect(effects() == [])
+        queues.keyChanged([1])
+        queues.looked(try ticket(1), [.success(0), .success(1)])
+        #expect(effects() == ["1 takes 2"])
+    }
+
+    @Test func `a key of another group is chosen only after the keys before it were counted again`() {
+        var choice = KeyChoice(keyCount: 4).after(finding: [false, false, true, false])
+        #expect(choice.keysToCount == [0, 1])
+        choice = choice.after(finding: [false, true])
+        #expect(choice.keysToCount == [0])
+        choice = choice.after(finding: [false])
+        #expect(choice.keysToCount == [] && choice.found == [1, 2])
+    }
+
     @Test mutating func `a pop follows a queued push, and its client waits on if that push fails`() throws {
         for client: UInt64 in 1...3 { add(Self.order(client)) }
         queues.pushQueued(to: [1], count: 1, countedBy: .zcard)

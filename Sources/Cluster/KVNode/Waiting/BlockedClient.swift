@@ -29,6 +29,8 @@ final class BlockedClient: @unchecked Sendable {
     private var atRisk: [BlockingRequest.Source] = []
     private var hasWaited = false
     private var isWithdrawn = false
+    /// The step of the session in which the keys' elements were last counted.
+    private var countingStep: UInt64?
 
     init(_ request: BlockingRequest, at waits: Waits, since: UInt64, _ completion: @escaping Completion) {
         (self.request, self.waits, self.since, self.completion, claim) = (
@@ -83,35 +85,47 @@ final class BlockedClient: @unchecked Sendable {
     ///
     /// That node may be paused or partitioned, and may never answer.
     func leadersChanged() {
-        guard session.awaitsFormerLeader else { return }
+        guard session.awaitsFormerLeader || countingStep == session.step else { return }
         // Wait briefly, because recovery is unnecessary if the former leader still answers.
         session.later { self.recover() }
     }
 
     // MARK: Asking
 
-    /// Tries to pop from each key's group, in key order; if a single group owns all keys, also blocks there.
+    /// Tries to pop from the keys in their order; if a single group owns all keys, also blocks there.
     private func sweep() {
         guard !isWithdrawn else { return finish(.success(nil)) }
         if let retirement = waits.lifecycle.retirement { return finish(.failure(retirement)) }
-        var runs: [Part] = []
-        for source in request.sources {
-            let group = waits.cluster.group(of: source.key)
-            if runs.last?.group == group {
-                runs[runs.count - 1].sources.append(source)
-            } else {
-                runs.append((group, [source]))
-            }
+        let group = waits.cluster.group(of: request.sources[0].key)
+        let first: Part = (group, Array(request.sources.prefix { waits.cluster.group(of: $0.key) == group }))
+        guard first.sources.count < request.sources.count else {
+            return take(from: first, mayHold: true) { $0.now >= $0.deadline ? $0.finish(.success(nil)) : $0.sweep() }
         }
-        guard runs.count > 1 else {
-            return take(from: runs[0], mayHold: true) { $0.now >= $0.deadline ? $0.finish(.success(nil)) : $0.sweep() }
-        }
-        sweep(runs[...])
+        take(from: first, mayHold: false) { $0.count(KeyChoice(keyCount: $0.request.sources.count)) }
     }
 
-    private func sweep(_ runs: ArraySlice<Part>) {
-        guard let run = runs.first else { return awaitSignal() }
-        take(from: run, mayHold: false) { $0.sweep(runs.dropFirst()) }
+    /// Counts the elements of keys in several groups until `choice` knows which keys to pop from, and then pops.
+    private func count(_ choice: KeyChoice) {
+        let positions = choice.keysToCount
+        guard !positions.isEmpty else { return take(fromFirstOf: choice.found[...]) }
+        session.beginStep()
+        countingStep = session.step
+        let batch = RequestBatch(waiting: positions.map { request.sources[$0].probe }, .linearizable)
+        let sink = GatheringSink(count: positions.count) { [self, step = session.step] results in
+            waits.home.perform { [self] in
+                guard step == session.step else { return }
+                // If a key cannot be read, try to pop from it. That attempt is retried, or reports the error.
+                count(choice.after(finding: results.map { (try? WaitServer.count($0).get()) != 0 }))
+            }
+        }
+        waits.router.submit(batch, to: sink)
+    }
+
+    private func take(fromFirstOf positions: ArraySlice<Int>) {
+        guard let source = positions.first.map({ request.sources[$0] }) else { return awaitSignal() }
+        take(from: (waits.cluster.group(of: source.key), [source]), mayHold: false) {
+            $0.take(fromFirstOf: positions.dropFirst())
+        }
     }
 
     /// Waits for keys that belong to several groups.
@@ -127,11 +141,19 @@ final class BlockedClient: @unchecked Sendable {
         let step = session.step
         for (group, sources) in parts where session.step == step {
             ask((group, sources), flags: .signals, mayHold: true) { client, isSignal in
-                guard isSignal else { return client.awaitSignal() }
-                client.take(from: (group, sources), mayHold: false) { $0.awaitSignal() }
+                if isSignal { client.follow(signalOf: (group, sources)) } else { client.awaitSignal() }
             }
         }
         hasWaited = true
+    }
+
+    /// Pops from the group that has signalled, or from an earlier key of another group.
+    private func follow(signalOf part: Part) {
+        guard !request.sources.starts(with: part.sources) else {
+            return take(from: part, mayHold: false) { $0.awaitSignal() }
+        }
+        let last = request.sources.lastIndex { $0 == part.sources.last } ?? request.sources.count - 1
+        count(part.sources.count == 1 ? KeyChoice(finding: last) : KeyChoice(keyCount: last + 1))
     }
 
     private func take(from part: Part, mayHold: Bool, otherwise: @escaping @Sendable (BlockedClient) -> Void) {

@@ -14,6 +14,9 @@ import KVRequests
 ///
 /// A waiter joins its queues before its keys are read, and every later change to a key triggers another read. So no
 /// push can be missed.
+///
+/// A waiter is served from the first of its keys that has an element. If an earlier key may have changed together with
+/// the key that was found, the waiter goes back to `looking`.
 struct WaitQueues {
     enum Effect: Equatable {
         /// Asks the caller to count the elements of a new waiter's keys with linearizable reads, and to pass the counts
@@ -59,6 +62,10 @@ struct WaitQueues {
         var state = State.looking
         /// Whether the waiter was skipped because it was busy, so that its keys must be checked again.
         var wasPassed = false
+        /// The first source for which the waiter was skipped since its keys were last read.
+        var passedSource = Int.max
+        /// The source that had an element before the waiter's keys were read again.
+        var foundSource = Int.max
         /// Whether the waiter's pop was queued behind a push that is not applied yet.
         var isEarly = false
         /// The answer to give if the read or pop in progress finds nothing.
@@ -180,7 +187,7 @@ struct WaitQueues {
             case .failure(let error):
                 return remove(waiter, error.isPassing ? .success(.elsewhere) : .success(.reply(.failure(error))))
             case .success(let count):
-                if hasTurn(waiter, source: index, count: count) { return serve(waiter, source: index) }
+                if hasTurn(waiter, source: index, count: count) { return serveInOrder(waiter, source: index) }
                 wasPassed = wasPassed || count > 0
             }
         }
@@ -225,7 +232,9 @@ struct WaitQueues {
     }
 
     /// Receives the number of elements in a queue's key, and serves that many waiters from the front.
-    mutating func probed(_ id: QueueID, _ result: Result<Int, ServiceError>) {
+    ///
+    /// Set `hasLocks` if a transaction across groups holds keys of the group, and so may be only partly applied.
+    mutating func probed(_ id: QueueID, _ result: Result<Int, ServiceError>, hasLocks: Bool = false) {
         guard let queue = queue(id) else { return }
         change(id) { ($0.isProbing, $0.isStale) = (false, false) }
         switch result {
@@ -237,9 +246,10 @@ struct WaitQueues {
                 else { continue }
                 if holdsElement(waiter, of: id) { count -= 1 }
                 if waiter.state == .waiting {
-                    serve(waiter, source: source)
+                    serveInOrder(waiter, source: source, hasLocks: hasLocks)
                 } else {
                     waiters[place.id]?.wasPassed = true
+                    waiters[place.id]?.passedSource = min(waiter.passedSource, source)
                 }
             }
         case .failure(let error):
@@ -286,6 +296,20 @@ struct WaitQueues {
         return waiter.order.sources[source].queueID == id
     }
 
+    /// Serves a waiter from a source, unless its keys must be read again because an earlier one may have an element.
+    ///
+    /// Each repetition is for an earlier source than the last, so busy keys cannot keep a waiter from being served.
+    private mutating func serveInOrder(_ waiter: Waiter, source index: Int, hasLocks: Bool = false) {
+        let earlier = waiter.order.sources[..<index]
+        guard index > 0, index < waiter.foundSource, !waiter.order.flags.contains(.signals),
+            hasLocks || waiter.passedSource < index || earlier.contains(where: { queue($0.queueID)?.isProbing == true })
+        else { return serve(waiter, source: index) }
+        waiters[waiter.ticket.id]?.state = .looking
+        waiters[waiter.ticket.id]?.passedSource = .max
+        waiters[waiter.ticket.id]?.foundSource = index
+        effects.append(.look(waiter.ticket, waiter.order.sources.map(\.probe)))
+    }
+
     private mutating func serve(_ waiter: Waiter, source index: Int) {
         guard !waiter.order.flags.contains(.signals) else { return expect(waiter, after: .signal) }
         let source = waiter.order.sources[index]
@@ -297,6 +321,8 @@ struct WaitQueues {
     private mutating func wait(_ waiter: Waiter, probes: Bool) {
         waiters[waiter.ticket.id]?.state = .waiting
         waiters[waiter.ticket.id]?.wasPassed = false
+        waiters[waiter.ticket.id]?.passedSource = .max
+        waiters[waiter.ticket.id]?.foundSource = .max
         waiters[waiter.ticket.id]?.isEarly = false
         if probes { for source in waiter.order.sources { probeSoon(source.queueID) } }
         if let ending = waiter.ending { end(waiter.ticket, with: ending.answer, isTimeUp: ending.isTimeUp) }

@@ -140,7 +140,10 @@ final class WaitServer: @unchecked Sendable {
             guard gathered.count == 1 else { return }
             _ = home.schedule(afterNanoseconds: gatheredAt - now) { [weak self] in self?.lookForGathered() }
         case .probe(let id):
-            run([id.probe], .stale) { queues, results in queues.probed(id, Self.count(results[0])) }
+            run([id.probe], .stale) { [self] queues, results in
+                let hasLocks = groups[cluster.group(of: id.key)]?.heldLocks.isEmpty == false
+                queues.probed(id, Self.count(results[0]), hasLocks: hasLocks)
+            }
         case .take(let ticket, let request, let claim):
             run([request], .linearizable, as: claim) { queues, results in queues.taken(ticket, results[0]) }
         case .answer(let ticket, let answer):
@@ -174,13 +177,7 @@ final class WaitServer: @unchecked Sendable {
         as claim: ClaimStamp? = nil,
         then: @escaping @Sendable (inout WaitQueues, [Result<OwnedReply, ServiceError>]) -> Void
     ) {
-        var batch = RequestBatch()
-        for (index, request) in requests.enumerated() {
-            // This cannot fail, because `WaitOrder` has validated the requests.
-            try? request.withUnsafeBytes {
-                try batch.append(encoded: $0, tag: UInt64(index), consistency: consistency, joinsPrevious: false)
-            }
-        }
+        var batch = RequestBatch(waiting: requests, consistency)
         if let claim {
             batch.claimLast(claim)
             if cluster.spansGroups(take: requests[0]), cluster.hasCoordinator { batch.coordinateLast() }
@@ -191,11 +188,25 @@ final class WaitServer: @unchecked Sendable {
         router.submit(batch, to: sink)
     }
 
-    private static func count(_ result: Result<OwnedReply, ServiceError>) -> Result<Int, ServiceError> {
+    /// The number of elements that a probe has found.
+    static func count(_ result: Result<OwnedReply, ServiceError>) -> Result<Int, ServiceError> {
         result.map { Int(clamping: (try? CollectionResult($0))?.integer ?? 0) }
     }
 
     var hasWaiters: Bool { !waitQueues.isEmpty }
+}
+
+extension RequestBatch {
+    /// A batch of the encoded probes or commands of a blocked client, tagged with their positions.
+    init(waiting requests: [[UInt8]], _ consistency: Consistency) {
+        self.init()
+        for (index, request) in requests.enumerated() {
+            // This cannot fail, because this node has encoded the requests, or `WaitOrder` has validated them.
+            try? request.withUnsafeBytes {
+                try append(encoded: $0, tag: UInt64(index), consistency: consistency, joinsPrevious: false)
+            }
+        }
+    }
 }
 
 extension ClusterView {

@@ -25,6 +25,7 @@ package enum TransactionRace: String, CaseIterable, Sendable {
     case halfLockedMSET = "half-locked-mset"
     case equalCollectionIDs = "equal-collection-ids"
     case hotSlot = "hot-slot"
+    case keyOrder = "key-order"
     case lostSecondLock = "lost-second-lock"
     case fullDisk = "full-disk"
     case lostMajority = "lost-majority"
@@ -67,6 +68,7 @@ package enum TransactionRace: String, CaseIterable, Sendable {
         case .halfLockedMSET: try LockRaces(stage: stage).halfLockedMSET()
         case .equalCollectionIDs: try LockRaces(stage: stage).equalCollectionIDs()
         case .hotSlot: try LockRaces(stage: stage).hotSlot()
+        case .keyOrder: try OneGroupRaces(stage: stage).keyOrder()
         case .lostSecondLock: try OutageRaces(stage: stage).lostSecondLock()
         case .fullDisk: try OutageRaces(stage: stage).fullDisk()
         case .lostMajority: try OutageRaces(stage: stage).lostMajority()

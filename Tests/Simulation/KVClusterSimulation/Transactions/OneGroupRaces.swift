@@ -1,0 +1,44 @@
+import KVBase
+import KVNode
+import KVRequests
+import Synchronization
+
+/// Requests across groups that must get the same results as in one group.
+struct OneGroupRaces {
+    private final class Popped: Sendable {
+        let elements = Mutex<[Int]?>(nil)
+    }
+
+    let stage: RaceCluster
+
+    private var clients: RaceClients { stage.clients }
+
+    /// A job pushes to several keys of a blocked client, before or while that client's node reads them.
+    func keyOrder() throws {
+        let (a, nearA, b, c) = (stage.a, stage.nearA, stage.b, stage.c)
+        try clients.ask(clients.appending(to: a, b))
+        try stage.run(milliseconds: 300)
+        var client: UInt64 = 0
+        for tags in [
+            [a, b], [b, a], [a, b, c], [c, b, a], [a, b, nearA], [b, nearA, a], [a, nearA], [nearA, a],
+        ] {
+            for (firstFilled, milliseconds) in [(0, 30), (0, 0), (tags.count - 2, 30), (tags.count - 2, 0)] {
+                client += 1
+                let (keys, popped) = (tags.map { $0 + "queue\(client)" }, Popped())
+                let request = BlockingRequest(
+                    claim: ClaimStamp(client: client, sequence: 0),
+                    sources: keys.map { JobQueue($0).source() },
+                    timeoutMilliseconds: nil
+                )
+                try stage.placed.node(clients.node).block(request) { result in
+                    popped.elements.withLock { $0 = (try? result.get())?.elements ?? [] }
+                }
+                try stage.run(milliseconds: milliseconds)
+                let filled = (firstFilled..<keys.count).reversed()
+                try clients.reply(to: clients.send(.job(filled.map { .collection(.rpush, [keys[$0], $0.element]) })))
+                let found = try stage.placed.waitFor("a pop", seconds: 3) { popped.elements.withLock { $0 } }
+                try RoundInvariant.keyOrder.require(found == [firstFilled], "\(keys) gave the element \(found)")
+            }
+        }
+    }
+}
