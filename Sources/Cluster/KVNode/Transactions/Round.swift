@@ -101,18 +101,24 @@ final class Round: @unchecked Sendable {
     /// Locks the slots and fetches the rows that the jobs still need, and then runs a pass.
     func fetch() {
         for participant in work.participants { ask(participant) }
-        if open.isEmpty { runPass() }
+        runPassIfReady()
+    }
+
+    private func runPassIfReady() {
+        guard open.isEmpty else { return }
+        if work.settleTime() { runPass() } else { fetch() }
     }
 
     private func ask(_ participant: Participant) {
         guard let question = participant.nextQuestion() else { return }
+        let askedAt = host.clock.wallMilliseconds
         call(participant.shard, question) { [self] reply in
             let grant = try (reply.value ?? []).withUnsafeBytes { try Grant($0) }
             guard grant.isOf(participant.shard, in: ranges) else { return end(.givenUp(silent: [])) }
-            participant.accept(grant)
+            participant.accept(grant, during: askedAt...max(askedAt, host.clock.wallMilliseconds))
             if let excess = work.excess { return isShared ? isolate(jobs.indices) : end(.failed(excess, nil)) }
             ask(participant)
-            if open.isEmpty { runPass() }
+            runPassIfReady()
         }
     }
 

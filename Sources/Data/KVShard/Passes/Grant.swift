@@ -13,7 +13,7 @@ package struct Grant: Sendable {
         var index: LogIndex
         var revision: UInt64
         /// The group's logged time, and how far it is ahead of real time.
-        var time: UInt64
+        let time: UInt64
         let millisecondsAhead: UInt64
         /// The shard's slots as its mark records them; nil if it was never split.
         var slots: Range<Int>?

@@ -26,7 +26,7 @@ package final class Participant {
     /// Whether a lock was sent, so that the shard needs a `finish`.
     package private(set) var wasAsked = false
     private(set) var fetchedBytes = 0
-    private let plantedBugs: PlantedBugs
+    private(set) var clock = ShardClock()
     private var lockedSlots: Set<Slot> = []
     private var rows: [[UInt8]: [UInt8]?] = [:]
     /// For each collection or key listing, the fetched row ranges and the number of passes that missed a row in it.
@@ -36,11 +36,13 @@ package final class Participant {
 
     private var wantedSlots: Set<Slot> = []
     private var wanted = RowQuery()
+    /// Whether the shard must log its time again, even if no slot is wanted.
+    var wantsTime = false
     /// The row keys and the bounds of ranges that the current pass has missed.
     private var missed: Set<[UInt8]> = []
     private var carriedBytes = 0
 
-    init(_ shard: ShardID, plantedBugs: PlantedBugs) { (self.shard, self.plantedBugs) = (shard, plantedBugs) }
+    init(_ shard: ShardID) { self.shard = shard }
 
     // MARK: Lookups
 
@@ -140,22 +142,23 @@ package final class Participant {
 
     /// The step that locks the missing slots and fetches the missing rows; nil if nothing is missing.
     package func nextQuestion() -> RoundCommand.Step? {
-        guard !wantedSlots.isEmpty || !wanted.isEmpty else { return nil }
+        guard !wantedSlots.isEmpty || !wanted.isEmpty || wantsTime else { return nil }
         wasAsked = true
         var (query, room) = (wanted, Self.queryBytesMax)
         query.rowKeys = Array(wanted.rowKeys.prefix { exchange(&room, with: room - $0.count) > 0 })
         query.stretches = Array(wanted.stretches.prefix(64))
-        return stamp == nil || !wantedSlots.isEmpty
+        return stamp == nil || !wantedSlots.isEmpty || wantsTime
             ? .lock(wantedSlots.sorted(), query) : .fetch(lockedSlots.sorted(), query)
     }
 
-    /// Takes the answer to `nextQuestion`.
-    package func accept(_ grant: Grant) {
+    /// Takes the answer to `nextQuestion`; `span` is the coordinator's time from asking until the answer.
+    package func accept(_ grant: Grant, during span: ClosedRange<UInt64>) {
         // Adopt the grant's revision and time if it locks new slots. Since the earlier lock, keys in those slots may
         // have been written, or reported as expired.
-        if stamp == nil || !wantedSlots.isEmpty {
-            let earlier = exchange(&stamp, with: grant.stamp)
-            if let earlier, plantedBugs.contains(.keepsFirstTime) { stamp?.time = earlier.time }
+        let locksSlots = stamp == nil || !wantedSlots.isEmpty
+        if locksSlots { stamp = grant.stamp }
+        if exchange(&wantsTime, with: false) || locksSlots {
+            clock.note(grant.stamp, during: span, locksSlots: locksSlots)
         }
         lockedSlots.formUnion(exchange(&wantedSlots, with: []))
         _ = keep(grant.rows)
@@ -178,6 +181,7 @@ package final class Participant {
     private func keep(_ found: [Grant.Row], areHeaders: Bool = false) -> Int {
         for row in found where areHeaders || rows.updateValue(row.value, forKey: row.key) == nil {
             fetchedBytes += Grant.size(of: row)
+            if row.key.first == TabletRows.userPrefix { row.value?.withUnsafeBytes { clock.note(keyRow: $0) } }
         }
         return found.reduce(0) { $0 + Grant.size(of: $1) }
     }

@@ -15,6 +15,9 @@ final class Pass {
 
     let work: RoundWork
     private(set) var isDry = false
+    /// How often the jobs had used a slot when the pass first missed; nil unless that miss was of a slot or a key.
+    private(set) var usesBeforeMiss: Int?
+    private var useCount = 0
     private(set) var usedPages = PageHints()
     /// The seed of the running program; the programs of one transaction get different seeds.
     private(set) var programSeed: UInt64 = 0
@@ -54,11 +57,14 @@ final class Pass {
             let group = work.inputs.locate(slot).group
             if exchange(&jobGroup, with: group) ?? group != group { jobSpansGroups = true }
         }
+        useCount += 1
         let participant = work.participant(shard)
         guard !participant.holds(slot) else { return }
         if work.want(slot, of: participant) { futileCount = 0 }
-        if participant.stamp == nil || !work.inputs.plantedBugs.contains(.writesWithoutLock) { isDry = true }
+        if participant.stamp == nil || !work.inputs.plantedBugs.contains(.writesWithoutLock) { missKey() }
     }
+
+    private func missKey() { if !exchange(&isDry, with: true) { usesBeforeMiss = useCount } }
 
     func seed(of shard: ShardID) -> ShardStateMachine<BorrowedRows>.Seed {
         let participant = work.participant(shard)
@@ -77,7 +83,7 @@ final class Pass {
         if let page { usedPages.note(page) }
         if let row = participant.row(key) { return row }
         if let page, participant.lacks(page, key) { return .some(nil) }
-        isDry = true
+        if page == nil { missKey() } else { isDry = true }
         if participant.want(row: key) { futileCount = 0 }
         guard let page else { return .some(nil) }
         missedPage = (page, participant)
@@ -126,7 +132,7 @@ final class Pass {
     // MARK: Time
 
     func millisecondsAhead(in slot: Slot) -> UInt64 {
-        work.participant(work.inputs.locate(slot).shard).stamp?.millisecondsAhead ?? 0
+        work.participant(work.inputs.locate(slot).shard).clock.millisecondsAhead
     }
 
     /// Converts an expiry from the logged time of one key's group to that of another key's group.

@@ -10,7 +10,7 @@ package final class RoundWork: @unchecked Sendable {
     package struct Inputs: Sendable {
         let locate: ShardLocator
         package let limits: AtomicLimits
-        /// The time that scripts see, in milliseconds since 1970.
+        /// The coordinator's time at the start of the round, in milliseconds since 1970.
         let time: UInt64
         let secret: UInt64
         package var hints = PageHints()
@@ -56,14 +56,20 @@ package final class RoundWork: @unchecked Sendable {
     /// The number of slots that the round has asked for.
     package private(set) var slotCount = 0
     private(set) var passCount = 0
+    /// The time that the jobs see in all shards, in milliseconds since 1970.
+    private(set) var time: UInt64
+    /// Whether the time stays the same although further slots are locked, because a job's keys depend on the time.
+    private var holdsTime = false
+    /// The `Pass.usesBeforeMiss` of the last pass that missed a key.
+    private var lastMiss = -1
 
-    package init(_ inputs: Inputs) { self.inputs = inputs }
+    package init(_ inputs: Inputs) { (self.inputs, time) = (inputs, inputs.time) }
 
     func participant(_ shard: ShardID) -> Participant {
         let number = Int(shard.rawValue)
         while byShard.count <= number { byShard.append(nil) }
         if let known = byShard[number] { return known }
-        let new = Participant(shard, plantedBugs: inputs.plantedBugs)
+        let new = Participant(shard)
         byShard[number] = new
         participants.append(new)
         return new
@@ -106,11 +112,32 @@ package final class RoundWork: @unchecked Sendable {
     /// It shrinks as the round nears `fetchedBytesMax`, so that pages fetched on speculation cannot exhaust that limit.
     var readAheadBytesMax: Int { (fetchedBytesMax / 8 * 7 - fetchedBytes) / 4 }
 
+    // MARK: Time
+
+    /// Chooses the time of the next pass, once no participant has a question.
+    ///
+    /// Returns false if a shard must first log that time. Otherwise the round could see a key as expired, and a later
+    /// read could find that key again.
+    package func settleTime() -> Bool {
+        let sharing = participants.filter(\.clock.isOnTime)
+        let latest = sharing.reduce(time) { max($0, $1.clock.lockedAt) }
+        let moves = !holdsTime || sharing.contains { $0.clock.hasExpiry(after: time, through: latest) }
+        if moves, passCount == 0 || !inputs.plantedBugs.contains(.keepsFirstTime) { time = latest }
+        let behind = sharing.filter { $0.clock.hasExpiry(after: $0.clock.reached, through: time) }
+        for participant in behind { participant.wantsTime = true }
+        return behind.isEmpty
+    }
+
+    /// The logged time at which the jobs run in a shard; a shard whose clock is off keeps its own time.
+    private func loggedTime(of participant: Participant) -> UInt64 {
+        guard !inputs.plantedBugs.contains(.expiresByCoordinator) else { return inputs.time }
+        return participant.clock.isOnTime ? time + participant.clock.millisecondsAhead : participant.stamp?.time ?? time
+    }
+
     // MARK: Passes
 
     func emptyWriteSet(of participant: Participant) -> WriteSet {
-        let time = inputs.plantedBugs.contains(.expiresByCoordinator) ? nil : participant.stamp?.time
-        return WriteSet(time: time ?? inputs.time, revision: participant.stamp?.revision ?? 0, secret: inputs.secret)
+        WriteSet(time: loggedTime(of: participant), revision: participant.stamp?.revision ?? 0, secret: inputs.secret)
     }
 
     /// Runs the jobs in order, and notes what they miss; call it on a worker.
@@ -125,24 +152,26 @@ package final class RoundWork: @unchecked Sendable {
         passCount += 1
         let pass = Pass(self)
         let (trial, start) = (GroupTrial(pass), now())
-        var (result, completeWrites, time) = (PassResult(), 0, start)
+        var (result, completeWrites, elapsed) = (PassResult(), 0, UInt64(0))
         for (request, seed) in jobs
-        where time - start < Self.nanosecondsMax && trial.writtenBytes < Self.writtenBytesMax {
+        where elapsed < Self.nanosecondsMax && trial.writtenBytes < Self.writtenBytesMax {
             pass.beginJob(seed: seed)
             let (job, writeCount) = (ExecutorJob(trial, runner, millisecondsAhead: 0), trial.writes.count)
             let answer = request.withUnsafeBytes(job.run)
-            let began = exchange(&time, with: now())
+            let began = exchange(&elapsed, with: now() - start)
             result.outcomes.append(
                 Outcome(
                     answer: answer,
                     actions: job.unlessDiscarded + ((try? answer.get()) == nil ? [] : job.afterCommit),
                     shards: pass.jobShards,
                     hasWrites: trial.writes.count > writeCount,
-                    nanoseconds: time - began
+                    nanoseconds: elapsed - began
                 )
             )
             if !pass.isDry { (result.completeCount, completeWrites) = (result.outcomes.count, trial.writes.count) }
         }
+        // With the same inputs, a pass gets past the key that the last one missed.
+        if let miss = pass.usesBeforeMiss, exchange(&lastMiss, with: miss) >= miss { holdsTime = true }
         guard result.completeCount > 0 else { return result }
         result.usedPages = pass.usedPages
         for changes in trial.pageChanges { result.usedPages.note(changes) }

@@ -38,7 +38,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     // MARK: ProgramKeys
 
     package var time: UInt64 {
-        trial.pass?.work.inputs.time ?? trial.stamp.time - min(trial.stamp.time, millisecondsAhead)
+        trial.pass?.work.time ?? trial.stamp.time - min(trial.stamp.time, millisecondsAhead)
     }
 
     package var seed: UInt64? { trial.pass?.programSeed }
@@ -179,7 +179,8 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             }
             if replies.count > trial.limits.replyBytesMax { trial.fail(.repliesTooLong) }
         }
-        replies.withUnsafeBytes { body(Reply(.done, value: $0)) }
+        // At the coordinator, the integer is the time from which the client's node counts the replies' lifetimes.
+        replies.withUnsafeBytes { body(Reply(.done, integer: Int64(clamping: trial.pass?.work.time ?? 0), value: $0)) }
     }
 
     /// Runs a blocked client's pop, unless the claim already has a stored reply.

@@ -189,14 +189,7 @@ private let refusals: [RefusedCommands] = [
 struct ServerCommands: CommandHandlers {
     let session: RedisSession
 
-    fileprivate func time(_ arguments: Arguments) throws(RESPError) {
-        let now = session.destination.time
-        reply { output, _ in
-            output.writeArrayHead(2)
-            output.writeBulk(String(now / 1_000))
-            output.writeBulk(String(now % 1_000 * 1_000))
-        }
-    }
+    fileprivate func time(_ arguments: Arguments) throws(RESPError) { session.destination.replyTime() }
 
     fileprivate func showInfo(_ arguments: Arguments) throws(RESPError) {
         let sections = InfoWriter.sections(in: arguments)

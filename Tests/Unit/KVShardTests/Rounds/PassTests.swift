@@ -100,6 +100,49 @@ extension ProgramKeys {
         #expect(popped.count == 40)
     }
 
+    /// Lets 10 ms pass before every step.
+    private func addDelays() { shards.beforeStep = { $0.bench.time += 10 } }
+
+    @Test func `a job's time is the one from which its keys expire in every shard`() throws {
+        addDelays()
+        let runner = ClosureRunner { keys in
+            ["{a}k", "{b}k"].flatMap { key in
+                keys.call(RequestBatch { $0.put(key, "1") })
+                var life: UInt64 = 0
+                RequestBatch { $0.expire(key, .after(milliseconds: 5_000)) }.bytes.withUnsafeBytes {
+                    keys.serve($0) { life = $0.expiresAt - keys.time }
+                }
+                return "\(life) ".utf8
+            }
+        }
+        #expect(try shards.coordinate([program], runner: runner)[0]?.value == Array("5000 5000 ".utf8))
+    }
+
+    @Test(arguments: [5, 15, 25, 35, 45] as [UInt64])
+    func `keys that expire together are seen together, and only once each shard has logged that time`(
+        life: UInt64
+    ) throws {
+        let end = shards.bench.time + life
+        for key in ["{a}k", "{b}k"] {
+            try shards.write { $0.put(key, "1") }
+            try shards.write { $0.expire(key, .at(milliseconds: end)) }
+        }
+        addDelays()
+        let runner = ClosureRunner { [stores = shards.stores] keys in
+            let seen = ["{a}k", "{b}k"].flatMap { key in keys.call(RequestBatch { $0.get(key) }) }
+            return seen.isEmpty && stores.contains { $0.mark.loggedTime < end } ? [0] : seen
+        }
+        let seen = try shards.coordinate([program], runner: runner)[0]?.value
+        #expect(seen == (life > 20 ? Array("11".utf8) : []))
+    }
+
+    @Test func `a job that names its keys after the time ends`() throws {
+        addDelays()
+        let runner = ClosureRunner { keys in keys.call(RequestBatch { $0.increment("at:\(keys.time)") }) }
+        try shards.coordinate([program], runner: runner)
+        #expect(shards.passCount == 3)
+    }
+
     @Test func `many members of a large collection take two passes, and few of its pages`() throws {
         try shards.write { $0 = .command(.zadd, "{a}z \(Self.members(0..<3_000, scored: true))") }
         try shards.coordinate([.command(.zadd, "{a}z \(Self.members(3_000..<3_020, scored: true))")])

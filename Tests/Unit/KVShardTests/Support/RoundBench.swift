@@ -56,7 +56,7 @@ final class RoundBench {
         (round.counter, passCount) = (round.counter + 1, 0)
         for job in jobs { work.want(job.bytes.withUnsafeBytes { KnownKeys($0, runner) }) }
         while result.completeCount < jobs.count {
-            for participant in work.participants { try serve(participant) }
+            repeat { for participant in work.participants { try serve(participant) } } while !work.settleTime()
             result = work.runPass(jobs.map { ($0.bytes, 1) }, runner) { 0 }
             passCount += 1
             try #require(passCount < 50)
@@ -72,6 +72,7 @@ final class RoundBench {
     private func serve(_ participant: Participant) throws {
         while let step = participant.nextQuestion() {
             var query = RowQuery()
+            let askedAt = bench.time
             if case .fetch(_, let asked) = step { query = asked }
             if case .lock(let slots, let asked) = step {
                 try log(round, .lock(slots, RowQuery()), shard: participant.shard.rawValue)
@@ -85,7 +86,8 @@ final class RoundBench {
                 loggedTime: bench.applier.loggedTime,
                 millisecondsAhead: 0
             )
-            participant.accept(try (fetch.answerFromMemory() ?? fetch.answer()).withUnsafeBytes { try Grant($0) })
+            let grant = try (fetch.answerFromMemory() ?? fetch.answer()).withUnsafeBytes { try Grant($0) }
+            participant.accept(grant, during: askedAt...bench.time)
         }
     }
 

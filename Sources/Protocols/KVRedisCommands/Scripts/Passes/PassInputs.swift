@@ -1,6 +1,6 @@
 /// The clock and the random seeds for a script that runs at the coordinator.
 ///
-/// The coordinator may run a script several times, in *passes*, and these inputs must be the same in every pass.
+/// The coordinator may run a script several times, in *passes*, and the seeds must be the same in every pass.
 struct PassInputs {
     /// The time in milliseconds since 1970.
     let time: UInt64

@@ -15,6 +15,8 @@ final class Capture {
         var detail: Aggregate?
         /// The encoded reply of a command that was answered immediately.
         var answer: ByteBuffer?
+        /// Whether the command is TIME, whose `answer` is replaced with the time at which its transaction ran.
+        var isTime = false
     }
 
     private(set) var parts: [Part] = []
@@ -72,6 +74,9 @@ final class Capture {
         isReplay = reply.integer == SessionStamp.replayMark
     }
 
+    /// Marks the last command as TIME.
+    func noteTime() { parts[parts.count - 1].isTime = !isSingle }
+
     /// Records an immediate reply, or an error if the replies so far exceed their limit.
     func reply(_ write: (inout ByteBuffer, Bool) -> Void, isRESP3: Bool) {
         var answer = ByteBuffer()
@@ -99,14 +104,23 @@ extension ByteBuffer {
         if capture.isInSession { capture.adopt(attemptOf: reply) }
         let start = writerIndex
         if !capture.isSingle { writeArrayHead(capture.parts.count) }
-        var writer = PartWriter(capture, isRESP3: isRESP3)
+        // All commands see one time. The coordinator reports the time at which it ran them.
+        let time = reply.integer > SessionStamp.replayMark ? UInt64(reply.integer) : now()
+        var writer = PartWriter(capture, isRESP3: isRESP3, time: time)
         do throws(DecodingFailure) {
-            try writer.write(reply.value, to: &self, now: now)
+            try writer.write(reply.value, to: &self, now: { time })
             if !capture.isSingle { capture.errorOffsets = writer.errorOffsets }
         } catch {
             moveWriterIndex(to: start)
             writeError("ERR internal: the transaction's replies cannot be read")
         }
+    }
+
+    /// Writes the reply of TIME.
+    mutating func writeTime(milliseconds: UInt64) {
+        writeArrayHead(2)
+        writeBulk(String(milliseconds / 1_000))
+        writeBulk(String(milliseconds % 1_000 * 1_000))
     }
 }
 
@@ -118,12 +132,14 @@ private struct PartWriter {
     private let parts: [Capture.Part]
     private let checks: Int
     private let isRESP3: Bool
+    private let time: UInt64
     private var index = 0
     private var taken = 0
     private var aggregate: Aggregate?
     private(set) var errorOffsets: [Int] = []
 
-    init(_ capture: Capture, isRESP3: Bool) {
+    init(_ capture: Capture, isRESP3: Bool, time: UInt64) {
+        self.time = time
         parts = capture.parts
         checks = capture.checks
         self.isRESP3 = isRESP3
@@ -156,7 +172,7 @@ private struct PartWriter {
     private mutating func writeAnswers(to output: inout ByteBuffer) {
         while index < parts.count, let answer = parts[index].answer {
             let start = output.writerIndex
-            output.writeImmutableBuffer(answer)
+            if parts[index].isTime { output.writeTime(milliseconds: time) } else { output.writeImmutableBuffer(answer) }
             noteError(in: output, from: start)
             index += 1
         }

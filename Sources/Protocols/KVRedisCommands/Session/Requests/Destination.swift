@@ -105,6 +105,12 @@ struct Destination: SessionPart {
     /// The time that TIME reports, in milliseconds since 1970.
     var time: UInt64 { state.pass?.time ?? shared.settings.now() }
 
+    /// Answers TIME; in a transaction, the reply is the time at which the other commands ran.
+    func replyTime() {
+        reply { [time] output, _ in output.writeTime(milliseconds: time) }
+        state.capture?.noteTime()
+    }
+
     /// Makes `nextSeed` and `time` repeatable.
     func beginPass(_ inputs: PassInputs) { state.pass = inputs }
 
