@@ -21,6 +21,8 @@ final class SimulatedCluster: @unchecked Sendable {
         var node: Node?
         var home: SimulatedScheduler?
         var logThread: SimulatedScheduler?
+        /// How long the next job of the reader pool takes, if it is to be slow.
+        var slowReadNanoseconds: UInt64?
         /// Whether the host is an initial member, rather than one that joins later.
         var isFounder = true
         /// Whether the node should be running.
@@ -286,7 +288,7 @@ final class SimulatedCluster: @unchecked Sendable {
         let background = world.makeWorkerPool("background", in: domain)
         home.jobCost = { UInt64(random.below(20_000)) }
         logThread.jobCost = { UInt64(50_000 + random.below(host.logNanosecondsMax)) }
-        readers.jobCost = { UInt64(20_000 + random.below(host.diskNanosecondsMax)) }
+        readers.jobCost = { host.slowReadNanoseconds.take() ?? UInt64(20_000 + random.below(host.diskNanosecondsMax)) }
         background.jobCost = { UInt64(50_000 + random.below(host.diskNanosecondsMax)) }
         var environment = NodeEnvironment(
             fileSystem: host.disk,

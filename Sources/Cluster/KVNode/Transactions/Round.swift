@@ -88,7 +88,12 @@ final class Round: @unchecked Sendable {
             open[shard] = nil
             do {
                 let reply = try answer.get()
-                if reply.outcome == .done { try next(reply) } else { end(.closed(generation: reply.version)) }
+                switch reply.outcome {
+                case .done: try next(reply)
+                // The group is busy with a slow script. Waiting for it would keep the other groups locked.
+                case .conditionFailed: end(.givenUp(silent: [shard]))
+                default: end(.closed(generation: reply.version))
+                }
             } catch {
                 let text = "the answer of shard \(shard) cannot be decoded: \(error)"
                 end(.failed((error as? ServiceError)?.withoutEffect ?? ServiceError(.internalError, text), shard))

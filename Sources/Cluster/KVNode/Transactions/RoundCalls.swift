@@ -114,15 +114,10 @@ final class RoundCalls: @unchecked Sendable {
 
     private static func isFinal(_ answer: Answer) -> Bool {
         switch answer {
-        case .success(let reply): reply.outcome != .conditionFailed
+        case .success(let reply): reply.outcome != .conditionFailed || reply.integer == RoundCommand.busyMark
         case .failure(let error): error.code == .diskFull || !(error.isRetryable || error.code == .unknownOutcome)
         }
     }
 
     private func end(_ id: UInt64, _ answer: Answer) { open.removeValue(forKey: id)?.completion(answer) }
-}
-
-extension ShardID {
-    /// The shard that records the coordinator's decisions.
-    static var ofCoordinator: ShardID { ShardID(0) }
 }

@@ -174,7 +174,8 @@ package final class GroupReplica: @unchecked Sendable {
     package func endTurn() {
         guard stopReason == nil else { return }
         if core.role == .leader, !mayBeReplaced {
-            if executor.holdsWrites {
+            if executor.holdsWrites, !pausesExecutor() {
+                if executor.isRunning { StepBypass(group: self).advance() }
                 advanceExecutor()
                 if executor.isRunning, settings.plantedBugs.contains(.releasesExecutorEarly) { proposeWrites() }
             } else {

@@ -47,6 +47,9 @@ package struct RoundCommand: Sendable, Equatable {
         }
     }
 
+    /// The integer of a `conditionFailed` reply from a leader that is busy with a slow script.
+    package static let busyMark: Int64 = 1
+
     package var round: RoundID
     package var step: Step
 

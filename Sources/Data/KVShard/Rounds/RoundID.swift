@@ -1,4 +1,4 @@
-import KVBase
+package import KVBase
 
 /// Names one of the coordinator's rounds; a later round has a higher id.
 package struct RoundID: Hashable, Comparable, Sendable, CustomStringConvertible {
@@ -23,4 +23,9 @@ package struct RoundID: Hashable, Comparable, Sendable, CustomStringConvertible 
     package static func < (a: Self, b: Self) -> Bool { (a.generation, a.counter) < (b.generation, b.counter) }
 
     package var description: String { "\(generation).\(counter)" }
+}
+
+extension ShardID {
+    /// The shard that records the coordinator's decisions.
+    package static var ofCoordinator: ShardID { ShardID(0) }
 }

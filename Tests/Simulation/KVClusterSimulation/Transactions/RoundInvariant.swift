@@ -9,6 +9,7 @@ package enum RoundInvariant: String, Sendable {
     case shortWaits = "a plain request waits only for the rounds under way"
     case expiryIsFinal = "what has expired stays so"
     case keyOrder = "a blocked client is served from the first of its keys that has an element"
+    case sameSeed = "a script's writes are applied with the random seed that it ran with"
     case wholeMSET = "an atomic request takes effect whole or not at all"
     case ownPages = "a collection has only its own elements"
     case ownLocks = "a write set is stored only under its own locks"

@@ -26,6 +26,9 @@ package enum TransactionRace: String, CaseIterable, Sendable {
     case equalCollectionIDs = "equal-collection-ids"
     case hotSlot = "hot-slot"
     case keyOrder = "key-order"
+    case slowScriptAtCoordinator = "slow-script-at-coordinator"
+    case slowScriptAtParticipant = "slow-script-at-participant"
+    case slowScriptsInTurn = "slow-scripts-in-turn"
     case lostSecondLock = "lost-second-lock"
     case fullDisk = "full-disk"
     case lostMajority = "lost-majority"
@@ -69,6 +72,9 @@ package enum TransactionRace: String, CaseIterable, Sendable {
         case .equalCollectionIDs: try LockRaces(stage: stage).equalCollectionIDs()
         case .hotSlot: try LockRaces(stage: stage).hotSlot()
         case .keyOrder: try OneGroupRaces(stage: stage).keyOrder()
+        case .slowScriptAtCoordinator: try SlowScriptRaces(stage: stage).slowScriptAtCoordinator()
+        case .slowScriptAtParticipant: try SlowScriptRaces(stage: stage).slowScriptAtParticipant()
+        case .slowScriptsInTurn: try SlowScriptRaces(stage: stage).slowScriptsInTurn()
         case .lostSecondLock: try OutageRaces(stage: stage).lostSecondLock()
         case .fullDisk: try OutageRaces(stage: stage).fullDisk()
         case .lostMajority: try OutageRaces(stage: stage).lostMajority()

@@ -23,6 +23,7 @@ struct LockKeeper {
         var uncertainThrough: LogIndex?
         /// The outcome of the last write's lock check; a write that is joined to that write gets the same outcome.
         var lastWrite = Fate.admitted
+        var bypass = StepBypass.State()
 
         mutating func noteChange() { (isActive, hasNews) = (true, true) }
     }
@@ -185,6 +186,11 @@ struct LockKeeper {
 extension GroupReplica {
     /// The lock keeper of this replica; nil for group 0, which has no shards.
     var lockKeeper: LockKeeper? { (machine as? ShardGroupMachine).map { LockKeeper(group: self, shards: $0) } }
+
+    /// Whether the leader executor must let the coordinator go first; the group's writes are not held meanwhile.
+    func pausesExecutor() -> Bool {
+        !executor.isRunning && locks.bypass.pause.lasts(at: host.clock.monotonicNanoseconds)
+    }
 
     /// The locked shards, each with the coordinator's round that holds the lock, as of the last applied entry.
     package var heldLocks: [(shard: ShardID, round: RoundID)] {

@@ -134,6 +134,18 @@ struct LockQueue {
         return exchange(&waiters, with: [])
     }
 
+    /// Removes and returns the waiting `lock` commands.
+    mutating func takeFirstLocks() -> [HeldRequest] {
+        var taken: [HeldRequest] = []
+        waiters.removeAll { waiter in
+            guard case .firstLock = waiter.kind else { return false }
+            taken += waiter.requests
+            return true
+        }
+        (count, bytes) = (count - taken.count, taken.reduce(bytes) { $0 - $1.item.queuedBytes })
+        return taken
+    }
+
     /// After a split, reassigns the waiting requests and the unapplied locks to the shards that now own their slots.
     mutating func relocate(by locate: ShardLocator) {
         func moved(_ place: Place) -> Place { place.slot.map { Place(shard: locate($0).shard, slot: $0) } ?? place }

@@ -23,6 +23,10 @@ struct RoundServer {
         else {
             return origin.fail(ServiceError(.badRequest, "the step of a transaction across groups cannot be decoded"))
         }
+        group.locks.bypass.hasNewSteps = true
+        if !group.executor.isRunning {
+            group.locks.bypass.pause.note(command, now: group.host.clock.monotonicNanoseconds)
+        }
         switch command.step {
         case .lock where keeper.mustWait(.firstLock(command.round), at: EmptyCollection()):
             keeper.hold([HeldRequest(request, origin)], as: .firstLock(command.round), at: [])

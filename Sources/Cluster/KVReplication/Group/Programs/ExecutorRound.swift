@@ -2,6 +2,7 @@ import KVBase
 import KVEnvironment
 import KVRequests
 import KVShard
+import Synchronization
 
 /// A batch of requests that the leader executor runs in order and logs as one entry.
 ///
@@ -36,6 +37,12 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
     var parted: PartedWrite?
     /// The changes that the round's entry makes, kept so that the leader need not recompute them to apply the entry.
     private(set) var changes: [ComputedChanges] = []
+    /// How many entries with the coordinator's decisions were logged since the round began; home scheduler only.
+    var overtakenCount: LogIndex = 0
+    /// Whether the round's writes cannot be logged, so that all its requests must run again.
+    private(set) var mustRunAgain = false
+    /// Whether a decision has overtaken the round; nil once the worker has ended.
+    private let isOvertaken = Mutex<Bool?>(false)
     private let millisecondsAhead: UInt64
     /// The error for scripts that add data, while a disk is full.
     private let growthRefusal: ServiceError?
@@ -48,14 +55,34 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
 
     var stamp: EntryStamp { trial.stamp }
     /// The index that the round's next entry must get.
-    var nextIndex: LogIndex { parted?.nextIndex ?? stamp.index }
+    var nextIndex: LogIndex { (parted?.nextIndex ?? stamp.index) + overtakenCount }
+
+    /// Tells the worker that a decision is logged ahead of the round; returns false if it is too late for that.
+    func admitOvertaking() -> Bool {
+        isOvertaken.withLock { state in
+            if state != nil { state = true }
+            return state != nil
+        }
+    }
+
+    /// Ends the worker's part of the round.
+    private func endRun() {
+        guard isOvertaken.withLock({ $0.take() }) == true else {
+            changes = trial.endRound()
+            return
+        }
+        // A decision changes the random seed of shard 0. Parts carry the seed that the requests saw, unless a rollback
+        // in a continued round has lost it.
+        guard trial.writes.contains(where: { $0.shard == .ofCoordinator }) else { return }
+        if trial.needsAppliedState { mustRunAgain = true } else { parted = trial.takeParts() }
+    }
 
     /// Runs requests in order until the round reaches a limit; call on a worker.
     ///
     /// At least one request runs, unless the first request must wait until the previous round's entry is applied.
     func run(_ runner: (any ProgramRunner)?, _ clock: some Clock) {
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
-        defer { changes = trial.endRound() }
+        defer { endRun() }
         for program in programs {
             let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead, growthRefusal: growthRefusal)
             let writeCount = trial.writes.count

@@ -9,7 +9,7 @@ import KVStorage
 // If the programs ran on the state at index N, their writes must be logged at N + 1, with the term and time that the
 // programs saw. Raft commits an entry only together with the log before it, so every replica applies the writes to the
 // same state. The one exception is a write too large for one entry. Its parts are logged in between, which is safe
-// because they change no key.
+// because they change no key. For the same reason, the coordinator's decisions may overtake a slow round (`StepBypass`).
 
 extension GroupReplica {
     /// Starts the leader executor's next round, if possible.
@@ -18,7 +18,7 @@ extension GroupReplica {
     func advanceExecutor() {
         if let round = executor.logging?.round { return logParts(of: round) }
         guard !executor.isRunning, isLeader, !mayBeReplaced, takesWrites, core.log.applied + 1 >= core.lastIndex,
-            let shards = machine as? ShardGroupMachine
+            !pausesExecutor(), let shards = machine as? ShardGroupMachine
         else { return }
         let continued = core.log.applied == core.lastIndex ? nil : trialOfLastEntry
         guard continued != nil || core.log.applied == core.lastIndex else { return }
@@ -41,6 +41,7 @@ extension GroupReplica {
             growthRefusal: pressure.isFull ? diskFullError : nil
         )
         round.trial.recordEvents(eventDemand)
+        locks.bypass.note(round, beginningAt: host.clock.monotonicNanoseconds)
         host.readers.submit { [weak self, home = host.home, clock = host.clock, runner = host.programRunner] in
             round.run(runner, clock)
             home.execute { [weak self] in
@@ -75,7 +76,7 @@ extension GroupReplica {
         let isNext = core.lastIndex + 1 == round.nextIndex || settings.plantedBugs.contains(.releasesExecutorEarly)
         let followsState =
             core.term == round.stamp.term ? isNext : settings.plantedBugs.contains(.proposesRoundInLaterTerm)
-        return isLeader && !mayBeReplaced && followsState
+        return isLeader && !mayBeReplaced && followsState && !round.mustRunAgain
     }
 
     private func renewLogging(of round: ExecutorRound<Tablet>) {
@@ -95,7 +96,8 @@ extension GroupReplica {
             others.remove(at: round.outcomes.count - 1).origin.fail(error)
             return end(round, isValid: false, unfinished: others[...])
         }
-        while let part = round.parted?.nextPart(applied: core.log.applied) {
+        while let part = round.parted?.nextPart(applied: core.log.applied - min(core.log.applied, round.overtakenCount))
+        {
             guard (try? propose(.commands, part, time: max(round.stamp.time, core.log.lastTime))) != nil else { return }
             round.parted?.partProposed()
             counters.parts += 1

@@ -159,6 +159,27 @@ struct Proposals {
         bytes += step.bytes.count
     }
 
+    /// Removes and returns the matching steps of the coordinator's rounds that are not proposed yet.
+    mutating func takeSteps(where isTaken: (UnsafeRawBufferPointer) -> Bool) -> [HeldRequest] {
+        var taken: [HeldRequest] = []
+        for position in filling.indices where filling[position].isOfRounds {
+            let (all, countBefore) = (filling[position], taken.count)
+            var kept = Filling(isOfRounds: true)
+            all.entry.payload.withUnsafeBytes { payload in
+                for (step, origin) in zip(all.requests(in: payload), all.origins) {
+                    if isTaken(step.bytes) {
+                        taken.append(HeldRequest(step, origin))
+                    } else {
+                        kept.add(step, origin: origin)
+                    }
+                }
+            }
+            if taken.count > countBefore { (filling[position], bytes) = (kept, bytes - all.bytes + kept.bytes) }
+        }
+        filling.removeAll { $0.isOfRounds && $0.items.isEmpty }
+        return taken
+    }
+
     /// Removes and returns a caller's last unproposed write, together with the earlier writes that it is joined to.
     mutating func takeLastJoined(of caller: any ReplySink) -> [HeldRequest] {
         guard let last = filling.last, last.origins.last?.sink === caller else { return [] }
