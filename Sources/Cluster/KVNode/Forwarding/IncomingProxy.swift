@@ -72,6 +72,12 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
         }
     }
 
+    /// Tells the sender that a request is still being worked on, so that it keeps waiting for the reply.
+    func sendSignOfLife() {
+        outbox.add(.replies(ProxiedReplies(id: id, payload: [])), to: from)
+        turnEnd.ask()
+    }
+
     func sendReplies() {
         isEnlisted = false
         send()
@@ -100,4 +106,9 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
         }
         (encoded, position) = ([], nil)
     }
+}
+
+extension Origin {
+    /// If another node has forwarded the request, restarts that node's timeout for it.
+    func sendSignOfLife() { (sink as? IncomingProxy)?.sendSignOfLife() }
 }

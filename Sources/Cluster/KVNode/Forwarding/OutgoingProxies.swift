@@ -228,6 +228,12 @@ struct OutgoingProxies {
     /// Gives more time to a batch whose leader is still working through large reads.
     mutating func extend(_ id: UInt64, until deadline: UInt64) { sent[id]?.deadline = deadline }
 
+    /// Gives more time to a batch after a sign of life, and passes the sign on if its requests were forwarded here.
+    mutating func noteSignOfLife(_ id: UInt64, until deadline: UInt64) {
+        extend(id, until: deadline)
+        for origin in sent[id]?.origins ?? [] { origin?.sendSignOfLife() }
+    }
+
     /// The batches whose time is up.
     func expired(at now: UInt64) -> [UInt64] {
         sent.filter { $0.value.deadline <= now }.keys.sorted()

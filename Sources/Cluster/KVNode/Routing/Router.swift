@@ -408,6 +408,10 @@ final class Router: @unchecked Sendable {
 
     /// Delivers a leader's replies to the waiting clients.
     func receive(_ replies: ProxiedReplies) {
+        guard !replies.payload.isEmpty else {
+            let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
+            return proxies.noteSignOfLife(replies.id, until: deadline)
+        }
         var refuser: (node: NodeID, group: GroupID)?
         let parkedBefore = parking.parkedCount(.leader) + parking.parkedCount(.shard)
         do {

@@ -16,6 +16,9 @@ final class Coordinator {
         case running(Round)
     }
 
+    /// How many request timeouts a job's passes may take; all other jobs and its slots' requests wait meanwhile.
+    private static let timeoutsPerJobMax: UInt64 = 12
+
     private let context: NodeContext
     private let host: GroupHost
     private let groups: HostedGroups
@@ -29,6 +32,8 @@ final class Coordinator {
     /// The last round of this node's generation; nil if the node must begin a new generation.
     private var lastRound: RoundID?
     private var newestGeneration: UInt64 = 0
+    /// When the running round began, or last told its jobs' nodes to keep waiting; in monotonic nanoseconds.
+    private var lastSignOfLife: UInt64 = 0
     private var hints = PageHints()
     private(set) var counters = TransactionCounters()
 
@@ -53,6 +58,8 @@ final class Coordinator {
         guard case .running(let round) = phase else { return false }
         return round.id == id && !context.settings.plantedBugs.contains(.abortsWhileDeciding)
     }
+
+    private var timeoutNanoseconds: UInt64 { context.settings.group.requestTimeoutNanoseconds }
 
     private var isLeading: Bool {
         groups[cluster.shardMap.owner(of: .ofCoordinator).group]?.isLeader == true && !lifecycle.isStopping
@@ -83,7 +90,7 @@ final class Coordinator {
         let keys = KnownKeys(inner, host.programRunner)
         // End the job before the request times out, so that its client and the requests that wait for its locks get a
         // definite answer.
-        let margin = min(origin.deadline, context.settings.group.requestTimeoutNanoseconds / 4)
+        let margin = min(origin.deadline, timeoutNanoseconds / 4)
         let shards = Set(keys.all.lazy.map { [map = cluster.shardMap] in map.shard(of: $0.slot) })
         queue.add(
             Job(
@@ -93,6 +100,7 @@ final class Coordinator {
                 keys: keys,
                 seed: host.randomness.next(),
                 deadline: origin.deadline - margin,
+                lastDeadline: context.clock.monotonicNanoseconds + Self.timeoutsPerJobMax * timeoutNanoseconds,
                 shards: shards
             )
         )
@@ -105,6 +113,10 @@ final class Coordinator {
         if case .running(let round) = phase {
             let settings = context.settings.group
             round.review(patienceNanoseconds: UInt64(settings.electionTicks) * settings.tickNanoseconds, now: now)
+        }
+        if case .running(let round) = phase, now >= lastSignOfLife + timeoutNanoseconds / 8 {
+            lastSignOfLife = now
+            for job in round.jobs { job.origin.sendSignOfLife() }
         }
         failLateJobs(now)
     }
@@ -153,7 +165,7 @@ final class Coordinator {
         let round = Round(id, jobs, work, cluster.shardMap.ranges, host, calls, canRun: canRun) { [weak self] in
             self?.ended($0, $1)
         }
-        (lastRound, phase) = (id, .running(round))
+        (lastRound, phase, lastSignOfLife) = (id, .running(round), now)
         round.fetch()
     }
 
@@ -189,6 +201,16 @@ final class Coordinator {
         case .givenUp(let silent):
             finisher.abort(round, silent: silent)
             queue.putBack(round.jobs)
+        case .isolated(let count):
+            finisher.abort(round)
+            // These jobs have spent their time on passes, so their wait for a round starts again.
+            let deadline = context.clock.monotonicNanoseconds + timeoutNanoseconds / 4 * 3
+            var jobs = round.jobs
+            for position in 0..<count {
+                (jobs[position].runsAlone, jobs[position].deadline) = (true, deadline)
+                jobs[position].origin.sendSignOfLife()
+            }
+            queue.putBack(jobs)
         case .closed(let generation):
             (lastRound, newestGeneration) = (nil, max(newestGeneration, generation))
             finisher.abort(round)

@@ -11,8 +11,10 @@ struct Job {
     let origin: Origin
     let keys: KnownKeys
     let seed: UInt64
-    /// The time at which the job fails unless it is already being committed, in monotonic nanoseconds.
-    let deadline: UInt64
+    /// The time at which the job fails if it is waiting for a round, in monotonic nanoseconds.
+    var deadline: UInt64
+    /// The time at which the job fails even if its passes are still finding further keys.
+    let lastDeadline: UInt64
     /// The shards that the job is known to need.
     var shards: Set<ShardID>
     /// Whether the job needs a round of its own, so that it does not keep other jobs' slots locked for long.

@@ -17,6 +17,8 @@ final class Round: @unchecked Sendable {
         case committed(RoundWork.PassResult)
         /// The round was abandoned before its decision, so its jobs may run again; `silent` lists unresponsive shards.
         case givenUp(silent: [ShardID])
+        /// The round was abandoned so that its first `count` jobs can each have a round of their own.
+        case isolated(count: Int)
         /// A shard reported that the round is already closed; `generation` is the newest generation that the shard has
         /// seen.
         case closed(generation: UInt64)
@@ -63,15 +65,15 @@ final class Round: @unchecked Sendable {
         (self.host, self.calls, self.canRun, self.completion) = (host, calls, canRun, completion)
     }
 
-    /// Abandons the round if a shard has not answered for too long.
+    /// Abandons the round if no shard has answered for too long.
     ///
     /// The timeout doubles, up to three times, for each round that the first job has already lost in this way. A round
     /// that transfers much data starts with a longer timeout.
     func review(patienceNanoseconds: UInt64, now: UInt64) {
         guard !open.isEmpty, let first = jobs.first else { return }
-        let doublings = UInt64(
-            min(3, first.setbacks + (work.fetchedBytes > Self.partBytes || !result.shares.isEmpty ? 2 : 0))
-        )
+        let isLarge =
+            work.fetchedBytes > Self.partBytes || work.slotCount > JobQueue.roundSlotsMax || !result.shares.isEmpty
+        let doublings = UInt64(min(3, first.setbacks + (isLarge ? 2 : 0)))
         guard now >= lastProgress + patienceNanoseconds << doublings else { return }
         for position in jobs.indices { jobs[position].setbacks += 1 }
         end(.givenUp(silent: open.keys.ordered()))
@@ -85,7 +87,7 @@ final class Round: @unchecked Sendable {
     private func call(_ shard: ShardID, _ step: RoundCommand.Step, then next: @escaping (OwnedReply) throws -> Void) {
         lastProgress = host.clock.monotonicNanoseconds
         open[shard] = calls.send(RoundCommand(id, step), to: shard, repeatingUntil: .max) { [self] answer in
-            open[shard] = nil
+            (open[shard], lastProgress) = (nil, host.clock.monotonicNanoseconds)
             do {
                 let reply = try answer.get()
                 switch reply.outcome {
@@ -121,15 +123,10 @@ final class Round: @unchecked Sendable {
             let grant = try (reply.value ?? []).withUnsafeBytes { try Grant($0) }
             guard grant.isOf(participant.shard, in: ranges) else { return end(.givenUp(silent: [])) }
             participant.accept(grant, during: askedAt...max(askedAt, host.clock.wallMilliseconds))
-            if let excess = work.excess { return isShared ? isolate(jobs.indices) : end(.failed(excess, nil)) }
+            if let excess = work.excess { return end(isShared ? .isolated(count: jobs.count) : .failed(excess, nil)) }
             ask(participant)
             runPassIfReady()
         }
-    }
-
-    private func isolate(_ positions: Range<Int>) {
-        for position in positions { jobs[position].runsAlone = true }
-        end(.givenUp(silent: []))
     }
 
     private func runPass() {
@@ -155,7 +152,7 @@ final class Round: @unchecked Sendable {
         case .commit(let count):
             keepJobs(count)
             commit(result)
-        case .isolateFirst: isolate(0..<1)
+        case .isolateFirst: end(.isolated(count: 1))
         case .runAgain(let count):
             keepJobs(count)
             runAgain()
@@ -168,13 +165,11 @@ final class Round: @unchecked Sendable {
     }
 
     private func runAgain() {
-        if !isShared, let job = jobs.first, host.clock.monotonicNanoseconds >= job.deadline {
+        if !isShared, let job = jobs.first, host.clock.monotonicNanoseconds >= job.lastDeadline {
             let text =
-                "the request still needed further keys or elements after \(passCount) passes over several groups,"
-                + " so nothing was done: declare its keys, give them a common {tag}, or work on less at a time"
-            return end(
-                passCount > 2 || job.runsAlone ? .failed(ServiceError(.tooLarge, text), nil) : .givenUp(silent: [])
-            )
+                "the request ran out of time while it still needed further keys or elements of several groups,"
+                + " so nothing was done: declare its keys, give them a common {tag}, or raise request.timeout"
+            return end(.failed(ServiceError(.tooLarge, text), nil))
         }
         let blocked = jobs.filter { !canRun($0) }
         guard !blocked.isEmpty else { return fetch() }

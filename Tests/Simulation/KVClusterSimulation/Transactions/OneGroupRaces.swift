@@ -13,6 +13,18 @@ struct OneGroupRaces {
 
     private var clients: RaceClients { stage.clients }
 
+    /// The passes of a forwarded job take two request timeouts, and those of the next job more than twelve.
+    func longJob() throws {
+        try clients.ask(clients.appending(to: stage.a, stage.b))
+        let job = clients.send(clients.appending(to: stage.a, stage.b, stage.nearA), declaring: 2)
+        try stage.stallPass(milliseconds: 2_000)
+        try clients.reply(to: job)
+        let endless = clients.send(clients.appending(to: stage.a, stage.b, stage.nearA), declaring: 2)
+        try stage.stallPass(milliseconds: 12_100)
+        try stage.run(milliseconds: 12_000)
+        try clients.requireRefusal(of: endless) { $0.code == .tooLarge }
+    }
+
     /// A job pushes to several keys of a blocked client, before or while that client's node reads them.
     func keyOrder() throws {
         let (a, nearA, b, c) = (stage.a, stage.nearA, stage.b, stage.c)

@@ -26,6 +26,7 @@ package enum TransactionRace: String, CaseIterable, Sendable {
     case equalCollectionIDs = "equal-collection-ids"
     case hotSlot = "hot-slot"
     case keyOrder = "key-order"
+    case longJob = "long-job"
     case slowScriptAtCoordinator = "slow-script-at-coordinator"
     case slowScriptAtParticipant = "slow-script-at-participant"
     case slowScriptsInTurn = "slow-scripts-in-turn"
@@ -40,6 +41,7 @@ package enum TransactionRace: String, CaseIterable, Sendable {
         let separatesGroups = [.lostSecondLock, .fullDisk, .recoveredParticipant, .recoveredCoordinator].contains(self)
         let stage = try RaceCluster(seed: seed, options, separatesGroups: separatesGroups) { settings in
             if self == .rollingUpgrade { (settings.featureLevel, settings.usualFeatureLevel) = (7, 7) }
+            if self == .longJob { settings.group.requestTimeoutNanoseconds = 1_000_000_000 }
             if self == .fullEntry { settings.group.entryBytesMax = 1 << 20 }
         }
         try play(on: stage)
@@ -72,6 +74,7 @@ package enum TransactionRace: String, CaseIterable, Sendable {
         case .equalCollectionIDs: try LockRaces(stage: stage).equalCollectionIDs()
         case .hotSlot: try LockRaces(stage: stage).hotSlot()
         case .keyOrder: try OneGroupRaces(stage: stage).keyOrder()
+        case .longJob: try OneGroupRaces(stage: stage).longJob()
         case .slowScriptAtCoordinator: try SlowScriptRaces(stage: stage).slowScriptAtCoordinator()
         case .slowScriptAtParticipant: try SlowScriptRaces(stage: stage).slowScriptAtParticipant()
         case .slowScriptsInTurn: try SlowScriptRaces(stage: stage).slowScriptsInTurn()
