@@ -36,13 +36,17 @@ final class BorrowedRows: RowStore, @unchecked Sendable {
     }
 
     let mark: TabletMark
-    private let row: (_ rowKey: [UInt8]) -> [UInt8]??
+    private let row: (_ rowKey: UnsafeRawBufferPointer) -> [UInt8]??
     private let firstRow: (_ from: [UInt8]) -> Grant.Row?
 
     /// Creates a store.
     ///
     /// `row` returns `.some(nil)` for an absent row. For a page it may return nil, which interrupts the command.
-    init(_ mark: TabletMark, row: @escaping ([UInt8]) -> [UInt8]??, firstRow: @escaping ([UInt8]) -> Grant.Row?) {
+    init(
+        _ mark: TabletMark,
+        row: @escaping (UnsafeRawBufferPointer) -> [UInt8]??,
+        firstRow: @escaping ([UInt8]) -> Grant.Row?
+    ) {
         (self.mark, self.row, self.firstRow) = (mark, row, firstRow)
     }
 
@@ -56,7 +60,7 @@ final class BorrowedRows: RowStore, @unchecked Sendable {
         memoryOnly: Bool,
         _ body: (UnsafeRawBufferPointer) -> Void
     ) -> RowPresence {
-        guard let known = row(Array(key)) else { return .needsDisk }
+        guard let known = row(key) else { return .needsDisk }
         known?.withUnsafeBytes(body)
         return known == nil ? .absent : .found
     }

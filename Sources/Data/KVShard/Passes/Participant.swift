@@ -18,6 +18,8 @@ package final class Participant {
 
     /// The size limit of a query's row keys, and also of its commands.
     private static let queryBytesMax = 1 << 20
+    /// The limit on a query's row keys, because home schedulers encode and decode the queries and their answers.
+    private static let queryKeysMax = 4_096
     private static let listingBounds = (lower: [TabletRows.userPrefix], upper: [TabletRows.userEnd])
 
     package let shard: ShardID
@@ -27,18 +29,21 @@ package final class Participant {
     package private(set) var wasAsked = false
     private(set) var fetchedBytes = 0
     private(set) var clock = ShardClock()
-    private var lockedSlots: Set<Slot> = []
-    private var rows: [[UInt8]: [UInt8]?] = [:]
+    /// The number of the last job that used this shard, counted over all passes.
+    var lastJob = 0
+    private(set) var rows = RowTable()
+    private var lockedSlots = SlotSet()
     /// For each collection or key listing, the fetched row ranges and the number of passes that missed a row in it.
     ///
     /// The dictionary's key is the lower bound of the collection's or listing's row keys.
     private var ranges: [[UInt8]: (fetched: [Fetched], misses: Int)] = [:]
 
-    private var wantedSlots: Set<Slot> = []
+    private var wantedSlots = SlotSet()
+    /// The wanted commands and ranges; the wanted row keys are in `rows`.
     private var wanted = RowQuery()
     /// Whether the shard must log its time again, even if no slot is wanted.
     var wantsTime = false
-    /// The row keys and the bounds of ranges that the current pass has missed.
+    /// The bounds of the ranges that the current pass has missed.
     private var missed: Set<[UInt8]> = []
     private var carriedBytes = 0
 
@@ -47,9 +52,6 @@ package final class Participant {
     // MARK: Lookups
 
     func holds(_ slot: Slot) -> Bool { lockedSlots.contains(slot) }
-
-    /// A fetched row: `.some(nil)` if it is absent, and nil if it was not fetched.
-    func row(_ key: [UInt8]) -> [UInt8]?? { rows[key] }
 
     /// Whether a page that was not fetched is known not to exist.
     func lacks(_ page: PageKey, _ rowKey: [UInt8]) -> Bool {
@@ -83,15 +85,12 @@ package final class Participant {
     // MARK: Misses
 
     /// Notes that a slot must be locked; returns false if that was already noted.
-    func want(_ slot: Slot) -> Bool { wantedSlots.insert(slot).inserted }
+    func want(_ slot: Slot) -> Bool { wantedSlots.insert(slot) }
 
     /// Notes that a row must be fetched; returns false if the row was already fetched or noted.
-    @discardableResult
-    func want(row key: [UInt8]) -> Bool {
-        guard rows[key] == nil, missed.insert(key).inserted else { return false }
-        wanted.rowKeys.append(key)
-        return true
-    }
+    func want(row key: UnsafeRawBufferPointer) -> Bool { rows.want(key) }
+
+    func want(row key: [UInt8]) { key.withUnsafeBytes { _ = rows.want($0) } }
 
     /// Requests further pages after a miss of `page`, to save passes.
     ///
@@ -136,19 +135,22 @@ package final class Participant {
         wanted.stretches.append(RowQuery.Stretch(lower: lower, upper: upper, bytesMax: bytes))
     }
 
-    func forgetMisses() { (wantedSlots, wanted, missed, carriedBytes) = ([], RowQuery(), [], 0) }
+    func forgetMisses() {
+        (wantedSlots, wanted, missed, carriedBytes) = (SlotSet(), RowQuery(), [], 0)
+        rows.forgetWanted()
+    }
 
     // MARK: Questions
 
     /// The step that locks the missing slots and fetches the missing rows; nil if nothing is missing.
     package func nextQuestion() -> RoundCommand.Step? {
-        guard !wantedSlots.isEmpty || !wanted.isEmpty || wantsTime else { return nil }
+        guard !wantedSlots.isEmpty || rows.hasWanted || !wanted.isEmpty || wantsTime else { return nil }
         wasAsked = true
-        var (query, room) = (wanted, Self.queryBytesMax)
-        query.rowKeys = Array(wanted.rowKeys.prefix { exchange(&room, with: room - $0.count) > 0 })
+        var query = wanted
+        query.rowKeys = rows.wantedKeys(countMax: Self.queryKeysMax, bytesMax: Self.queryBytesMax)
         query.stretches = Array(wanted.stretches.prefix(64))
         return stamp == nil || !wantedSlots.isEmpty || wantsTime
-            ? .lock(wantedSlots.sorted(), query) : .fetch(lockedSlots.sorted(), query)
+            ? .lock(wantedSlots.slots.sorted(), query) : .fetch(lockedSlots.slots.sorted(), query)
     }
 
     /// Takes the answer to `nextQuestion`; `span` is the coordinator's time from asking until the answer.
@@ -160,9 +162,8 @@ package final class Participant {
         if exchange(&wantsTime, with: false) || locksSlots {
             clock.note(grant.stamp, during: span, locksSlots: locksSlots)
         }
-        lockedSlots.formUnion(exchange(&wantedSlots, with: []))
+        for slot in exchange(&wantedSlots, with: SlotSet()).slots { lockedSlots.insert(slot) }
         _ = keep(grant.rows)
-        wanted.rowKeys.removeAll { rows[$0] != nil }
         wanted.requests = []
         for (position, (end, found)) in zip(wanted.stretches.indices, grant.stretches) {
             let lower = exchange(&wanted.stretches[position].lower, with: end)
@@ -179,7 +180,7 @@ package final class Participant {
 
     /// Stores rows, and returns their size.
     private func keep(_ found: [Grant.Row], areHeaders: Bool = false) -> Int {
-        for row in found where areHeaders || rows.updateValue(row.value, forKey: row.key) == nil {
+        for row in found where areHeaders || row.key.withUnsafeBytes({ rows.store(row.value, as: $0) }) {
             fetchedBytes += Grant.size(of: row)
             if row.key.first == TabletRows.userPrefix { row.value?.withUnsafeBytes { clock.note(keyRow: $0) } }
         }

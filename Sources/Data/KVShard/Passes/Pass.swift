@@ -53,12 +53,13 @@ final class Pass {
     func beginProgram() { programSeed &+= 0xd6e8_feb8_6659_fd93 }
 
     func use(_ slot: Slot, in shard: ShardID) {
-        if jobShards.insert(shard).inserted {
+        let participant = work.participant(shard)
+        if exchange(&participant.lastJob, with: work.jobCount) != work.jobCount {
+            jobShards.insert(shard)
             let group = work.inputs.locate(slot).group
             if exchange(&jobGroup, with: group) ?? group != group { jobSpansGroups = true }
         }
         useCount += 1
-        let participant = work.participant(shard)
         guard !participant.holds(slot) else { return }
         if work.want(slot, of: participant) { futileCount = 0 }
         if participant.stamp == nil || !work.inputs.plantedBugs.contains(.writesWithoutLock) { missKey() }
@@ -78,11 +79,18 @@ final class Pass {
         return rows.seed(of: shard)
     }
 
-    private func row(_ key: [UInt8], of participant: Participant) -> [UInt8]?? {
-        let page = key.withUnsafeBytes(PageKey.init(rowKey:))
+    /// Whether a key has no stored row, or is treated as absent because its row was not fetched.
+    func lacks(_ key: UnsafeRawBufferPointer, in shard: ShardID) -> Bool {
+        TabletRows.withRowKey(of: key) { rowKey in
+            if case .some(.some) = row(rowKey, of: work.participant(shard)) { false } else { true }
+        }
+    }
+
+    private func row(_ key: UnsafeRawBufferPointer, of participant: Participant) -> [UInt8]?? {
+        let page = PageKey(rowKey: key)
         if let page { usedPages.note(page) }
-        if let row = participant.row(key) { return row }
-        if let page, participant.lacks(page, key) { return .some(nil) }
+        if let row = participant.rows[key] { return row }
+        if let page, participant.lacks(page, Array(key)) { return .some(nil) }
         if page == nil { missKey() } else { isDry = true }
         if participant.want(row: key) { futileCount = 0 }
         guard let page else { return .some(nil) }
@@ -105,7 +113,8 @@ final class Pass {
             guesses?.note(reply, to: request)
             return nil
         }
-        return work.participant(shard).row(TabletRows.key(request.key)) == nil ? guesses?.guess(for: request) : nil
+        let isFetched = TabletRows.withRowKey(of: request.key) { work.participant(shard).rows[$0] != nil }
+        return isFetched ? nil : guesses?.guess(for: request)
     }
 
     /// If a missing page has interrupted the request, gives it a stand-in reply and returns true.

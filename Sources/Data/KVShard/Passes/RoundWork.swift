@@ -56,6 +56,8 @@ package final class RoundWork: @unchecked Sendable {
     /// The number of slots that the round has asked for.
     package private(set) var slotCount = 0
     private(set) var passCount = 0
+    /// How many jobs have begun, counted over all passes.
+    private(set) var jobCount = 0
     /// The time that the jobs see in all shards, in milliseconds since 1970.
     private(set) var time: UInt64
     /// Whether the time stays the same although further slots are locked, because a job's keys depend on the time.
@@ -155,6 +157,7 @@ package final class RoundWork: @unchecked Sendable {
         var (result, completeWrites, elapsed) = (PassResult(), 0, UInt64(0))
         for (request, seed) in jobs
         where elapsed < Self.nanosecondsMax && trial.writtenBytes < Self.writtenBytesMax {
+            jobCount += 1
             pass.beginJob(seed: seed)
             let (job, writeCount) = (ExecutorJob(trial, runner, millisecondsAhead: 0), trial.writes.count)
             let answer = request.withUnsafeBytes(job.run)

@@ -88,8 +88,9 @@ package struct RowFetch<Store: RowStore>: Sendable {
     /// asks for it explicitly.
     private func pagesOfRequests(bytesMax: Int) -> [Grant.Row] {
         var (pages, seen, room) = ([Grant.Row](), Set(query.rowKeys), bytesMax)
-        let rows = BorrowedRows(TabletMark(revision: stamp.revision, loggedTime: stamp.time)) { key in
-            guard key.withUnsafeBytes(PageKey.init(rowKey:)) != nil else { return .some(try? reader.copyOfRow(key)) }
+        let rows = BorrowedRows(TabletMark(revision: stamp.revision, loggedTime: stamp.time)) { rowKey in
+            let key = Array(rowKey)
+            guard PageKey(rowKey: rowKey) != nil else { return .some(try? reader.copyOfRow(key)) }
             guard room > 0, case .success(let page) = Result(catching: { try reader.copyOfRow(key) }) else {
                 return nil
             }

@@ -91,6 +91,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
                 trial.runAcross(moved, body)
             }
         default:
+            if trial.answerIfAbsent(request, body) { return }
             let isTransaction = request.operation == .transaction || request.operation == .inSession
             inLoggedTime(bytes, of: request.slot, isTransaction: isTransaction, body) {
                 trial.run($0, $1)

@@ -219,6 +219,7 @@ package final class GroupTrial<Store: RowStore> {
         let overlay = ShardStateMachine(overlaying: seed)
         (overlay.allowance, overlay.demand) = (Allowance(bytes: limits.bytesMax), demand)
         overlay.beginTrials(stamp)
+        if let pass { overlay.known.reserveCapacity(pass.work.participant(shard).rows.presentCount) }
         do {
             for write in writes where write.shard == shard {
                 _ = try overlay.trial(try Request(write.request, from: .logged), workEnd: .max) { _ in }

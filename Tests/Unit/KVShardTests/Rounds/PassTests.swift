@@ -161,6 +161,23 @@ extension ProgramKeys {
         #expect(try CollectionResult(try #require(try shards.execute(.command(.llen, "{b}l")))) == .integer(1_500))
     }
 
+    @Test func `a clean-up of more keys than one query holds takes two passes, and sees its own writes`() throws {
+        for number in 0..<10 { try shards.write { $0.put("job:\(number * 1_000)", "1") } }
+        let runner = ClosureRunner { keys in
+            keys.call(RequestBatch { $0.put("job:1", "1") })
+            let deleted = ([0] + (0..<10_000)).count { number in
+                var isDeleted = false
+                RequestBatch { $0.delete("job:\(number)") }.bytes.withUnsafeBytes {
+                    keys.serve($0) { isDeleted = $0.outcome != .absent }
+                }
+                return isDeleted
+            }
+            return Array("\(deleted)".utf8)
+        }
+        #expect(try shards.coordinate([program], runner: runner)[0]?.value == Array("11".utf8))
+        #expect(shards.passCount == 2)
+    }
+
     @Test func `the end of a long queue is fetched with its lock`() throws {
         try shards.write { $0 = .command(.rpush, "{a}l \(Self.members(0..<1_000))") }
         for number in 0..<40 {
