@@ -1,6 +1,7 @@
 import KVBase
 import KVRequests
 import KVService
+import NIOCore
 import Testing
 
 @testable import KVRedisCommands
@@ -63,6 +64,19 @@ import Testing
     @Test func `are not repeated after a later write of the pipeline`() throws {
         #expect(try sendWhileDividing("MULTI; INCR a; INCR b; EXEC; SET a 5").contains("QUEUED\r\n-TRYAGAIN "))
         #expect(try send("GET b") == "$-1\r\n")
+    }
+
+    @Test func `count TIME and PTTL in an EXEC from the time that the coordinator reports`() {
+        let capture = Capture()
+        capture.reply({ output, _ in output.writeTime(milliseconds: 1) }, isRESP3: false)
+        capture.noteTime()
+        _ = capture.expect(.millisecondsToLive, 1, nil)
+        var (replies, output) = ([UInt8](), ByteBuffer())
+        ReplyFormat.append(Reply(.found, expiresAt: 12_000), tag: 0, to: &replies)
+        replies.withUnsafeBytes {
+            output.write(Reply(.done, integer: 7_000, value: $0), capture, isRESP3: false, now: { 7_028 })
+        }
+        #expect(String(buffer: output) == "*2\r\n*2\r\n$1\r\n7\r\n$1\r\n0\r\n:5000\r\n")
     }
 
     @Test func `name a script's keys with their database`() throws {
