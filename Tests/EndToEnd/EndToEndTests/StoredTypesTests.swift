@@ -9,10 +9,7 @@ extension EndToEnd {
         @Test(StoredArchive.needed(in: "stored-types"), arguments: StoredArchive.all(in: "stored-types"))
         func `give the stored answers, also after splits, and so does their backup`(_ file: URL) throws {
             try StoredArchive.unpack(file, nodeCount: 4) { archive in
-                let answers = try String(contentsOf: archive.folder.file("answers.jsonl"), encoding: .utf8)
-                    .split(separator: "\n").map(StoredAnswer.init)
-                try #require(!answers.isEmpty)
-
+                let answers = try Self.answers(in: archive)
                 try archive.serveData { endpoints in
                     try Self.expect(answers, from: endpoints)
                     let users = try endpoints.kvctl("user", "list").successfulText()
@@ -25,6 +22,35 @@ extension EndToEnd {
                     try Self.expect(answers.filter { $0.name != "KV.CHANGES" }, from: endpoints)
                 }
             }
+        }
+
+        /// These archives add a split shard, an ACL rule, a cache, a setting, an etcd keyspace and scheduled backups.
+        @Test(StoredArchive.needed(in: "stored-all"), arguments: StoredArchive.all(in: "stored-all"))
+        func `keep their rules, settings and etcd keys, and so do both kinds of backup`(_ file: URL) throws {
+            try StoredArchive.unpack(file, nodeCount: 4) { archive in
+                let answers = try Self.answers(in: archive)
+                let etcdKeys = try JSONDecoder()
+                    .decode([[String: String]].self, from: Data(contentsOf: archive.folder.file("etcd.json")))
+                func expectAll(_ answers: [StoredAnswer], from endpoints: StoredArchive.Endpoints) throws {
+                    try Self.expect(answers, from: endpoints)
+                    #expect(try endpoints.kvctl("config", "show").successfulText().contains("777ms"))
+                    // The range from "/" to "0", in base64.
+                    let range = Array(#"{"key":"Lw==","range_end":"MA=="}"#.utf8)
+                    let found = try HTTPExchange.send("POST", "/v3/kv/range", port: endpoints.etcd[1], body: range)
+                    #expect(found.object["kvs"] as? [[String: String]] == etcdKeys)
+                }
+                try archive.serveData { try expectAll(answers, from: $0) }
+                let restored = answers.filter { $0.name != "KV.CHANGES" }
+                try archive.serveBackup(nodeCount: 3) { try expectAll(restored, from: $0) }
+                try archive.serveScheduledBackup(nodeCount: 3) { try expectAll(restored, from: $0) }
+            }
+        }
+
+        private static func answers(in archive: StoredArchive) throws -> [StoredAnswer] {
+            let answers = try String(contentsOf: archive.folder.file("answers.jsonl"), encoding: .utf8)
+                .split(separator: "\n").map(StoredAnswer.init)
+            try #require(!answers.isEmpty)
+            return answers
         }
 
         private static func expect(

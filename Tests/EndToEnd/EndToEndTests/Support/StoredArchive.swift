@@ -11,6 +11,7 @@ struct StoredArchive {
     /// In the archived configurations, node N uses port `base + N`.
     private enum PortBase: Int, CaseIterable {
         case resp = 7600
+        case etcd = 7650
         case http = 7700
         case peer = 7800
         case grpc = 7900
@@ -57,15 +58,32 @@ struct StoredArchive {
     func serveBackup(nodeCount count: Int, _ body: (Endpoints) throws -> Void) throws {
         let backups = folder.file("backup")
         let name = try #require(try FileManager.default.contentsOfDirectory(atPath: backups.path).first)
-        let targets = try (1...count).map { "\($0)=127.0.0.1:\(try port(.peer, $0))=\(folder.file("r\($0)").path)" }
+        try serve(restoring: [backups.appending(path: name).path], dataPrefix: "r", nodeCount: count, body)
+    }
+
+    /// Like `serveBackup`, but restores the encrypted scheduled backups.
+    func serveScheduledBackup(nodeCount count: Int, _ body: (Endpoints) throws -> Void) throws {
+        let source = [folder.file("scheduled").path, "--key-file", folder.file("backup.key").path]
+        try serve(restoring: source, dataPrefix: "s", nodeCount: count, body)
+    }
+
+    private func serve(
+        restoring source: [String],
+        dataPrefix: String,
+        nodeCount count: Int,
+        _ body: (Endpoints) throws -> Void
+    ) throws {
+        let targets = try (1...count).map {
+            "\($0)=127.0.0.1:\(try port(.peer, $0))=\(folder.file("\(dataPrefix)\($0)").path)"
+        }
         let plan = try Command.run(Programs.kvctl, ["snapshot", "plan"] + targets).successfulText()
         try Data(plan.utf8).write(to: folder.file("plan.yaml"))
         try Command.run(
             Programs.kvctl,
-            ["snapshot", "restore", backups.appending(path: name).path, "--plan", folder.file("plan.yaml").path],
+            ["snapshot", "restore"] + source + ["--plan", folder.file("plan.yaml").path],
             within: Self.waitSecondsMax
         ).successfulText()
-        try serve(nodeCount: count, dataPrefix: "r", body)
+        try serve(nodeCount: count, dataPrefix: dataPrefix, body)
     }
 
     private func serve(nodeCount count: Int, dataPrefix: String, _ body: (Endpoints) throws -> Void) throws {
@@ -81,7 +99,8 @@ struct StoredArchive {
         }
         let endpoints = Endpoints(
             resp: try (1...count).map { try port(.resp, $0) },
-            http: try (1...count).map { try port(.http, $0) }
+            http: try (1...count).map { try port(.http, $0) },
+            etcd: try (1...count).map { try port(.etcd, $0) }
         )
         var allRun: Bool { nodes.allSatisfy(\.process.isRunning) }
         let hasEnded = try Poll.until(Self.waitSecondsMax) { try !allRun || endpoints.isHealthy() }
@@ -110,6 +129,8 @@ extension StoredArchive {
     struct Endpoints {
         let resp: [Int]
         let http: [Int]
+        /// Only the archives with an etcd keyspace listen on these ports.
+        var etcd: [Int] = []
 
         /// Runs kvctl with a request timeout that a busy machine can meet; the default is five seconds.
         func kvctl(_ arguments: String...) throws -> Command {
