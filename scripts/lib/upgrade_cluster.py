@@ -2,9 +2,11 @@
 
 import contextlib
 import pathlib
+import re
 import subprocess
 import tempfile
 import time
+import urllib.request
 
 from bank import Teller, book_reads, check_books, open_accounts, outcomes_of
 from local_cluster import ClusterError, LocalCluster
@@ -15,6 +17,8 @@ from upgrade_writes import Outcome
 
 SEVERAL_GROUPS = {"placement.shards_per_group": "4", "placement.divide": "auto"}
 TRANSFERS_PER_NODE = 10
+# The feature level that requests across groups need.
+TRANSACTIONS_LEVEL = 8
 
 
 def group_settings(kvnode: str) -> dict[str, str]:
@@ -39,6 +43,13 @@ def wait_for_groups(cluster: LocalCluster) -> int:
     return count
 
 
+def has_transactions(cluster: LocalCluster) -> bool:
+    """Whether requests across groups leave the feature level as it is, so that a rollback stays possible."""
+    with urllib.request.urlopen(f"http://127.0.0.1:{cluster.nodes[0].http}/metrics", timeout=WAIT_SECONDS_MAX) as page:
+        level = re.search(rb"^kv_feature_level\S* (\d+)", page.read(), re.MULTILINE)
+    return level is not None and int(level[1]) >= TRANSACTIONS_LEVEL
+
+
 def wait_for_equal_replicas(cluster: LocalCluster) -> None:
     deadline = time.monotonic() + WAIT_SECONDS_MAX
     while True:
@@ -58,6 +69,7 @@ def transfer_across_groups(cluster: LocalCluster) -> int:
     for node in cluster.nodes:
         with contextlib.closing(Client(node.resp)) as client:
             if node is cluster.nodes[0]:
+                client.ask([[b"DEL", teller.ledger] for teller in tellers])
                 open_accounts(client)
             for teller in tellers * TRANSFERS_PER_NODE:
                 teller.transfer(client)

@@ -8,7 +8,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, Protocol
 
 from local_cluster import ClusterError, LocalCluster, find_program
 from redis_server import Client
@@ -47,6 +47,18 @@ def supported_types(cluster: LocalCluster) -> list[DataType]:
     """The types that the running release has. A newer type would raise the feature level and prevent the rollback."""
     replies = ask_until_served(cluster, [one.write(b"probe:" + one.name.encode(), element(0)) for one in COLLECTIONS])
     return [STRING, *(one for one, reply in zip(COLLECTIONS, replies, strict=True) if not is_error(reply, "-ERR"))]
+
+
+class Writer(Protocol):
+    """A client that writes until it is stopped, and remembers the outcomes of all its runs."""
+
+    name: str
+    # The number of acknowledged writes.
+    count: int
+
+    def run(self, stop: threading.Event) -> None: ...
+
+    def verify(self) -> None: ...
 
 
 class TypeWriter:
@@ -155,16 +167,17 @@ class Importer:
 
 
 class Load:
-    """An import, and one writer for each type that the cluster supports. All of them remember their earlier runs."""
+    """An import, one writer for each type that the cluster supports, and further writers."""
 
-    def __init__(self, cluster: LocalCluster, records_min: int) -> None:
-        self._writers = [TypeWriter(cluster, one, index) for index, one in enumerate(supported_types(cluster))]
+    def __init__(self, cluster: LocalCluster, records_min: int, further: list[Writer]) -> None:
+        types = supported_types(cluster)
+        self._writers: list[Writer] = [*(TypeWriter(cluster, one, index) for index, one in enumerate(types)), *further]
         self._importer = Importer(cluster, records_min)
-        self._clients: list[Importer | TypeWriter] = [self._importer, *self._writers]
+        self._clients: list[Writer] = [self._importer, *self._writers]
 
     @property
-    def type_names(self) -> list[str]:
-        return [writer.name for writer in self._writers]
+    def writer_names(self) -> list[str]:
+        return list(dict.fromkeys(writer.name for writer in self._writers))
 
     @property
     def summary(self) -> str:
