@@ -10,6 +10,7 @@ package struct CollectionContents {
     package init(_ key: Bytes, _ row: KeyRow, on rows: any CollectionRows, at time: UInt64) throws {
         var context = CommandContext(time: time)
         context.allowance = .unlimited
+        context.stopsAtDamage = true
         collection = try StoredCollection(key, row, Workspace(rows, context, slot: nil, packedElementsMax: 0))
     }
 

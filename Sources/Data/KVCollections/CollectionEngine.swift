@@ -11,6 +11,8 @@ package struct CommandOutcome {
     /// How many bytes the command read.
     package var workBytes = 0
     package var allowanceUse = Allowance.Use.unused
+    /// Whether the command met a damaged hash table and continued, so that its result may be wrong.
+    package var hasFoundDamage = false
 }
 
 /// Runs commands on hashes, lists, sets, sorted sets, streams and bits.
@@ -30,6 +32,7 @@ package enum CollectionEngine {
         _ context: CommandContext
     ) throws -> CommandOutcome {
         let workspace = Workspace(rows, context, slot: slot, packedElementsMax: request.packedElementsMax)
+        if context.stopsAtDamage { workspace.checksLookups = !request.command.isWrite }
         let call = try Call(request, workspace)
         return try call.outcome { try call.dispatch() }
     }

@@ -8,8 +8,8 @@ import SystemPackage
 struct CheckCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",
-        abstract: "Check whether a cluster or a disk is fast enough.",
-        subcommands: [CheckPerf.self, CheckDisk.self]
+        abstract: "Check whether a cluster or a disk is fast enough, or whether collections are damaged.",
+        subcommands: [CheckPerf.self, CheckDisk.self, CheckCollections.self]
     )
 }
 

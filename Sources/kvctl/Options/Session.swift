@@ -25,6 +25,7 @@ struct Session {
     let output: OutputChoice
     let endpoints: [Endpoint]
     let httpEndpoints: [Endpoint]
+    private let connectionOptions: RESPConnection.Options
 
     init(_ options: GlobalOptions) async throws {
         let environment = ProcessInfo.processInfo.environment
@@ -61,6 +62,29 @@ struct Session {
         configuration.repeatsWrites = false
         configuration.findsLeaders = false
         client = KVClient(configuration)
+        connectionOptions = RESPConnection.Options(
+            connectTimeout: configuration.connectTimeout,
+            requestTimeout: configuration.requestTimeout,
+            credentials: configuration.credentials,
+            tls: configuration.tls
+        )
+    }
+
+    /// Connects to the first node that answers, for a command that selects databases.
+    func connect(requestTimeout: Duration) async throws(ClientError) -> RESPConnection {
+        var (options, reasons) = (connectionOptions, [String]())
+        options.requestTimeout = requestTimeout
+        for endpoint in endpoints {
+            do throws(ClientError) {
+                // Probe with the usual timeout first, because a frozen node accepts connections too.
+                try await RESPConnection.connect(to: endpoint, options: connectionOptions).close()
+                return try await RESPConnection.connect(to: endpoint, options: options)
+            } catch {
+                guard case .cannotConnect(let reason) = error else { throw error }
+                reasons.append(reason)
+            }
+        }
+        throw .cannotConnect(reasons.joined(separator: "; "))
     }
 
     /// The cluster's name and addresses, for messages.

@@ -223,7 +223,7 @@ private enum Script {
         ("config validate FOLDER/right.yaml", ""), ("config validate FOLDER/wrong.yaml", ""),
         ("config validate FOLDER/wrong.yaml -o json", ""), ("config validate FOLDER/none.yaml", ""),
         ("compact", ""), ("compact --shard 1 -o json", ""), ("check disk", ""), ("check disk -o json", ""),
-        ("check perf --prefix=", ""),
+        ("check perf --prefix=", ""), ("check collections", ""), ("check collections -o json", ""),
         ("debug bundle --to FOLDER/bundle.tar --log FOLDER/node.log", ""),
         ("debug bundle --to FOLDER/b.tar -o json", ""),
         ("debug bundle --to FOLDER/c.tar --http-endpoints DOWN --timeout 1s", ""),
@@ -253,7 +253,7 @@ private enum Script {
     static let words: [(prefix: String, answer: String)] = [
         ("GET greeting", "$5\r\nhello\r\n"), ("GET denied", "-NOPERM user 'app' may not read that key\r\n"),
         ("GET", "$-1\r\n"), ("SET lost", ""), ("SET", "+OK\r\n"), ("DEL nothing", ":0\r\n"), ("DEL", ":1\r\n"),
-        ("PING", "+PONG\r\n"),
+        ("PING", "+PONG\r\n"), ("SELECT", "+OK\r\n"), ("SCAN", "*2\r\n$1\r\n0\r\n*0\r\n"),
         ("INCRBY visits", ":42\r\n"), ("INCRBY", "-ERR value is not an integer or out of range\r\n"),
     ]
 

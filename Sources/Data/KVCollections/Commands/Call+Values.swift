@@ -5,6 +5,9 @@ import KVRequests
 
 extension Call {
     func load() throws {
+        if workspace.context.logsRows, arguments[1].elementsEqual(CollectionRepair.repairWord) {
+            return try repairTable()
+        }
         let (key, values) = (arguments[0], arguments.dropFirst(5))
         guard let type = ValueType(name: arguments[1].text), (type == .stream) == (command == .xload),
             let mode = CollectionLoad.Mode(rawValue: arguments[2].text),
@@ -74,6 +77,9 @@ extension Call {
     }
 
     func page() throws {
+        if workspace.context.stopsAtDamage, arguments[1].elementsEqual(CollectionRepair.checkWord) {
+            return try checkTable()
+        }
         guard var cursor = arguments[1].withUnsafeBytes(scanCursor) else {
             throw ServiceError.refused("invalid cursor")
         }
@@ -110,7 +116,9 @@ extension Call {
                     return hasRoom
                 }
             } else {
+                let isFirst = cursor == 0
                 repeat { cursor = try collection.scan(from: cursor, emit) } while cursor != 0 && hasRoom
+                if isFirst, cursor == 0, count != total { try workspace.noteDamage() }
             }
             let numbers = [Int64(total), Int64(cursor)].map(ResultToken.integer)
             return [.array(3)] + numbers + [.array(count * type.valuesPerElement)]

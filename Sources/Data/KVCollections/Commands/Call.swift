@@ -67,7 +67,8 @@ final class Call {
             changes: changes,
             rest: rest,
             workBytes: workspace.workBytes,
-            allowanceUse: workspace.allowance.use
+            allowanceUse: workspace.allowance.use,
+            hasFoundDamage: workspace.hasFoundDamage
         )
     }
 

@@ -19,6 +19,8 @@ package struct Listing: Sendable {
     var isReversed = false
     /// The scan cursor at which the listing of a hash or a set continues.
     var position: UInt64 = 0
+    /// How many elements of a hash or a set the reply's header has promised, and no part has delivered yet.
+    var owedCount = 0
 }
 
 // Commands that work alike on hashes, sets and sorted sets.
@@ -63,9 +65,12 @@ extension Call {
             repeat {
                 listing.position = try collection.scan(from: listing.position, withValues: listing.columns != .members)
                 {
+                    listing.owedCount -= 1
                     try reply($0, listing.columns)
                 }
             } while listing.position != 0 && result.count < partBytes
+            // A client would wait forever for missing elements, and take surplus ones for the next reply.
+            if listing.owedCount < 0 || (listing.position == 0 && listing.owedCount > 0) { try workspace.noteDamage() }
         }
         rest = listing.position != 0 || !listing.ranks.isEmpty ? listing : nil
     }
@@ -75,7 +80,7 @@ extension Call {
         let collection = try read(arguments[0], type)
         let count = collection?.count ?? 0
         reply(columns == .membersAndValues ? .map(count) : type == .set ? .set(count) : .array(count))
-        if let collection { try emit(Listing(key: collection.key, columns: columns), of: collection) }
+        if let collection { try emit(Listing(key: collection.key, columns: columns, owedCount: count), of: collection) }
     }
 
     /// Replies with a range of a list, a sorted set or a stream.

@@ -87,6 +87,12 @@ package struct CommandContext: Sendable {
     package var pageLimits = PageLimits()
     /// Whether the outcome includes keyspace events.
     package var recordsEvents = false
+    /// Whether a command is refused as soon as it meets a damaged hash table.
+    ///
+    /// Never set this for a command that replicas apply, because earlier releases run such a command to its end.
+    package var stopsAtDamage = false
+    /// Whether the log records the changed rows instead of the command.
+    package var logsRows = false
 
     package init(time: UInt64) {
         self.time = time

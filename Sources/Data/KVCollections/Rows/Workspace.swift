@@ -28,6 +28,9 @@ final class Workspace {
     /// The peak total size of the changed pages.
     private(set) var changedBytesPeak = 0
     var allowance: Allowance
+    private(set) var hasFoundDamage = false
+    /// Whether a lookup that finds nothing also checks its bucket; writes skip that check, because most of theirs miss.
+    var checksLookups = false
     private let rows: any CollectionRows
     private var heldBytes = 0
 
@@ -94,6 +97,12 @@ final class Workspace {
     func makeID() -> UInt64 {
         changes.idsUsed += 1
         return context.revision + changes.idsUsed
+    }
+
+    /// Reports that a hash table does not match its members.
+    func noteDamage() throws {
+        hasFoundDamage = true
+        if context.stopsAtDamage { throw ServiceError.damagedCollection }
     }
 
     // MARK: Limits

@@ -1,4 +1,5 @@
 import KVBase
+import KVRequests
 
 // Every change edits one leaf, and then repairs the pages on the way back to the root.
 
@@ -95,7 +96,7 @@ extension CountedTree {
 
     private static func remove(_ element: Bytes, from leaf: inout Page, at offset: Int) throws -> Edit {
         guard let cell = try leaf.cell(at: offset), leaf.key(of: cell).compared(to: element) == 0 else {
-            throw DecodingError.inconsistent("a member that its order lacks")
+            throw ServiceError.damagedCollection
         }
         leaf.remove(cell.range)
         return Edit(growth: -1)

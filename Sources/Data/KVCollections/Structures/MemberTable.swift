@@ -1,4 +1,5 @@
 import KVBase
+import KVRequests
 
 /// A hash table from members to values, in which a lookup reads one page.
 ///
@@ -16,9 +17,11 @@ struct MemberTable {
     /// The size of all cells.
     var byteCount = 0
 
-    private static let positionEnd: UInt64 = 1 << 32
+    static let positionEnd: UInt64 = 1 << 32
     /// The maximum number of buckets that a single change splits or merges.
     private static let stepsMax = 2
+    /// How many members of its bucket a failed lookup checks; in a damaged table, nearly all are misplaced.
+    private static let checkedMembersMax = 3
 
     // MARK: Members
 
@@ -35,7 +38,19 @@ struct MemberTable {
         try space.workspace.spend(member.count + 64)
         let position = position(of: member)
         let page = try page(covering: position, space)
-        return Spot(bucket: bucket(covering: position).lowerBound, page: page, cell: try page.find(member))
+        let (range, cell) = (bucket(covering: position), try page.find(member))
+        if space.workspace.checksLookups, cell == nil, bucketCount > 0 { try checkMembers(of: page, in: range, space) }
+        return Spot(bucket: range.lowerBound, page: page, cell: cell)
+    }
+
+    @inline(never)
+    private func checkMembers(of page: Page, in range: Range<UInt64>, _ space: PageSpace) throws {
+        var checked = 0
+        _ = try page.first { _, member, _ in
+            if !range.contains(position(of: member)) { try space.workspace.noteDamage() }
+            checked += 1
+            return checked == Self.checkedMembersMax
+        }
     }
 
     func value(of member: Bytes, _ space: PageSpace) throws -> Bytes? { try spot(of: member, space).value }
@@ -69,7 +84,7 @@ struct MemberTable {
         if let value { page.replace(range, key: member, value: value) } else { page.remove(range) }
         count += (value == nil ? 0 : 1) - (spot.cell == nil ? 0 : 1)
         byteCount += page.size - size
-        guard count >= 0, byteCount >= 0 else { throw DecodingError.inconsistent("a count that is too low") }
+        guard count >= 0, byteCount >= 0 else { throw ServiceError.damagedCollection }
         guard bucketCount > 0 else {
             packed = page
             return
@@ -85,17 +100,23 @@ struct MemberTable {
         let position = bucketCount == 0 ? 0 : position
         guard position < Self.positionEnd else { return 0 }
         let page = try page(covering: position, space)
+        let range = bucket(covering: position)
         let members = try page.cells().map { (position: self.position(of: page.key(of: $0)), cell: $0) }
-            .filter { $0.position >= position }
             .sorted { ($0.position, $0.cell.start) < ($1.position, $1.cell.start) }
+        for (index, member) in members.enumerated() where bucketCount > 0 {
+            let isRepeated =
+                index > 0 && members[index - 1].position == member.position
+                && page.key(of: members[index - 1].cell).equals(page.key(of: member.cell))
+            if isRepeated || !range.contains(member.position) { try space.workspace.noteDamage() }
+        }
         var stoppedAt = UInt64.max
-        for (position, cell) in members {
+        for (position, cell) in members.drop(while: { $0.position < position }) {
             // After `body` asks to stop, still visit the remaining members with the same position. A cursor is just a
             // position, so the scan could not resume between those members.
             guard position <= stoppedAt else { return position }
             if try !body(page.key(of: cell), page.value(of: cell)) { stoppedAt = position }
         }
-        return bucket(covering: position).upperBound % Self.positionEnd
+        return range.upperBound % Self.positionEnd
     }
 
     /// Tries once to pick a random member, using rejection sampling.
@@ -103,14 +124,18 @@ struct MemberTable {
     /// It picks a random index in a random bucket, and returns nil if there is no such cell. The index range is the
     /// same for all buckets, so every member is equally likely.
     func draw(_ draws: inout Draws, _ space: PageSpace) throws -> (member: Bytes, value: Bytes)? {
-        var (page, places) = (packed, count)
+        var (page, places, number) = (packed, count, UInt64(0))
         if bucketCount > 0 {
-            page = try space.bucket(Self.position(ofIndex: draws.below(bucketCount)))
+            number = Self.position(ofIndex: draws.below(bucketCount))
+            page = try space.bucket(number)
             places = 3 * (count / bucketCount) + 10
         } else {
             try space.workspace.spend(page.size)
         }
-        return try page.cell(index: draws.below(places)).map { (page.key(of: $0), page.value(of: $0)) }
+        guard let cell = try page.cell(index: draws.below(places)) else { return nil }
+        let member = page.key(of: cell)
+        if !bucket(covering: number).contains(position(of: member)) { try space.workspace.noteDamage() }
+        return (member, page.value(of: cell))
     }
 
     // MARK: Buckets
@@ -123,7 +148,7 @@ struct MemberTable {
         }
     }
 
-    private func position(of member: Bytes) -> UInt64 { member.withUnsafeBytes { position(of: $0) } }
+    func position(of member: Bytes) -> UInt64 { member.withUnsafeBytes { position(of: $0) } }
 
     private func position(of member: UnsafeRawBufferPointer) -> UInt64 {
         guard bucketCount > 0 else { return 0 }
@@ -146,7 +171,7 @@ struct MemberTable {
     /// buckets have already been split in this round.
     private var round: Int { 1 << (Int.bitWidth - 1 - bucketCount.leadingZeroBitCount) }
 
-    private func bucket(covering position: UInt64) -> Range<UInt64> {
+    func bucket(covering position: UInt64) -> Range<UInt64> {
         guard bucketCount > 0 else { return 0..<Self.positionEnd }
         let index = Int(Self.position(ofIndex: Int(position))) & (round - 1)
         let width = Self.positionEnd / UInt64(index < bucketCount - round ? 2 * round : round)

@@ -32,8 +32,14 @@ extension StoredCollection {
                 return true
             }
         }
-        var position: UInt64 = 0
-        repeat { position = try scan(from: position, withValues: withValues, body) } while position != 0
+        var (position, remaining) = (UInt64(0), count)
+        repeat {
+            position = try scan(from: position, withValues: withValues) { element in
+                remaining -= 1
+                try body(element)
+            }
+        } while position != 0
+        if remaining != 0 { try space.workspace.noteDamage() }
     }
 
     /// Loads all elements into an array.
@@ -102,7 +108,7 @@ extension StoredCollection {
             seen += 1
             if draws.below(seen) == 0 { found = element }
         }
-        guard let found else { throw DecodingError.inconsistent("too few elements") }
+        guard let found else { throw ServiceError.damagedCollection }
         return found
     }
 
@@ -116,10 +122,16 @@ extension StoredCollection {
             for index in 0..<wanted { all.swapAt(index, index + draws.below(all.count - index)) }
             return Array(all.prefix(wanted))
         }
-        var (drawn, seen): ([Element], Set<HashedBytes>) = ([], [])
+        var (drawn, seen, repeats): ([Element], Set<HashedBytes>, Int) = ([], [], 0)
         while drawn.count < wanted {
             let element = try draw(&draws, withValue: withValues)
-            guard seen.insert(HashedBytes(element.member)).inserted else { continue }
+            guard seen.insert(HashedBytes(element.member)).inserted else {
+                // Two thirds of the elements are never drawn, so this many repeats mean that the count is wrong.
+                repeats += 1
+                if repeats == Self.attemptsMax { try space.workspace.noteDamage() }
+                continue
+            }
+            repeats = 0
             try space.workspace.hold(element.member.count + element.value.count)
             drawn.append(element)
         }

@@ -28,6 +28,14 @@ extension Decision.Failure {
 }
 
 extension ServiceError {
+    package static var damagedCollection: ServiceError {
+        ServiceError(
+            .corruption,
+            "a collection's hash table does not match its members, which a large script could cause in earlier"
+                + " releases; run 'kvctl check collections --repair'"
+        )
+    }
+
     /// The key holds a value of another type than the request needs.
     package static var wrongType: ServiceError {
         ServiceError(.wrongType, "Operation against a key holding the wrong kind of value")

@@ -69,6 +69,8 @@ extension ShardStateMachine {
     /// SAFETY: the request's bytes must live as long as the overlay.
     func trial(_ request: Request, workEnd: Int, _ body: (borrowing Reply) -> Void) throws(ApplyError) -> Bool? {
         allowance.use = .unused
+        // A refused command is not logged. A transaction could be logged whole, so it must run as replicas apply it.
+        stopsAtDamage = request.operation == .collectionRead || request.operation == .collectionWrite
         collections.workBytesMax = workEnd - arena.count
         let before = (staged.revision, staged.chainedHash)
         do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }

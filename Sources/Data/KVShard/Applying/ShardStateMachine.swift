@@ -68,6 +68,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var allowance = Allowance()
     /// The inputs that the running commands had on an overlay, if those inputs differ from the shard's current state.
     var trialInputs = TrialInputs()
+    /// Whether the running command is refused if it meets a damaged collection; only `trial` sets this.
+    var stopsAtDamage = false
     /// The lock row as of the last applied entry; nil until it is first needed.
     var cachedLock: ShardLock?
     /// The lock row that `commit` will write; nil if the entry does not change it.
@@ -362,6 +364,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         }
         if request.operation.isCompound {
             guard var answer = try perform(request) else { return }
+            // No row stores the reply to a plain command, so replicas still agree if this one reports the damage.
+            if answer.isVoidedByDamage, request.operation == .collectionWrite { answer = failed(.damagedCollection) }
             answer.ordinal = command.ordinal
             if wantsReply {
                 if let slots = mark.slots, request.operation.isForWholeShard {

@@ -35,6 +35,7 @@ extension ShardReader {
         if memoryOnly { context.interruptionBytes = Self.homeWorkBytesMax }
         context.heldBytesMax = heldBytesMax
         context.allowance = allowance
+        context.stopsAtDamage = true
         if isInParts { context.partBytes = Self.partBytes }
         let rows = ReadRows(self, context, memoryOnly: memoryOnly)
         do {
@@ -75,6 +76,7 @@ extension ShardReader {
     package func resume(_ listing: Listing, loggedTime: UInt64, _ body: (borrowing Reply) -> Void) throws -> Listing? {
         var context = CommandContext(time: loggedTime)
         context.partBytes = Self.laterPartBytes
+        context.stopsAtDamage = true
         let rows = ReadRows(self, context, memoryOnly: false)
         let outcome = try CollectionEngine.resume(listing, on: rows, context)
         rows.answer(outcome, body)

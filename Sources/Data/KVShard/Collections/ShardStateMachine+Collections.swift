@@ -56,6 +56,7 @@ extension ShardStateMachine {
             guard stage(outcome.changes) else { return failed(Self.entryIsFull(shard)) }
             var answer = StagedReply(outcome: .result)
             answer.value = intoArena(result)
+            answer.isVoidedByDamage = outcome.hasFoundDamage && outcome.changes.isEmpty
             if let row = known[BorrowedKey(key)], isLive(row) {
                 (answer.version, answer.expiresAt, answer.type) = (row.version, row.expiresAt, row.kind.type)
             }
@@ -68,6 +69,7 @@ extension ShardStateMachine {
         (context.revision, context.revisionOrigin) = (trialRevision, trialInputs.revisionOrigin)
         context.secret = trialInputs.secret ?? mark.chainedHash
         context.allowance = allowance
+        context.stopsAtDamage = stopsAtDamage
         context.recordsEvents = demand.contains(.changes)
         let workBytesMax =
             collections.workBytesMax ?? (isOnWorker ? .max : CollectionStage.homeWorkBytesMax(commands.count))

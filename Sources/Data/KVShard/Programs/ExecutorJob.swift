@@ -82,8 +82,8 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             guard let inner = try? Request(bytes, from: .logged) else { return body(.failed(Self.undecodable)) }
             if case .transaction(let requests) = inner.body { return transact(requests, body) }
             // A single-key command needs no multi-slot handling. It was wrapped in an `.across` request only because it
-            // is too long for one log entry.
-            if case .collection(let long) = inner.body, long.command.keyLayout == .first {
+            // is too long for one log entry. A repair is the exception, because only its rows may be logged.
+            if case .collection(let long) = inner.body, long.command.keyLayout == .first, !long.isRepair {
                 return perform(inner, bytes, body)
             }
             inLoggedTime(bytes, of: request.slot, isTransaction: false, body) { bytes, body in

@@ -58,7 +58,7 @@ extension GroupTrial: CollectionRows {
         context.wallTime = context.time
         context.interruptionBytes = workBytesLeft
         context.heldBytesMax = max(limits.working.bytesMax, 2 * limits.bytesMax)
-        context.recordsEvents = true
+        (context.recordsEvents, context.stopsAtDamage, context.logsRows) = (true, true, true)
         context.allowance = Allowance(bytes: limits.bytesMax)
         return context
     }

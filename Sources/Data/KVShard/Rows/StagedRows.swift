@@ -36,6 +36,8 @@ struct StagedReply {
     var fault = -1
     /// Whether the row was written or removed.
     var changed = false
+    /// Whether the command met a damaged collection, and changed nothing.
+    var isVoidedByDamage = false
 
     init(outcome: Reply.Outcome) { self.outcome = outcome }
 }

@@ -74,9 +74,21 @@ struct CollectionCommands: CommandHandlers {
         }
         if let spannedSlots {
             session.destination.spanSlots(spannedSlots)
+        } else if command == .spop, mayEmptyDamagedSet(arguments) {
+            session.destination.spanSlots([Slot(key: arguments[1])])
         } else if !session.destination.sendLastIfLong(), !command.isWrite, !command.isQuick {
             session.destination.allowLongReply(tag)
         }
+    }
+
+    /// Whether an SPOP should first be tried in the leader executor, which refuses it on a damaged set.
+    ///
+    /// Once logged, an SPOP of all members deletes the set, including the members that it could not find. Only a
+    /// cluster with large writes can have damaged sets, and such a set has grown beyond a packed one.
+    private func mayEmptyDamagedSet(_ arguments: Arguments) -> Bool {
+        arguments.count == 3 && !session.destination.isCapturing
+            && ((try? arguments.integer(2)) ?? 0) >= CollectionLimits.packedElementsMax
+            && service.featureLevel >= FeatureLevel.largeWrites
     }
 
     /// Throws if an argument or a key is too long; returns the keys' slots if the command may use more than one.

@@ -6,18 +6,34 @@ extension ByteBuffer {
     /// Converts the encoded result of a collection command, or one part of a long result, to RESP.
     mutating func writeResult(
         _ tokens: UnsafeRawBufferPointer,
+        hasMore: Bool,
         as shape: ReplyShape,
         isRESP3: Bool,
         now: @Sendable () -> UInt64
     ) {
         let start = writerIndex
         var reader = ByteReader(tokens)
+        // How many strings a flat listing still owes; nil for any other result.
+        var owedCount: Int?
         do throws(DecodingError) {
-            while !reader.isAtEnd { write(try reader.readToken(), as: shape, isRESP3: isRESP3, now: now) }
+            while !reader.isAtEnd {
+                let (isFirst, token) = (reader.offset == 0, try reader.readToken())
+                switch token {
+                case .bytes: owedCount? -= 1
+                case .array(let count), .set(let count): owedCount = isFirst ? count : nil
+                case .map(let count): owedCount = isFirst ? 2 * count : nil
+                default: owedCount = nil
+                }
+                write(token, as: shape, isRESP3: isRESP3, now: now)
+            }
         } catch {
             moveWriterIndex(to: start)
-            writeError("ERR internal: the reply of a collection cannot be read")
+            return writeError("ERR internal: the reply of a collection cannot be read")
         }
+        // A logged transaction lists a damaged collection as earlier releases did, with a count that is wrong.
+        guard let owedCount, owedCount != 0, !hasMore else { return }
+        moveWriterIndex(to: start)
+        writeError(ServiceError.damagedCollection.respLine)
     }
 
     private mutating func write(_ token: ResultToken, as shape: ReplyShape, isRESP3: Bool, now: @Sendable () -> UInt64)

@@ -23,7 +23,10 @@ extension ByteBuffer {
             let isCollection = shape == .references && reply.error?.code == .wrongType
             return isCollection ? writeNumber(1) : writeError(reply.errorLine)
         }
-        if reply.outcome == .result { return writeResult(reply.value ?? .empty, as: shape, isRESP3: isRESP3, now: now) }
+        if reply.outcome == .result {
+            let hasMore = reply.integer != 0
+            return writeResult(reply.value ?? .empty, hasMore: hasMore, as: shape, isRESP3: isRESP3, now: now)
+        }
         switch shape {
         case .ok:
             if reply.outcome == .conditionFailed { writeNull(isRESP3: isRESP3) } else { writeStaticString("+OK\r\n") }

@@ -127,9 +127,9 @@ package struct RDBExport {
             case .stream: try writer.add(key, stream: StreamContents(contents))
             case .string: preconditionFailure("a string is not a collection")
             }
-        } catch  where error is DecodingError || error is InconsistentSource {
+        } catch  where error is DecodingError || error is InconsistentSource || error is ServiceError {
             let name = "the \(value.kind.type.name) '\(ByteText.escaped(key.name))' in database \(key.database)"
-            throw BackupError(.damage, "\(name) is damaged: \(error)")
+            throw BackupError(.damage, "\(name) is damaged: \((error as? ServiceError)?.message ?? "\(error)")")
         }
     }
 
