@@ -23,7 +23,7 @@ final class WriteSessions: Sendable {
     static let lifeMilliseconds = 600_000
     /// The age at which the client stops using a session for new writes.
     ///
-    /// Each shard expires sessions independently, so even a busy session may expire in a shard that it has not used.
+    /// Earlier releases let even a busy session expire in a shard that it has not used.
     /// Stopping at half of the lifetime leaves time for retries.
     static let ageMax = Duration.milliseconds(lifeMilliseconds / 2)
     /// The maximum number of unanswered writes in one session.

@@ -1,11 +1,14 @@
 import KVBase
 import KVReplication
 import KVRequests
+import KVShard
 
 /// The replicas on this node, by group.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class HostedGroups: @unchecked Sendable {
+    /// The sessions that the replicas have used.
+    let sessionActivity = SessionActivity()
     /// The ids of the replicas in `sorted`.
     private var ids: [GroupID] = []
     private var shardMachines: [GroupID: ShardGroupMachine] = [:]
@@ -56,6 +59,7 @@ final class HostedGroups: @unchecked Sendable {
 
     func add(_ replica: GroupReplica, machine: any GroupStateMachine) {
         shardMachines[replica.id] = machine as? ShardGroupMachine
+        shardMachines[replica.id]?.reportSessions(to: sessionActivity)
         let position = position(of: replica.id)
         ids.insert(replica.id, at: position)
         sorted.insert(replica, at: position)

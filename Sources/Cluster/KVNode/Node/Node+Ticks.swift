@@ -43,7 +43,9 @@ extension Node {
             snapshots.transferCount == 0,
             !groups.mayHaveMovingShards
         else { return 1 }
-        return replicas.reduce(sleepWatch.ticksUntilDue) { min($0, $1.ticksUntilDue) }
+        let renewalTicks = sessionKeeper.timeUntilDue(at: clock.monotonicNanoseconds) / settings.group.tickNanoseconds
+        let ticks = min(sleepWatch.ticksUntilDue, max(1, Int(clamping: renewalTicks)))
+        return replicas.reduce(ticks) { min($0, $1.ticksUntilDue) }
     }
 
     /// The interval at which periodic maintenance also visits the sleeping replicas, in ticks.
@@ -76,6 +78,7 @@ extension Node {
             )
             coordinator.tick(now: now)
             lockResolver.tick(now: now)
+            sessionKeeper.tick(now: now)
             takeovers.tickRecoveries(now: now)
             readinessWatch.followReadiness(now)
         }

@@ -105,6 +105,7 @@ package final class Node: @unchecked Sendable {
     let timeline: TimelineKeeper
     let sentinel: SentinelRunner
     let keyspaces: Keyspaces
+    let sessionKeeper: SessionKeeper
 
     init(settings: NodeSettings, environment: NodeEnvironment, log: Logger, parts: NodeParts) {
         (self.settings, self.environment, self.log) = (settings, environment, log)
@@ -371,6 +372,7 @@ package final class Node: @unchecked Sendable {
         timeline = TimelineKeeper(context, lifecycle, services, facts)
         sentinel = SentinelRunner(context, controller, lifecycle, cluster, calls, leaders, contactWatch, readinessWatch)
         keyspaces = Keyspaces(context, router, services)
+        sessionKeeper = SessionKeeper(context, groups, cluster, router)
 
         calls.handler = { [weak self] in try self?.handle($0, $1, from: $2, reply: $3) }
         replicaKeeper.observer = self

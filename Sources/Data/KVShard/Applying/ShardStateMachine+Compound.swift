@@ -314,6 +314,12 @@ extension ShardStateMachine {
                 )
             )
         }
+        sessionActivity?.noteUse(
+            of: stamp.session,
+            in: shard,
+            lifeMilliseconds: session.lifeMilliseconds,
+            idleMilliseconds: time - min(time, session.lastUsed)
+        )
         if session.hasResult(stamp.sequence) {
             var answer = try replay(stamp)
             if request.operation == .transaction, !request.flags.contains(.allOrNothing), answer?.outcome == .done {
@@ -401,6 +407,7 @@ extension ShardStateMachine {
         guard var record = try self.session(in: row), !record.isExpired(at: staged.loggedTime) else {
             return StagedReply(outcome: .absent)
         }
+        sessionActivity?.noteRenewal(of: session, in: shard)
         record.lastUsed = max(record.lastUsed, staged.loggedTime)
         return write(key, record.encoded) ? StagedReply(outcome: .done) : failed(Self.entryIsFull(shard))
     }
@@ -410,6 +417,7 @@ extension ShardStateMachine {
         let key = RecordRows.session(session)
         guard let row = try record(key), missing.isEmpty else { return nil }
         guard let record = try self.session(in: row) else { return StagedReply(outcome: .absent) }
+        sessionActivity?.noteRenewal(of: session, in: shard)
         let before = savepoint()
         let isWritten =
             write(key, nil) && record.results.allSatisfy { write(RecordRows.result(session, $0.sequence), nil) }

@@ -64,6 +64,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var collections = CollectionStage()
     package internal(set) var etcd: ShardEtcd?
     package var longPages = LongPages()
+    /// Learns which sessions must be renewed in the other shards; nil in the offline tools.
+    package var sessionActivity: SessionActivity?
     /// The raised size limits for the commands that are currently running.
     var allowance = Allowance()
     /// The inputs that the running commands had on an overlay, if those inputs differ from the shard's current state.
@@ -119,17 +121,20 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         package let mark: TabletMark
         let plantedBugs: PlantedBugs
         var revisionOrigin: UInt64 = 0
+        var sessionActivity: SessionActivity?
     }
 
     /// The current state from which a worker can create an overlay.
     ///
     /// Read this property only on the home scheduler.
-    package var seed: Seed { Seed(shard: shard, store: store, mark: mark, plantedBugs: plantedBugs) }
+    package var seed: Seed {
+        Seed(shard: shard, store: store, mark: mark, plantedBugs: plantedBugs, sessionActivity: sessionActivity)
+    }
 
     /// Creates an overlay from `seed`; this initializer can be called on any thread.
     init(overlaying seed: Seed) {
         (shard, store, mark, staged) = (seed.shard, seed.store, seed.mark, seed.mark)
-        (plantedBugs, isOnWorker) = (seed.plantedBugs, true)
+        (plantedBugs, sessionActivity, isOnWorker) = (seed.plantedBugs, seed.sessionActivity, true)
         trialInputs.revisionOrigin = seed.revisionOrigin
     }
 

@@ -18,6 +18,7 @@ package final class ShardGroupMachine: GroupStateMachine {
     private let readers: any WorkerPool
     private let home: any Scheduler
     private var plantedBugs: PlantedBugs = []
+    private var sessionActivity: SessionActivity?
     /// The outcome of `applyAhead`, which the next `apply` returns.
     private var ahead: (index: LogIndex, outcome: Result<EntryApplier<Tablet>.Progress, ApplyError>)?
 
@@ -53,6 +54,13 @@ package final class ShardGroupMachine: GroupStateMachine {
         let localClock = applier.localClock
         applier = Self.applier(over: tablets)
         plant(plantedBugs, localClock: localClock)
+        reportSessions(to: sessionActivity)
+    }
+
+    /// Makes the shards report the sessions that they use.
+    package func reportSessions(to activity: SessionActivity?) {
+        sessionActivity = activity
+        for machine in applier.shards { machine.sessionActivity = activity }
     }
 
     private static func dropSessions(of tablet: Tablet) {
@@ -79,7 +87,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         }
         if plantedBugs.contains(.splitLosesSessions) { Self.dropSessions(of: arrived.tablet) }
         let machine = Self.machine(over: arrived)
-        machine.plantedBugs = plantedBugs
+        (machine.plantedBugs, machine.sessionActivity) = (plantedBugs, sessionActivity)
         applier.take(machine)
         activeTablets = tablets
     }
