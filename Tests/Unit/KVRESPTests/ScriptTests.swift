@@ -258,6 +258,12 @@ private final class Nobody: ReplySink {
         #expect(harness.service.counts.requests == before + 1)
     }
 
+    @Test func `a script that has never written needs no log entry`() throws {
+        let harness = try RESPHarness()
+        #expect(try eval(harness, "return redis.call('GET', KEYS[1])", ["n"]) == "$-1\r\n")
+        #expect(harness.service.writeCount == 0)
+    }
+
     @Test func `below level 5 a script costs a read and a write`() throws {
         let harness = try RESPHarness()
         harness.service.featureLevel = FeatureLevel.collections

@@ -11,12 +11,12 @@ import Testing
 
     private func start(
         _ keys: [[UInt8]],
-        neededLeader: Bool = false,
+        _ history: ScriptPlacement.History = .init(),
         isUpgraded: Bool = true,
         prefersHere: Bool = false
     ) -> ScriptPlacement.Place {
         var placement = ScriptPlacement(keys: keys)
-        return placement.start(neededLeader: neededLeader, isUpgraded: isUpgraded, prefersHere: prefersHere)
+        return placement.start(history, isUpgraded: isUpgraded, prefersHere: prefersHere)
     }
 
     private func steps(
@@ -29,25 +29,31 @@ import Testing
         return ends.map { placement.step(after: $0, hasGuessed: hasGuessed, isUpgraded: isUpgraded) }
     }
 
-    @Test func `a script with keys starts at the leader`() {
+    @Test func `a script starts here only with up to 1024 keys of one slot`() {
         #expect(start([]) == .hereWithoutKeys)
-        #expect(start([key]) == .leader(key))
+        #expect(start(Array(repeating: key, count: 1_024)) == .here(Slot(key: key)))
+        #expect(start(Array(repeating: key, count: 1_025)) == .leader(key))
+        #expect(start([key, other]) == .leader(key))
     }
 
-    @Test func `below level 5 a script starts here, with up to 1024 keys of one slot`() {
-        #expect(start(Array(repeating: key, count: 1_024), isUpgraded: false) == .here(Slot(key: key)))
-        #expect(start([key], neededLeader: true, isUpgraded: false) == .here(Slot(key: key)))
-        #expect(start(Array(repeating: key, count: 1_025), isUpgraded: false) == .leader(key))
-        #expect(start([key, other], isUpgraded: false) == .leader(key))
+    @Test func `a script that moved before starts at a leader that accepts scripts`() {
+        #expect(start([key], .init(neededLeader: true), prefersHere: true) == .leader(key))
+        #expect(start([key], .init(neededLeader: true), isUpgraded: false) == .here(Slot(key: key)))
+        #expect(start([key], .init(preferredLeader: true)) == .leader(key))
+        #expect(start([key], .init(preferredLeader: true), isUpgraded: false) == .here(Slot(key: key)))
+        #expect(start([key], .init(preferredLeader: true), prefersHere: true) == .here(Slot(key: key)))
     }
 
-    @Test func `a script that may have to be killed starts here, unless it is known to need the leader`() {
-        #expect(start([key], prefersHere: true) == .here(Slot(key: key)))
-        #expect(start([key], neededLeader: true, prefersHere: true) == .leader(key))
+    @Test(arguments: [true, false], [true, false])
+    func `a script that writes moves to the leader, unless it has to commit here`(isUpgraded: Bool, prefersHere: Bool) {
+        var placement = ScriptPlacement(keys: [key])
+        _ = placement.start(.init(), isUpgraded: isUpgraded, prefersHere: prefersHere)
+        let moves = [0, 1].map { placement.move(forChangedBytes: $0) != nil }
+        #expect(moves == [false, isUpgraded && !prefersHere])
     }
 
     @Test func `a long script gets the thread once, and not after a guess`() {
-        let move = ScriptPlacement.Step.move(.init(key: key, isLong: true))
+        let move = ScriptPlacement.Step.move(.init(key: key, isPreference: true))
         #expect(steps([key], after: tooLong, tooLong) == [.runOnThread, move])
         #expect(steps([key], after: tooLong, hasGuessed: true) == [move])
     }
@@ -59,8 +65,8 @@ import Testing
     }
 
     @Test func `the first named key chooses the leader, or else the key that was needed`() {
-        #expect(steps([key], after: .interrupted(.needsLeader(other))) == [.move(.init(key: key, isLong: false))])
-        #expect(steps([], after: .interrupted(.needsLeader(other))) == [.move(.init(key: other, isLong: false))])
+        #expect(steps([key], after: .interrupted(.needsLeader(other))) == [.move(.init(key: key, isPreference: false))])
+        #expect(steps([], after: .interrupted(.needsLeader(other))) == [.move(.init(key: other, isPreference: false))])
     }
 
     @Test func `an answer without room waits if the script can be repeated`() {
@@ -75,13 +81,13 @@ import Testing
     @Test func `a collection moves a script to the leader only once`() {
         var placement = ScriptPlacement(keys: [key])
         let moves = [ServiceError(.timeout, ""), .wrongType, .wrongType].map { placement.move(after: $0) }
-        #expect(moves == [nil, .init(key: key, isLong: false), nil])
+        #expect(moves == [nil, .init(key: key, isPreference: false), nil])
     }
 
     @Test func `changes that exceed a transaction move to the leader`() {
         var placement = ScriptPlacement(keys: [key])
         let moves = [0, 1].map { placement.move(forChangedBytes: Limits.valueBytesMax + $0) }
-        #expect(moves == [nil, .init(key: key, isLong: true)])
+        #expect(moves == [nil, .init(key: key, isPreference: true)])
     }
 
     @Test func `a script fails at its thousandth conflict`() {

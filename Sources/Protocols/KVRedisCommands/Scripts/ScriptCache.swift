@@ -16,6 +16,8 @@ final class CachedScript: Sendable {
     ///
     /// If so, later runs go directly to the leader.
     let needsLeader = Atomic(false)
+    /// Whether this script has ever been moved to the leader because it wrote, or did too much work.
+    let prefersLeader = Atomic(false)
     /// The expected size of the script's next answer, estimated from recent answers.
     let answerBytes = Atomic(0)
 

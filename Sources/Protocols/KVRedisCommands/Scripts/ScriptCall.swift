@@ -10,7 +10,7 @@ import Synchronization
 
 /// One running EVAL or FCALL; it carries out the decisions of `ScriptPlacement`.
 ///
-/// A script with keys is normally sent to the leader (`ScriptRunner`). A script that runs at this node takes three steps:
+/// A script that writes is normally sent to the leader (`ScriptRunner`). A script that runs at this node takes three steps:
 ///
 /// 1. The named keys are read from one snapshot. Other keys of their slot are assumed to be absent.
 /// 2. The script runs on that copy: `redis.call` changes a `KeyView`, and nothing is sent.
@@ -58,15 +58,18 @@ final class ScriptCall: @unchecked Sendable {
     }
 
     func begin() {
-        let neededLeader = order.script.needsLeader.load(ordering: .relaxed)
+        let history = ScriptPlacement.History(
+            neededLeader: order.script.needsLeader.load(ordering: .relaxed),
+            preferredLeader: order.script.prefersLeader.load(ordering: .relaxed)
+        )
         let prefersHere = busy.threshold != nil || session.tracking.tracker?.options.skipsOwnWrites == true
-        start(at: placement.start(neededLeader: neededLeader, isUpgraded: isUpgraded, prefersHere: prefersHere))
+        start(at: placement.start(history, isUpgraded: isUpgraded, prefersHere: prefersHere))
     }
 
     private func start(at place: ScriptPlacement.Place) {
         switch place {
         case .hereWithoutKeys: run(emptyView())
-        case .here(let slot): enterGate(of: slot)
+        case .here(let slot): if placement.writesHere { enterGate(of: slot) } else { read(Array(Set(keys))) }
         case .leader(let key): sendToLeader(of: key)
         }
     }
@@ -184,7 +187,7 @@ final class ScriptCall: @unchecked Sendable {
             leaveGate()
             reserve(answer.count) { [self] in start(at: place) }
         case .readAgain: read(host.keys.keys)
-        case .runOnThread: if !runOnThread(view) { moveToLeader(placement.moveForLength()) }
+        case .runOnThread: if !runOnThread(view) { moveToLeader(placement.moveByPreference()) }
         case .move(let move): moveToLeader(move)
         case .fail(let line): fail(line)
         case .failAtLimit(let line):
@@ -285,14 +288,19 @@ final class ScriptCall: @unchecked Sendable {
     private func moveToLeader(_ move: ScriptPlacement.Move) {
         session.tracking.distrustOwnWrites()
         tally = CallTally()
-        if !move.isLong { order.script.needsLeader.store(true, ordering: .relaxed) }
+        if move.isPreference {
+            order.script.prefersLeader.store(true, ordering: .relaxed)
+        } else {
+            order.script.needsLeader.store(true, ordering: .relaxed)
+        }
         leaveGate()
-        sendToLeader(of: move.key)
+        // This is probably the script's first call, so the leader lacks its source.
+        sendToLeader(of: move.key, withSource: move.isPreference)
     }
 
     /// Sends the script to the leader of a key's group, or to the coordinator.
     ///
-    /// The first attempt omits the script's source code.
+    /// If the leader lacks the script's source code, the script is sent again with it.
     private func sendToLeader(of key: [UInt8], withSource hasSource: Bool = false) {
         let offer = room.offer()
         if let bytes = room.shortfall(of: offer) {

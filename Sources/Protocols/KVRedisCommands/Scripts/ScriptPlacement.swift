@@ -4,8 +4,8 @@ import KVService
 
 /// Decides where one call of a script runs: on the client's event loop, on the long-script thread, or at the leader.
 ///
-/// A script with keys goes to the leader. It starts at the client's node only if the leader may not accept scripts, or if
-/// SCRIPT KILL or NOLOOP depends on that.
+/// A script that writes goes to the leader. It commits at the client's node only if the leader may not accept scripts, or
+/// if SCRIPT KILL or NOLOOP depends on that.
 ///
 /// A script can move to a later place in that list, but never back. This type does no I/O; `ScriptCall` carries out its
 /// decisions. The parameter `isUpgraded` says whether the leader is known to accept scripts.
@@ -16,6 +16,12 @@ struct ScriptPlacement {
     static let keysMax = 1_024
     /// How often a script is sent again while its leader has not yet learned of a higher feature level.
     static let upgradeTriesMax = 100
+
+    /// Why earlier calls of the same script moved to the leader.
+    struct History {
+        var neededLeader = false
+        var preferredLeader = false
+    }
 
     enum Place: Equatable {
         case hereWithoutKeys
@@ -38,8 +44,8 @@ struct ScriptPlacement {
     /// A decision to run the script on the leader of the group that owns `key`.
     struct Move: Equatable {
         let key: [UInt8]
-        /// True if the script moves because it does too much work; false if it moves because of the keys that it uses.
-        let isLong: Bool
+        /// True if the script moves because it writes or does much work; false if it moves because of its keys.
+        let isPreference: Bool
     }
 
     enum Step: Equatable {
@@ -48,7 +54,7 @@ struct ScriptPlacement {
         case waitForRoom(then: Place)
         /// Read all keys that the script accessed, and then run the script again.
         case readAgain
-        /// Run the script again on the long-script thread; if that thread is not available, call `moveForLength`.
+        /// Run the script again on the long-script thread; if that thread is not available, call `moveByPreference`.
         case runOnThread
         case move(Move)
         case fail(String)
@@ -62,6 +68,8 @@ struct ScriptPlacement {
     private var isAtLeader = false
     private var lastMove: Move?
     private var upgradeTries = 0
+    /// Whether a run at this node may commit writes.
+    private(set) var writesHere = true
 
     /// The feature level that the script has turned out to need; 0 if any level will do.
     var featureLevel: UInt8 { upgradeTries > 0 ? ScriptUpgrade.level : 0 }
@@ -70,15 +78,13 @@ struct ScriptPlacement {
 
     /// Chooses where the script runs first.
     ///
-    /// - Parameters:
-    ///   - neededLeader: whether an earlier call of the script moved to the leader because of its keys.
-    ///   - isUpgraded: whether the leader is known to accept scripts.
-    ///   - prefersHere: whether the long-script thread is enabled, or the client tracks keys with NOLOOP.
-    mutating func start(neededLeader: Bool, isUpgraded: Bool, prefersHere: Bool) -> Place {
+    /// Set `prefersHere` if the long-script thread is enabled, or if the client tracks keys with NOLOOP.
+    mutating func start(_ history: History, isUpgraded: Bool, prefersHere: Bool) -> Place {
         guard let first = keys.first else { return .hereWithoutKeys }
         let slot = Slot(key: first)
-        let prefersLeader = isUpgraded && (neededLeader || !prefersHere)
-        isAtLeader = prefersLeader || keys.count > Self.keysMax || keys.contains { Slot(key: $0) != slot }
+        writesHere = prefersHere || !isUpgraded
+        let wouldMove = isUpgraded && history.neededLeader || history.preferredLeader && !writesHere
+        isAtLeader = wouldMove || keys.count > Self.keysMax || keys.contains { Slot(key: $0) != slot }
         return isAtLeader ? .leader(first) : .here(slot)
     }
 
@@ -95,11 +101,11 @@ struct ScriptPlacement {
             // waiting for the memory that is reserved for its own answer.
             isAtLeader = true
             return .waitForRoom(then: .leader(first))
-        case .interrupted(.needsLeader(let key)): return .move(move(to: keys.first ?? key, isLong: false))
+        case .interrupted(.needsLeader(let key)): return .move(move(to: keys.first ?? key, isPreference: false))
         case .interrupted(.crossSlot): return .fail(RESPError.crossSlot.text)
         case .interrupted(.undone(let error)): return .fail(error.respLine)
         case .exhausted(_, mayRunLonger: true):
-            if hasGuessed || hasHadThread { return .move(moveForLength()) }
+            if hasGuessed || hasHadThread { return .move(moveByPreference()) }
             hasHadThread = true
             return .runOnThread
         // If the run assumed that a key was absent, that may have caused the failure. Read the keys and retry.
@@ -110,22 +116,22 @@ struct ScriptPlacement {
 
     /// Decides whether a failed request moves the script to the leader; nil if the script should fail instead.
     mutating func move(after error: ServiceError) -> Move? {
-        if error == GatheringSink.overflow { return moveForLength() }
+        if error == GatheringSink.overflow { return moveByPreference() }
         if error == ScriptUpgrade.refusal, upgradeTries < Self.upgradeTriesMax {
             upgradeTries += 1
-            return lastMove ?? move(to: keys.first ?? [], isLong: false)
+            return lastMove ?? move(to: keys.first ?? [], isPreference: false)
         }
         // A script that uses collections can run only on the leader.
         guard error.code == .wrongType, !isAtLeader, let first = keys.first else { return nil }
-        return move(to: first, isLong: false)
+        return move(to: first, isPreference: false)
     }
 
-    /// Decides to move the script to the leader if its writes are too large for one transaction.
-    ///
-    /// Returns nil if the writes fit.
-    mutating func move(forChangedBytes count: Int) -> Move? { count > Limits.valueBytesMax ? moveForLength() : nil }
+    /// Decides to move a script that has written; nil if it may commit here, and its writes fit into one transaction.
+    mutating func move(forChangedBytes count: Int) -> Move? {
+        count > (writesHere ? Limits.valueBytesMax : 0) ? moveByPreference() : nil
+    }
 
-    mutating func moveForLength() -> Move { move(to: keys.first ?? [], isLong: true) }
+    mutating func moveByPreference() -> Move { move(to: keys.first ?? [], isPreference: true) }
 
     /// Counts a commit conflict.
     ///
@@ -136,9 +142,9 @@ struct ScriptPlacement {
         return "TRYAGAIN the script's keys changed \(conflicts) times while it ran; nothing was done"
     }
 
-    private mutating func move(to key: [UInt8], isLong: Bool) -> Move {
+    private mutating func move(to key: [UInt8], isPreference: Bool) -> Move {
         isAtLeader = true
-        let move = Move(key: key, isLong: isLong)
+        let move = Move(key: key, isPreference: isPreference)
         lastMove = move
         return move
     }
