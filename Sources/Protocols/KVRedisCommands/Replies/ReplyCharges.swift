@@ -37,7 +37,8 @@ final class ReplyCharges: Sendable {
         return state.withLock { state in
             if state.isClosed { return .gone }
             if unread > (isTight ? 0 : shareBytes) { return .later }
-            if tag >> 20 <= head { return state.lowestTag >> 20 <= head ? .blocked : .ready }
+            // Later replies cannot be sent before this one, so their memory also stays reserved until it arrives.
+            if tag >> 20 <= head { return state.charges.isEmpty ? .ready : .blocked }
             let fits = isTight ? state.bytes + bytes <= Self.aheadBytesMin : state.bytes + unread < shareBytes
             return fits ? .ready : .later
         }
