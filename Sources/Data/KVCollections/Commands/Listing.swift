@@ -174,7 +174,11 @@ extension Call {
         }
         guard let collection = try read(arguments[0], type) else { return reply(.array(0)) }
         // Each element takes at least two bytes.
-        guard -wanted <= CollectionLimits.replyBytesMax / 2 else { throw ServiceError.repliesTooMuch }
+        guard -wanted <= CollectionLimits.replyBytesMax / 2 else {
+            // This tells the leader executor to refuse the whole transaction or script.
+            if workspace.allowance.isGranted { workspace.allowance.use = .exceeded }
+            throw ServiceError.repliesTooMuch
+        }
         func emit(_ element: Element) throws {
             if hasPairs, type == .hash { reply(.pair) }
             try reply(element, !hasPairs ? .members : type == .hash ? .membersAndValues : .scores)
