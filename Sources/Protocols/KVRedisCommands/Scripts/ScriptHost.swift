@@ -30,6 +30,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     /// Collects the side effects that only operators see; if this is nil, they happen immediately.
     var traces: ScriptTraces?
     private(set) var isOutOfTime = false
+    /// Whether the result, or the reply of a command, has exceeded the size limit.
+    private(set) var hasLongReply = false
     private let watched: WatchedScript?
     private let order: ScriptOrder
     /// A session that is used only to translate commands into requests, and replies into RESP; it sends nothing.
@@ -85,7 +87,9 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         case .failed(let error, let line):
             tally.passOnError(error.utf8)
             return .failure(error + place(line))
-        case .exceeded(.reply, _): return endAtLongReply ?? .failure(longReplyLine)
+        case .exceeded(.reply, _):
+            hasLongReply = true
+            return endAtLongReply ?? .failure(longReplyLine)
         case .exceeded(let resource, let line):
             isOutOfTime = resource == .time
             return exhausted(resource, resource.limit(in: limits), line)
@@ -251,6 +255,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
                 try keys.serve(UnsafeRawBufferPointer(rebasing: bytes[range]), tag: UInt64(tag), &replies)
                 // Limit the reply's size, because even a short command can ask for the same long value many times.
                 guard replies.count <= limits.replyBytesMax else {
+                    hasLongReply = true
                     earlyEnd = endAtLongReply
                     throw RESPError.line(longReplyLine)
                 }

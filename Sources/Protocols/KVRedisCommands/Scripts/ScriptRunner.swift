@@ -95,6 +95,9 @@ final class ScriptRunner: ProgramRunner {
                 }
             }
             return outcome
+        case .failure(let line) where host.hasLongReply:
+            // At a size limit, a transaction that holds the script must change nothing either.
+            keys.failRequest(with: ServiceError(.tooLarge, String(line.trimmingPrefix("ERR "))))
         case .exhausted: host.traces?.isOverrun = true
         default: break
         }
