@@ -146,7 +146,11 @@ struct SessionCommands: CommandHandlers {
             throw .crossSlot
         }
         if part.requests == 1 {
-            let tag = part.detail.map { expect(part.shape, .write, $0) } ?? expect(part.shape, .write)
+            // The replies of MSET and DEL are put together from parts, even if there is only one.
+            let tag =
+                part.shape == .allOK || part.shape == .sum
+                ? expect(parts: 1, part.shape, .write)
+                : part.detail.map { expect(part.shape, .write, $0) } ?? expect(part.shape, .write)
             return batch.putLastInSession(stamp, tag: tag)
         }
         let slot = batch.items[first].slot
