@@ -111,6 +111,8 @@ package struct RESPSettings: Sendable {
     package var processUsage: (@Sendable () -> ProcessUsage)?
     /// The wall clock, in milliseconds since 1970.
     package var now: @Sendable () -> UInt64
+    /// The source of random seeds and ids, which the simulator replaces.
+    package var random: @Sendable () -> UInt64 = { .random(in: .min ... .max) }
     /// The node's administrative state, such as pauses and monitors.
     ///
     /// This is a reference, so all listeners that are created from copies of these settings share the same state.

@@ -76,7 +76,7 @@ struct Blocking: CommandHandlers {
     ) {
         if session.reader.inputHasEnded { interrupt(Self.inputEndedLine) }
         guard !state.isInterrupted else { return endBlocking(sequence, .success(nil), write) }
-        var claim = state.claim ?? ClaimStamp(client: .random(in: .min ... .max), sequence: 0)
+        var claim = state.claim ?? ClaimStamp(client: shared.settings.random(), sequence: 0)
         claim.sequence += ClaimStamp.attemptsMax
         state.claim = claim
         var request = BlockingRequest(

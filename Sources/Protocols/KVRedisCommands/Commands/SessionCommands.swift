@@ -69,7 +69,7 @@ struct SessionCommands: CommandHandlers {
             life = asked
         }
         // The id must fit Redis's signed integers, and 0 means no session.
-        let id = UInt64.random(in: 1...UInt64(Int64.max))
+        let id = max(1, shared.settings.random() >> 1)
         let sequence = expectCustom()
         let answer: @Sendable (Result<Bool, ServiceError>) -> Void = { result in
             switch result {

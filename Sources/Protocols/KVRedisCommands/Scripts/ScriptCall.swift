@@ -26,7 +26,7 @@ final class ScriptCall: @unchecked Sendable {
     private let order: ScriptOrder
     private let session: RedisSession
     /// The random seed, which all retries share so that a script generates the same random key names each time.
-    private lazy var seed = UInt64.random(in: .min ... .max)
+    private lazy var seed = session.shared.settings.random()
     private let sequence: UInt64
     /// The script's KEYS, with the database's prefix.
     private let keys: [[UInt8]]

@@ -20,11 +20,12 @@ final class ScriptRunner: ProgramRunner {
     /// A pool of idle sessions, which grows to the largest number of scripts that have run concurrently.
     private let idleSessions = Mutex<[RedisSession]>([])
     /// A sequence of seeds for `math.random`, which saves a system call for each script.
-    private let lastSeed = Atomic(UInt64.random(in: .min ... .max))
+    private let lastSeed: Atomic<UInt64>
 
     init(_ shared: RESPShared, _ eventLoop: any EventLoop) {
         self.shared = shared
         loop = LoopContext(eventLoop, shared)
+        lastSeed = Atomic(shared.settings.random())
     }
 
     func declaredKeys(of program: UnsafeRawBufferPointer) -> [[UInt8]] {

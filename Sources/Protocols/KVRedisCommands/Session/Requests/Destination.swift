@@ -100,7 +100,7 @@ struct Destination: SessionPart {
     func noteSeveralGroups() { state.capture?.spansGroups = true }
 
     /// Returns the seed for a command's random choices.
-    func nextSeed() -> UInt64 { state.pass?.nextSeed() ?? .random(in: .min ... .max) }
+    func nextSeed() -> UInt64 { state.pass?.nextSeed() ?? shared.settings.random() }
 
     /// The time that TIME reports, in milliseconds since 1970.
     var time: UInt64 { state.pass?.time ?? shared.settings.now() }
