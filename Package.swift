@@ -504,8 +504,8 @@ let tree: [[Module]] = [
             .library,
             [
                 "KVAdminModel", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVEtcd", "KVFakeService",
-                "KVLinearizability", "KVNode", "KVRaft", "KVReplication", "KVRequests", "KVService", "KVShard",
-                "KVSimulation", "KVStorage", "KVTransport", "Logging",
+                "KVLinearizability", "KVNode", "KVRaft", "KVRedisCommands", "KVReplication", "KVRequests", "KVService",
+                "KVShard", "KVSimulation", "KVStorage", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
             ]
         ),
         Module(

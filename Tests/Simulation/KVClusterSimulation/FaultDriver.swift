@@ -83,7 +83,8 @@ final class FaultDriver: @unchecked Sendable {
         }
     }
 
-    private func strike() {
+    /// Injects one of the enabled faults at a random host.
+    func strike() {
         let kinds: [SimulationOptions.Faults] = [
             .partition, .crash, .clock, .pause, .slowDisk, .wipe, .stuckDisk, .lag, .powerLoss,
         ].filter {

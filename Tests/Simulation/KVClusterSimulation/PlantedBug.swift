@@ -177,6 +177,17 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// A recovered keyspace repeats revisions that clients have seen.
     case recoveryKeepsRevision = "recovery-keeps-revision"
 
+    /// An EXEC takes effect although one of its commands has exceeded a size limit.
+    case logsWhatMayExceedLimit = "logs-what-may-exceed-limit"
+    /// A read runs before an earlier WATCH of its connection has read the key's version.
+    case readOvertakesWatch = "read-overtakes-watch"
+    /// A large write is applied with another random seed than it ran with.
+    case partsUseStaleSeed = "parts-use-stale-seed"
+    /// A connection's later commands do not wait for its FLUSHDB or FLUSHALL.
+    case flushIsOvertaken = "flush-is-overtaken"
+    /// A read that has waited for memory sees newer data than the later reads of its connection.
+    case repeatsReadOutOfOrder = "repeats-read-out-of-order"
+
     /// Enables the bug, and the faults needed to expose it.
     package func plant(in options: inout SimulationOptions) {
         switch self {
@@ -299,6 +310,11 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .putKeepsOldLease: options.plant(.putKeepsOldLease, for: .collection)
         case .staleReadMissesOwnWrite: options.plant(.staleReadMissesOwnWrite, for: .laggingReplica)
         case .recoveryKeepsRevision: options.plant(.recoveryKeepsRevision, for: .recovery)
+        case .logsWhatMayExceedLimit: options.plantWithSessions(.logsWhatMayExceedLimit)
+        case .readOvertakesWatch: options.plantWithSessions(.readOvertakesWatch)
+        case .partsUseStaleSeed: options.plantWithSessions(.partsUseStaleSeed)
+        case .flushIsOvertaken: options.plantWithSessions(.flushIsOvertaken)
+        case .repeatsReadOutOfOrder: options.plantWithSessions(.repeatsReadOutOfOrder)
         }
     }
 }
@@ -340,6 +356,11 @@ extension SimulationOptions {
     fileprivate mutating func plantWithApplications(_ bug: PlantedBugs) {
         bugs.insert(bug)
         useApplications()
+    }
+
+    fileprivate mutating func plantWithSessions(_ bug: PlantedBugs) {
+        bugs.insert(bug)
+        if !sessions { useSessions() }
     }
 
     fileprivate mutating func plantWithEviction(_ bug: PlantedBugs) {

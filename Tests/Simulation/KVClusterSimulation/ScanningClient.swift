@@ -25,6 +25,8 @@ final class ScanningClient: ReplySink, @unchecked Sendable {
 
     /// Writes the keys, until all of them are acknowledged.
     func anchor() {
+        // Redis clients count and flush all keys, so they must be the only writers.
+        guard !cluster.options.sessions else { return }
         var batch = RequestBatch()
         for number in 0..<Self.anchorCount where !anchored.contains(UInt64(number)) {
             Array("anchor-\(number)".utf8).withUnsafeBytes { key in

@@ -23,6 +23,8 @@ final class SimulatedCluster: @unchecked Sendable {
         var logThread: SimulatedScheduler?
         /// How long the next job of the reader pool takes, if it is to be slow.
         var slowReadNanoseconds: UInt64?
+        /// The Redis listener of the latest process, if the run has Redis sessions.
+        var listener: SimulatedRedisListener?
         /// Whether the host is an initial member, rather than one that joins later.
         var isFounder = true
         /// Whether the node should be running.
@@ -57,6 +59,8 @@ final class SimulatedCluster: @unchecked Sendable {
     let etcd: EtcdLedger?
     /// Called for every entry that a node applies.
     var onApply: (NodeID, GroupID, AppliedEntry) -> Void
+    /// Called after a replica has applied an entry.
+    var onReplicaApplied: ((Host, GroupReplica) -> Void)?
     /// Called after a node has opened its data, before it takes part in the cluster.
     var onOpen: (Host, Node) -> Void = { _, _ in }
     /// Called when a host loses its disk.
@@ -144,6 +148,7 @@ final class SimulatedCluster: @unchecked Sendable {
         if options.transactions {
             (settings.group.atomicLimits.entryBytesMax, settings.group.atomicLimits.partBytes) = (600, 100)
         }
+        options.sessionPlan?.shrink(&settings)
         if options.buggyNode.map({ $0 == id }) ?? true { settings.group.plantedBugs = options.bugs }
         if !options.callsRoll { settings.group.plantedBugs.insert(.skipsRollCall) }
         return settings
@@ -318,8 +323,11 @@ final class SimulatedCluster: @unchecked Sendable {
                 log: logger(of: host)
             )
             let apply = onApply
-            node.onApply = { [rounds, evictions, etcd] group, entry, payload in
+            node.onApply = { [weak self, rounds, evictions, etcd] group, entry, payload in
                 apply(host.id, group, entry)
+                if let check = self?.onReplicaApplied, let replica = host.node?.hostedReplica(of: group) {
+                    check(host, replica)
+                }
                 evictions?.applied(entry, in: group)
                 if let etcd, let replica = host.node?.hostedReplica(of: group) {
                     etcd.applied(entry, payload, by: replica)
@@ -332,6 +340,9 @@ final class SimulatedCluster: @unchecked Sendable {
             host.refusal = nil
             if node.hasTruncatedTornTail { tornTails += 1 }
             onOpen(host, node)
+            if let plan = options.sessionPlan {
+                host.listener = SimulatedRedisListener(on: host, of: self, plan, logger(of: host))
+            }
             let life = host.life
             guard let home = host.home else { return }
             home.execute { [self] in
@@ -404,6 +415,7 @@ final class SimulatedCluster: @unchecked Sendable {
             host.node = nil
             host.home = nil
             host.logThread = nil
+            host.listener = nil
             host.disk.observer = nil
             network.detach(host.id)
         }

@@ -22,7 +22,7 @@ package enum Simulation {
         if options.checksAtomicity { return try AtomicityRun(seed: seed, options).run() }
         if options.upgrades { return try CollectionUpgradeRun(seed: seed, options).run() }
         if options.faults.contains(.placement) { return try PlacementRun(seed: seed, options).run() }
-        let run = SimulationRun(seed: seed, options)
+        let run = SimulationRun(seed: seed, options.sessions ? SessionPlan(seed: seed).options(from: options) : options)
         return try run.run()
     }
 }
@@ -43,7 +43,10 @@ final class SimulationRun: @unchecked Sendable {
         let cluster = SimulatedCluster(world, options: options) { [unowned self] node, group, entry in
             invariants.applied(node, group, entry)
         }
-        defer { cluster.end() }
+        defer {
+            cluster.end()
+            workload.sessions?.dispose()
+        }
         cluster.network.onSend = { [unowned self] in invariants.told($0, $1, $2) }
         cluster.onOpen = { [unowned self] host, node in
             for replica in node.hostedReplicas { invariants.cameBack(host.id, replica) }
@@ -55,15 +58,16 @@ final class SimulationRun: @unchecked Sendable {
         try advance(cluster, seconds: 5, "a new cluster elects leaders") { cluster in
             cluster.hosts.allSatisfy { !$0.isWanted || $0.node?.isReady == true }
         }
-        if options.transactions {
+        if options.transactions || options.sessionPlan?.isDivided == true {
             try cluster.divide { goal, seconds, condition in
                 try advance(cluster, seconds: seconds, goal) { _ in condition() }
             }
         }
         workload.begin(cluster) { [unowned self] in invariants.report($0, $1) }
+        workload.sessions?.strike = faults.strike
         faults.begin()
         // Without a majority, each request waits for its timeout, so fewer clients need more time.
-        let seconds = max(600, 4 * options.operations / max(1, options.clients))
+        let seconds = options.sessions ? 120 : max(600, 4 * options.operations / max(1, options.clients))
         try advance(cluster, seconds: UInt64(seconds), "clients get answers") { [self] _ in
             workload.finished >= options.operations
         }
@@ -137,9 +141,9 @@ final class SimulationRun: @unchecked Sendable {
             steps += 1
             if let violation = invariants.violation { throw violation }
             if steps % 16 == 0 {
-                // Check the leaders less often in runs of transactions: it is costly, and they have many steps between
-                // elections.
-                if !options.transactions || steps % 256 == 16 { noteLeaders(cluster) }
+                // Check the leaders less often in runs of transactions or sessions: it is costly, and they have many
+                // steps between elections.
+                if !(options.transactions || options.sessions) || steps % 256 == 16 { noteLeaders(cluster) }
                 if condition(cluster) { return }
             }
         }

@@ -57,6 +57,7 @@ package struct SimulationOptions: Sendable {
     /// The arguments, other than the seed, with which `scripts/simulate` repeats this run.
     package var arguments: String {
         if checksAtomicity { return "--atomicity" + (usesLoops ? " --loops" : "") }
+        if sessions { return "--sessions --nodes \(nodes) --operations \(operations)" }
         if upgrades { return "--nodes \(nodes) --upgrade" }
         if let race { return "--race \(race.rawValue)" }
         if let splitRace { return "--split-race \(splitRace.rawValue)" }
@@ -109,6 +110,9 @@ package struct SimulationOptions: Sendable {
     /// Adds the clients of `EtcdWorkload`; fewer other clients make a run last until leases expire.
     package mutating func useEtcd() { (etcd, clients) = (true, min(clients, 3)) }
 
+    /// Replaces all clients with those of `SessionWorkload`; each seed then chooses its own faults and limits.
+    package mutating func useSessions() { (sessions, operations) = (true, 250) }
+
     /// The number of founding nodes; `PlacementRun` chooses its own, up to 12.
     package var nodes = 3
     /// The number of extra hosts that may join if `membership` or `placement` is on.
@@ -129,6 +133,10 @@ package struct SimulationOptions: Sendable {
     package private(set) var applications = false
     /// Whether the run concentrates on transactions across groups, and checks their rounds.
     package private(set) var transactions = false
+    /// Whether the clients send RESP bytes to real Redis sessions.
+    package private(set) var sessions = false
+    /// The seed's choices for a run with Redis sessions.
+    var sessionPlan: SessionPlan?
     /// If set, the run is this fixed sequence of steps, without random faults.
     package var race: TransactionRace?
     package var splitRace: SplitRace?

@@ -94,6 +94,7 @@ package struct SimulationTotals: Sendable {
     var changes: [ChangeCount: Int] = [:]
     var eviction: [EvictionCount: Int] = [:]
     var etcd: [EtcdCount: Int] = [:]
+    var sessions: [SessionCount: Int] = [:]
 
     package init() {}
 
@@ -157,6 +158,7 @@ package struct SimulationTotals: Sendable {
         rounds.merge(other.rounds, uniquingKeysWith: +)
         changes.merge(other.changes, uniquingKeysWith: +)
         etcd.merge(other.etcd, uniquingKeysWith: +)
+        sessions.merge(other.sessions, uniquingKeysWith: +)
         eviction.merge(other.eviction, uniquingKeysWith: +)
     }
 
@@ -174,6 +176,15 @@ package struct SimulationTotals: Sendable {
 
     /// The expected events that never happened in runs with an etcd keyspace.
     package var missingOfEtcd: [String] { EtcdCount.allCases.filter { etcd[$0, default: 0] == 0 }.map(\.rawValue) }
+
+    /// The paths that runs with Redis sessions never took.
+    package var missingOfSessions: [String] {
+        SessionCount.allCases.filter { $0 != .undecided && sessions[$0, default: 0] == 0 }.map(\.rawValue)
+            + (moves == 0 ? ["shard moved"] : []) + (splits == 0 ? ["shard split"] : [])
+    }
+
+    /// The number of runs with Redis sessions whose history had too many orders to judge.
+    package var undecided: Int { sessions[.undecided, default: 0] }
 
     /// The expected events that never happened in runs with eviction.
     package var missingOfEviction: [String] {
@@ -275,7 +286,7 @@ package struct SimulationTotals: Sendable {
             ("nodes started anew after they stopped", restarts), ("nodes with a damaged log", refusals),
         ].map { "\($0.0): \($0.1)" }.joined(separator: "\n")
             + rows(placement) + rows(collections) + rows(applications) + rows(rounds) + rows(changes) + rows(eviction)
-            + rows(etcd)
+            + rows(etcd) + rows(sessions)
     }
 
     private func rows<Event: CaseIterable & RawRepresentable<String>>(_ counts: [Event: Int]) -> String {

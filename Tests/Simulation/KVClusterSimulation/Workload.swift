@@ -11,6 +11,7 @@ struct Workload {
     private(set) var changes: ChangeWorkload?
     private var eviction: EvictionWorkload?
     private var etcd: EtcdWorkload?
+    private(set) var sessions: SessionWorkload?
 
     /// Starts the clients; they pass each broken invariant to `report`.
     mutating func begin(_ cluster: SimulatedCluster, report: @escaping (String, String) -> Void) {
@@ -33,6 +34,7 @@ struct Workload {
         if options.changes { changes = ChangeWorkload(cluster, report: report) }
         if let ledger = cluster.evictions { eviction = EvictionWorkload(cluster, ledger, report: report) }
         if let ledger = cluster.etcd { etcd = EtcdWorkload(cluster, ledger, report: report) }
+        if let plan = options.sessionPlan { sessions = SessionWorkload(cluster, plan, report: report) }
     }
 
     /// Stops new requests; open requests still get their answers.
@@ -43,12 +45,15 @@ struct Workload {
         changes?.caller.isStopped = true
         eviction?.end()
         etcd?.caller.isStopped = true
+        sessions?.end()
     }
 
     /// How many operations have ended, with any outcome.
-    var finished: Int { clients.reduce(0) { $0 + $1.finished } }
+    var finished: Int { clients.reduce(sessions?.sentCount ?? 0) { $0 + $1.finished } }
 
-    var isIdle: Bool { clients.allSatisfy(\.isIdle) && expiringClients.allSatisfy(\.isIdle) }
+    var isIdle: Bool {
+        clients.allSatisfy(\.isIdle) && expiringClients.allSatisfy(\.isIdle) && sessions?.isIdle != false
+    }
 
     /// Whether all requests have been answered, except those sent to a node that has since stopped.
     var isAnswered: Bool {
@@ -60,12 +65,13 @@ struct Workload {
     ///
     /// The caller must wait for the cluster to settle after each check.
     var audits: [(_ hosts: @escaping () -> [SimulatedCluster.Host], _ wait: ApplicationWorkload.Wait) throws -> Void] {
-        [etcd?.audit, applications?.audit, eviction?.audit, changes?.audit].compactMap { $0 }
+        [etcd?.audit, applications?.audit, eviction?.audit, changes?.audit, sessions?.audit].compactMap { $0 }
     }
 
     func checkHistory() throws {
         try LinearizabilityChecker(KeyValueModel()).require(recorder.operations)
         try collections?.checkHistories()
+        try sessions?.checkHistory()
     }
 
     var totals: SimulationTotals {
@@ -85,6 +91,7 @@ struct Workload {
         totals.changes = changes?.counts ?? [:]
         totals.eviction = eviction?.counts ?? [:]
         totals.etcd = etcd?.ledger.counts ?? [:]
+        sessions?.addCounts(to: &totals)
         return totals
     }
 }

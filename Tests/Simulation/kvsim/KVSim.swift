@@ -27,7 +27,10 @@ struct KVSim: ParsableCommand {
     @Option(help: "Simulate this many nodes, from 1 to 7.")
     var nodes = 3
 
-    @Option(help: "Run at least this many client operations for each seed (default: 1000, or 100 with --transactions).")
+    @Option(
+        help:
+            "Run at least this many client operations for each seed (default: 1000; 100 with --transactions; 250 with --sessions)."
+    )
     var operations: Int?
 
     @Flag(help: "Inject only the usual faults.")
@@ -80,6 +83,9 @@ struct KVSim: ParsableCommand {
 
     @Option(help: "Run one fixed sequence of steps in an etcd keyspace, without random faults.")
     var etcdScenario: EtcdScenario?
+
+    @Flag(help: "Send RESP bytes to real Redis sessions; the seed chooses the groups, the faults and the limits.")
+    var sessions = false
 
     @Flag(help: "Run groups on two loops, and read blocks from the page cache. Combine it with any scenario.")
     var loops = false
@@ -136,6 +142,10 @@ struct KVSim: ParsableCommand {
         if transactions, upgrade || atomicity || nodes < 2 {
             throw ValidationError("--transactions needs at least two nodes, and excludes --upgrade and --atomicity")
         }
+        let hasWorkload = collections || applications || transactions || changes || eviction || etcd || splits || loops
+        if sessions, hasWorkload || hasOtherScenario || placement || upgrade || atomicity || isRace {
+            throw ValidationError("--sessions chooses its clients and faults by seed; leave out the other scenarios")
+        }
         guard (1...7).contains(nodes) else { throw ValidationError("--nodes must be from 1 to 7, not \(nodes)") }
         guard operations ?? 1 > 0, seeds > 0 else {
             throw ValidationError("--operations and --seeds must be at least 1")
@@ -143,7 +153,9 @@ struct KVSim: ParsableCommand {
     }
 
     /// Whether each seed chooses its own scenario.
-    private var isVaried: Bool { !(hasOtherScenario || placement || upgrade || atomicity || isRace || bug != nil) }
+    private var isVaried: Bool {
+        !(hasOtherScenario || placement || sessions || upgrade || atomicity || isRace || bug != nil)
+    }
 
     private var isRace: Bool { race != nil || splitRace != nil || sleepRace != nil || etcdScenario != nil }
 
@@ -169,7 +181,9 @@ struct KVSim: ParsableCommand {
     func run() throws {
         var options = SimulationOptions()
         options.nodes = nodes
-        options.operations = operations ?? (transactions ? 100 : 1_000)
+        options.operations = transactions ? 100 : 1_000
+        if sessions { options.useSessions() }
+        options.operations = operations ?? options.operations
         options.logsEvents = log
         options.collections = collections
         if applications { options.useApplications() }
@@ -200,7 +214,10 @@ struct KVSim: ParsableCommand {
             do {
                 let run = try Simulation.run(seed: seed, options)
                 totals.add(run)
-                if verbose { print("seed \(seed): ok \(run.ok), unknown \(run.unknown), crashes \(run.crashes)") }
+                if verbose {
+                    let verdict = run.undecided > 0 ? ", history not judged" : ""
+                    print("seed \(seed): ok \(run.ok), unknown \(run.unknown), crashes \(run.crashes)\(verdict)")
+                }
                 // Flush, so that a crash does not lose the output so far.
                 if verbose { fflush(nil) }
             } catch let violation as SimulationViolation {
@@ -230,7 +247,8 @@ struct KVSim: ParsableCommand {
             throw ExitCode(1)
         }
         if isVaried { for kind in 0..<UInt64(12) { faults.formUnion(varied(options, by: kind).faults) } }
-        var missing = upgrade || atomicity || isRace ? [] : totals.missing(of: faults)
+        var missing = upgrade || atomicity || isRace || sessions ? [] : totals.missing(of: faults)
+        if sessions { missing += totals.missingOfSessions }
         if options.collections { missing += totals.missingOfCollections }
         if transactions { missing += totals.missingOfRounds(with: isVaried ? .moves : faults) }
         if options.applications { missing += totals.missingOfApplications(with: faults) }
@@ -238,7 +256,11 @@ struct KVSim: ParsableCommand {
         if changes { missing += totals.missingOfChanges }
         if eviction { missing += totals.missingOfEviction }
         if etcd { missing += totals.missingOfEtcd }
-        if !missing.isEmpty, seeds >= (isVaried || placement ? 240 : 20) {
+        guard totals.undecided <= 1 + totals.runs / 50 else {
+            print("the model could not judge \(totals.undecided) of \(totals.runs) histories")
+            throw ExitCode(1)
+        }
+        if !missing.isEmpty, seeds >= (isVaried || placement ? 240 : sessions ? 100 : 20) {
             print("these events never happened, so they were not tested: \(missing.joined(separator: ", "))")
             throw ExitCode(1)
         }

@@ -33,6 +33,9 @@ enum CollectionAudit {
         return [.packed: findings.packed, .spread: findings.spread, .orphanedPage: orphansAtFirst]
     }
 
+    /// Verifies every collection, and returns how many of them are spread over pages.
+    static func verify(on hosts: [SimulatedCluster.Host]) throws -> Int { try inspect(hosts).spread }
+
     private struct Findings {
         var packed = 0
         var spread = 0

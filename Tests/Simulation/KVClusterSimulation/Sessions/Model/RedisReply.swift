@@ -1,0 +1,60 @@
+/// A reply in RESP2, with its strings in the short form of `Padding`.
+enum RedisReply: Hashable, CustomStringConvertible {
+    case status(String)
+    case error(String)
+    case integer(Int)
+    case bulk(String)
+    case null
+    case array([RedisReply])
+
+    static let ok = RedisReply.status("OK")
+
+    init(_ text: String?) { self = text.map(RedisReply.bulk) ?? .null }
+
+    init(_ condition: Bool) { self = .integer(condition ? 1 : 0) }
+
+    init(bulks: some Sequence<String>) { self = .array(bulks.map(RedisReply.bulk)) }
+
+    var text: String? { if case .bulk(let text) = self { text } else { nil } }
+    var elements: [RedisReply]? { if case .array(let elements) = self { elements } else { nil } }
+    var errorLine: String? { if case .error(let line) = self { line } else { nil } }
+
+    var isUnknownOutcome: Bool { errorLine?.hasPrefix("UNKNOWN") == true }
+
+    /// Whether the error says that the request exceeds a limit.
+    var isAtLimit: Bool {
+        errorLine.map { line in ["limits.", "memory.limit", "16 MiB"].contains { line.contains($0) } } ?? false
+    }
+
+    /// Whether the reply is an error that depends on the cluster's state or limits, and not on the data.
+    var isRefusal: Bool {
+        guard let line = errorLine else { return false }
+        let codes = ["CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "DISKFULL", "LOADING", "EXECABORT", "UNBLOCKED"]
+        return codes.contains { line.hasPrefix($0) } || isAtLimit || line.contains("feature level")
+    }
+
+    var description: String {
+        switch self {
+        case .status(let text): "+\(text)"
+        case .error(let line): "-\(line)"
+        case .integer(let number): ":\(number)"
+        case .bulk(let text): text
+        case .null: "nil"
+        case .array(let elements): "[\(elements.map(\.description).joined(separator: " "))]"
+        }
+    }
+}
+
+/// Characters that stand for many copies of themselves on the wire.
+///
+/// Values can then be long enough to reach the nodes' limits, while the model and the reports handle short strings.
+enum Padding {
+    static let short: Character = "~"
+    /// A value with this character is long enough to count against the reply budget.
+    static let long: Character = "^"
+
+    /// The number of bytes on the wire for one byte of the short form.
+    static func byteCount(of byte: UInt8) -> Int { byte == 0x7e ? 200 : byte == 0x5e ? 4_200 : 1 }
+
+    static func byteCount(of text: String) -> Int { text.utf8.reduce(0) { $0 + byteCount(of: $1) } }
+}

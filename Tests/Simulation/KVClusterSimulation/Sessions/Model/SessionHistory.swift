@@ -1,0 +1,231 @@
+/// What a client asks for, in one or several commands.
+enum ClientRequest {
+    case step(ModelStep)
+    /// MULTI, the steps and EXEC.
+    case transaction([ModelStep], id: Int)
+    case watch(key: Int, transaction: Int)
+    /// A command that does not use the data, such as SELECT.
+    case other([String])
+
+    var steps: [ModelStep] {
+        switch self {
+        case .step(let step): [step]
+        case .transaction(let steps, _): steps
+        case .watch, .other: []
+        }
+    }
+
+    var commands: [ModelCommand] { steps.flatMap(\.commands) }
+}
+
+/// One attempt at a request, as seen at the node's end of the connection.
+///
+/// Times there are closer together than at the client, so they allow fewer orders.
+final class Exchange {
+    let request: ClientRequest
+    /// Identifies a write in a session; all its attempts have the same number.
+    let sessionWrite: Int?
+    let connection: Int
+    /// When the node got the request's last byte, and when it sent the reply's last byte, in ticks of the history.
+    var arrived = Int.max
+    var answered = Int.max
+    var reply: RedisReply?
+
+    init(_ request: ClientRequest, sessionWrite: Int?, connection: Int) {
+        (self.request, self.sessionWrite, self.connection) = (request, sessionWrite, connection)
+    }
+}
+
+/// The requests that reached a node; it divides them into the events that the manual promises to be atomic.
+final class SessionHistory {
+    private(set) var exchanges: [Exchange] = []
+    private var ticks = 0
+    private let keys: SessionKeys
+
+    init(_ keys: SessionKeys) { self.keys = keys }
+
+    func tick() -> Int {
+        ticks += 1
+        return ticks
+    }
+
+    func arrive(_ exchange: Exchange) {
+        exchange.arrived = tick()
+        exchanges.append(exchange)
+    }
+
+    /// Judges all replies; returns false if the search gave up.
+    /// - Throws: `SimulationViolation` if no order of the requests explains their replies.
+    func check(printsAll: Bool) throws -> Bool {
+        printAll(if: printsAll)
+        var search = OrderSearch(events())
+        switch search.run(from: ModelState(keyCount: keys.count)) {
+        case .explained: return true
+        case .impossible(let event, let state): throw SessionInvariant.replies.violation(report(event, state))
+        case .undecided(let event, let state):
+            if printsAll { print("the search gave up: \(report(event, state))") }
+            return false
+        }
+    }
+
+    private func events() -> [OrderSearch.Event] {
+        var attempts: [Int: Int] = [:]
+        var executed: Set<Int> = []
+        var watches: [Int: [Exchange]] = [:]
+        for exchange in exchanges where exchange.reply?.isRefusal != true {
+            if let write = exchange.sessionWrite { attempts[write, default: 0] += 1 }
+            if case .transaction(_, let id) = exchange.request { executed.insert(id) }
+        }
+        return exchanges.enumerated().flatMap { index, exchange -> [OrderSearch.Event] in
+            var models: [ModelEvent]
+            switch exchange.request {
+            case .other: return []
+            case .watch(let key, let id):
+                watches[id, default: []].append(exchange)
+                guard executed.contains(id), exchange.reply == .ok else { return [] }
+                let action = ModelEvent.Action.watch(key: key, transaction: id)
+                models = [ModelEvent(action: action, reply: .ok, keys: NumberSet(numbers: [key]), writtenKeys: [])]
+            case .transaction(let steps, let id):
+                models = transaction(steps, id: id, exchange, watches: watches[id] ?? [])
+            case .step(.command(let command)) where command.verb.isBlocking:
+                models = blocking(command, exchange.reply, request: index)
+            case .step(let step): models = parts(of: step, exchange.reply, request: index)
+            }
+            let retried = exchange.sessionWrite.flatMap { attempts[$0, default: 0] > 1 ? $0 : nil }
+            for position in models.indices where retried != nil {
+                // Attempts must conflict with each other, even if they only read.
+                (models[position].retried, models[position].writtenKeys) = (retried, models[position].keys)
+            }
+            return models.filter { $0.reply != nil || !$0.writtenKeys.isEmpty }.map { place($0, exchange, index) }
+        }
+    }
+
+    private func place(_ model: ModelEvent, _ exchange: Exchange, _ index: Int) -> OrderSearch.Event {
+        let isWrite = exchange.sessionWrite != nil || exchange.request.commands.contains { !$0.verb.isReadOnly }
+        let isBarrier =
+            switch exchange.request {
+            case .step(.script): true
+            case .step(.command(let command)) where !command.verb.namesKeys: true
+            default: keys.spansGroups(model.keys)
+            }
+        return OrderSearch.Event(
+            model: model,
+            request: index,
+            connection: exchange.connection,
+            isWrite: isWrite,
+            scopes: isBarrier ? .all : keys.scopes(of: model.keys, isWrite: isWrite),
+            arrived: exchange.arrived,
+            answered: exchange.answered
+        )
+    }
+
+    private func event(_ action: ModelEvent.Action, _ commands: [ModelCommand], _ reply: RedisReply?) -> ModelEvent {
+        ModelEvent(
+            action: action,
+            reply: reply?.isUnknownOutcome == true ? nil : reply,
+            keys: NumberSet(numbers: commands.flatMap(\.keys)),
+            writtenKeys: NumberSet(numbers: commands.filter { !$0.verb.isReadOnly }.flatMap(\.keys))
+        )
+    }
+
+    private func event(_ command: ModelCommand, _ reply: RedisReply?) -> ModelEvent {
+        event(.step(.command(command)), [command], reply)
+    }
+
+    private func transaction(_ steps: [ModelStep], id: Int, _ exchange: Exchange, watches: [Exchange]) -> [ModelEvent] {
+        var reply = exchange.reply
+        guard reply?.isRefusal != true else { return [] }
+        if let replies = reply?.elements, replies.count == steps.count {
+            // A transaction that only reads has changed nothing, wherever its reply has the error.
+            let onlyReads = exchange.request.commands.allSatisfy { $0.verb.isReadOnly && $0.verb != .publish }
+            if onlyReads, replies.contains(where: \.isAtLimit) { return [] }
+            reply = .array(zip(steps, replies).map { $0.canonical($1) })
+        }
+        let action = ModelEvent.Action.transaction(steps, id: id, mayAbort: watches.contains { $0.reply != .ok })
+        var whole = event(action, steps.flatMap(\.commands), reply)
+        for watch in watches {
+            if case .watch(let key, _) = watch.request { whole.keys.formUnion(NumberSet(numbers: [key])) }
+        }
+        return [whole]
+    }
+
+    private func parts(of step: ModelStep, _ reply: RedisReply?, request: Int) -> [ModelEvent] {
+        guard case .command(let command) = step, case let parts = keys.atomicParts(of: command), parts.count > 1 else {
+            guard reply?.isRefusal != true else { return [] }
+            return [event(.step(step), step.commands, reply.map { $0.isUnknownOutcome ? $0 : step.canonical($0) })]
+        }
+        return parts.map { positions in
+            let values = command.verb == .mset ? positions.map { command.arguments[$0] } : []
+            let part = ModelCommand(command.verb, positions.map { command.keys[$0] }, values)
+            // If one group refuses its part, the other groups may still apply theirs.
+            guard let reply, !reply.isRefusal, !reply.isUnknownOutcome else { return event(part, nil) }
+            switch reply {
+            case .integer: return event(.share(part, request: request, count: parts.count), [part], reply)
+            case .array: return event(part, .array(positions.map(reply.element)))
+            default: return event(part, reply)
+            }
+        }
+    }
+
+    /// A blocking command is a plain pop at some instant, after each key that it passed over has been empty.
+    private func blocking(_ command: ModelCommand, _ reply: RedisReply?, request: Int) -> [ModelEvent] {
+        let isMove = command.verb == .blmove
+        let sources = isMove ? [command.keys[0]] : command.keys
+        let pops =
+            isMove
+            ? [ModelCommand(.lmove, command.keys)]
+            : sources.map { ModelCommand(command.verb == .blpop ? .lpop : .zpopmin, [$0]) }
+        let empty = sources.map { event(ModelCommand(command.verb == .bzpopmin ? .zcard : .llen, [$0]), .integer(0)) }
+        guard let reply, !reply.isRefusal, !reply.isUnknownOutcome else {
+            guard !isMove else { return [event(pops[0], nil)] }
+            return [event(.lostPop(pops, request: request), pops, nil), event(.putBack(request: request), pops, nil)]
+        }
+        if reply == .null { return empty }
+        if pops.count > 1, reply.errorLine?.hasPrefix("WRONGTYPE") == true { return [] }
+        guard let words = reply.elements,
+            let served = sources.firstIndex(where: { keys.names[$0] == words.first?.text })
+        else { return [event(pops[0], pops[0].canonical(reply))] }
+        let element = command.verb == .blpop ? reply.element(1) : .array(Array(words.dropFirst()))
+        return empty[..<served] + [event(pops[served], element)]
+    }
+
+    // MARK: Reports
+
+    func printAll(if isWanted: Bool) { for exchange in exchanges where isWanted { print(describe(exchange)) } }
+
+    private func report(_ stuck: OrderSearch.Event, _ state: ModelState) -> String {
+        let exchange = exchanges[stuck.request]
+        let related = exchanges.filter { other in
+            var used = other.request.commands.flatMap(\.keys)
+            if case .watch(let key, _) = other.request { used = [key] }
+            return other.arrived <= exchange.answered && NumberSet(numbers: used).overlaps(stuck.model.keys)
+        }
+        let values = (0..<keys.count).filter(stuck.model.keys.has).map {
+            "\(keys.label(of: $0)) = \(state.store.entries[$0].value)"
+        }
+        let lines =
+            ["no order explains \(describe(exchange))", "the model had:"] + values + ["the keys' last requests:"]
+        return (lines + related.suffix(20).map(describe)).joined(separator: "\n")
+    }
+
+    func describe(_ exchange: Exchange) -> String {
+        func text(_ command: ModelCommand) -> String {
+            let named = command.verb.namesKeys ? command.keys.map(keys.label) : []
+            return ([command.verb.rawValue] + named + command.arguments).joined(separator: " ")
+        }
+        let steps = exchange.request.steps.map { step in
+            guard case .script(let commands, let fails) = step else { return text(step.commands[0]) }
+            return "script(\(commands.map(text).joined(separator: "; "))\(fails ? "; error" : ""))"
+        }
+        let request =
+            switch exchange.request {
+            case .step: steps[0]
+            case .transaction(_, let id): "multi#\(id)(\(steps.joined(separator: "; ")))"
+            case .watch(let key, let id): "watch#\(id) \(keys.label(of: key))"
+            case .other(let words): words.joined(separator: " ")
+            }
+        let session = exchange.sessionWrite.map { " as session write \($0)" } ?? ""
+        return "[\(exchange.arrived)-\(exchange.answered)] connection \(exchange.connection): \(request)\(session) → "
+            + (exchange.reply?.description ?? "no reply")
+    }
+}

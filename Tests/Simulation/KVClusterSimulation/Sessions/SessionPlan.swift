@@ -1,0 +1,97 @@
+import KVBase
+import KVNode
+import KVRedisCommands
+import KVReplication
+import KVService
+import KVShard
+import KVSimulation
+
+/// What a seed chooses for a run with Redis sessions: the cluster's shape, its faults, its limits and its keys.
+///
+/// Each limit is shrunk in only some of the seeds, so that every combination of rare paths occurs in some run.
+struct SessionPlan: Sendable {
+    private let seed: UInt64
+    /// Whether the clients use only what a new cluster offers, so that its feature level stays low.
+    let staysAtLowLevel: Bool
+    /// Whether the shards are in three groups before the clients start.
+    let isDivided: Bool
+    let movesShards: Bool
+    let splitsShards: Bool
+    let hasFaults: Bool
+    /// Whether the keys are often compacted into tables, so that requests must read the disk.
+    let compacts: Bool
+    /// Whether the connections are on an event loop other than the node's home scheduler.
+    let hasOwnLoop: Bool
+    /// The number of elements above which a collection is spread over pages; nil for the default.
+    let packedElementsMax: Int?
+    let keys: SessionKeys
+
+    init(seed: UInt64) {
+        let random = SeededRandomness(seed: ~seed)
+        self.seed = random.next()
+        staysAtLowLevel = random.chance(0.15)
+        isDivided = !staysAtLowLevel && random.chance(0.35)
+        movesShards = random.chance(isDivided ? 0.35 : 0.12)
+        splitsShards = !staysAtLowLevel && random.chance(0.2)
+        hasFaults = random.chance(0.7)
+        compacts = random.chance(0.4)
+        hasOwnLoop = random.chance(0.5)
+        packedElementsMax = random.chance(0.6) ? 1 + random.below(4) : nil
+        keys = SessionKeys(
+            random,
+            kinds: staysAtLowLevel ? [.string, .counter] : [.string, .set] + SessionKeys.Kind.allCases,
+            databaseCount: !staysAtLowLevel && random.chance(0.3) ? 2 : 1
+        )
+    }
+
+    /// Replaces the usual clients, and adds this plan's faults.
+    func options(from given: SimulationOptions) -> SimulationOptions {
+        var options = given
+        (options.sessionPlan, options.clients, options.expiringClients) = (self, 0, 0)
+        if !hasFaults { options.faults = [] }
+        if movesShards { options.faults.insert(.moves) }
+        options.splits = splitsShards
+        options.usesLoops = seed.isMultiple(of: 5)
+        return options
+    }
+
+    func shrink(_ settings: inout NodeSettings) {
+        let random = SeededRandomness(seed: seed)
+        func size(_ bytes: Int...) -> Int { bytes[random.below(bytes.count)] }
+        settings.featureLevel = PeerProtocol.featureLevel
+        // In the other runs, the level rises when the clients first use a feature.
+        if !staysAtLowLevel, random.chance(0.7) { settings.usualFeatureLevel = PeerProtocol.featureLevel }
+        if !isDivided, !movesShards, random.chance(0.3) {
+            (settings.placement.replicas, settings.placement.divide) = (.three, .never)
+        }
+        settings.relaysMessages = true
+        settings.checkedBytesPerSecond = 0
+        settings.logSegmentBytes = 128 << 10
+        settings.group.entryBytesMax = size(200, 2 << 10, 64 << 10)
+        settings.group.snapshotChunkBytes = 16 << 10
+        settings.group.retainedLogBytes = UInt64(size(48 << 10, 1 << 20))
+        settings.tablet.memtableBytes = size(8 << 10, 32 << 10, 128 << 10)
+        settings.tablet.isCompressed = random.chance(0.1)
+        settings.blockCacheBytes = size(0, 0, 256 << 10)
+        if random.chance(0.6) {
+            settings.group.atomicLimits.entryBytesMax = size(100, 300, 2_000)
+            settings.group.atomicLimits.partBytes = size(500, 4_000)
+        }
+        if random.chance(0.25) { settings.group.atomicLimits.bytesMax = size(2 << 10, 8 << 10) }
+        if random.chance(0.15) { settings.group.atomicLimits.readBytesMax = size(4 << 10, 32 << 10) }
+        if random.chance(0.2) { settings.group.atomicLimits.working.bytesMax = size(8 << 10, 64 << 10) }
+        if random.chance(0.7) { settings.replyBytesMax = size(8 << 10, 24 << 10, 64 << 10, 16 << 20) }
+        if random.chance(0.15) { settings.group.readBytesMax = 1 << 10 }
+        if random.chance(0.15) { settings.group.applyBytesMax = 200 }
+    }
+
+    func shrink(_ settings: inout RESPSettings) {
+        let random = SeededRandomness(seed: ~seed)
+        if random.chance(0.15) { (settings.queuedBytesMax, settings.argumentBytesMax) = (12 << 10, 12 << 10) }
+        if random.chance(0.15) { settings.scripts.replyBytesMax = 8 << 10 }
+        if random.chance(0.5) { settings.unreadBytesMax = 1 << (10 + random.below(5)) }
+        if random.chance(0.2) { settings.requestsInFlightMax = 2 + random.below(8) }
+        if random.chance(0.2) { settings.batchRequestsMax = 1 + random.below(4) }
+        if random.chance(0.2) { settings.turnOutputBytesMax = 256 }
+    }
+}

@@ -1,0 +1,164 @@
+import KVBase
+import KVNode
+import KVRequests
+import KVSimulation
+
+/// Redis clients that talk to real sessions, and the checks of what they were told.
+///
+/// The clients send in waves, so that their requests meet each other and the faults although there are few of them.
+// SENDABLE: the simulator runs in one thread.
+final class SessionWorkload: @unchecked Sendable {
+    /// How long a node may leave a command unanswered, in nanoseconds; this allows for several timeouts in a row.
+    private static let patience: UInt64 = 25_000_000_000
+
+    /// Injects a random fault.
+    var strike: () -> Void = {}
+    private let stage: SessionStage
+    private let clients: [SessionClient]
+    private let subscriber: SessionSubscriber?
+    private var marks = AppliedMarks()
+    private var isStopped = false
+
+    init(_ cluster: SimulatedCluster, _ plan: SessionPlan, report: @escaping (String, String) -> Void) {
+        let stage = SessionStage(cluster, plan, report: report)
+        self.stage = stage
+        clients = (0..<2 + stage.random.below(4)).map { _ in SessionClient(stage) }
+        subscriber = plan.staysAtLowLevel ? nil : SessionSubscriber(stage)
+        cluster.onReplicaApplied = { [unowned self] host, replica in
+            if let difference = marks.compare(replica, on: host.id) { stage.report(.applied, difference) }
+        }
+        wave()
+        probe()
+    }
+
+    var sentCount: Int { clients.reduce(0) { $0 + $1.sentCount } }
+    var isIdle: Bool { clients.allSatisfy(\.isIdle) }
+
+    func end() {
+        isStopped = true
+        for client in clients { client.stop() }
+    }
+
+    /// Breaks the cycles of references; call it after the cluster has ended.
+    func dispose() {
+        strike = {}
+        stage.dispose()
+    }
+
+    private func after(_ nanoseconds: Range<Int>, _ body: @escaping () -> Void) {
+        stage.world.after(UInt64(nanoseconds.lowerBound + stage.random.below(nanoseconds.count))) { [self] in
+            if !isStopped { body() }
+        }
+    }
+
+    private func wave() {
+        let (random, cluster) = (stage.random, stage.cluster)
+        subscriber?.wake()
+        for client in clients { after(0..<1_500_000, client.wake) }
+        if stage.plan.hasFaults, random.chance(0.1) { after(0..<5_000_000, strike) }
+        if stage.plan.hasFaults, random.chance(0.1) {
+            after(0..<3_000_000) {
+                random.pick(cluster.live)?.node?.transferLeadership(of: nil, to: random.pick(cluster.live)?.id) { _ in }
+            }
+        }
+        if stage.plan.compacts, random.chance(0.6) {
+            after(8_000_000..<12_000_000) { for host in cluster.live { host.node?.compact(nil) { _ in } } }
+        }
+        // Moves and splits need time to happen.
+        let isSlow = stage.plan.movesShards || stage.plan.splitsShards
+        after(15_000_000..<(isSlow ? 200_000_000 : stage.plan.hasFaults ? 120_000_000 : 30_000_000), wave)
+    }
+
+    private func probe() {
+        for connection in stage.connections where connection.isOpen {
+            connection.probe()
+            guard let exchange = connection.oldestAwaited, stage.world.now > connection.activeAt + Self.patience else {
+                continue
+            }
+            stage.history.printAll(if: stage.cluster.options.logsEvents)
+            stage.report(.wire, "the node has been silent for too long: \(stage.history.describe(exchange))")
+        }
+        stage.world.after(25_000_000, probe)
+    }
+
+    // MARK: The end of a run
+
+    /// Reads all data for the model to judge, and checks that the collections of every replica are whole.
+    func audit(_ hosts: @escaping () -> [SimulatedCluster.Host], _ wait: ApplicationWorkload.Wait) throws {
+        let keys = stage.plan.keys
+        for database in 0..<keys.databaseCount {
+            let own = keys.keys(of: database)
+            let types = try ask(own.map { .step(.command(ModelCommand(.type, [$0]))) }, in: database, wait)
+            let reads = zip(own, types).flatMap { stage.maker.inspection(of: $0, type: String("\($1)".dropFirst())) }
+            _ = try ask(reads + [.step(.command(ModelCommand(.dbsize, own)))], in: database, wait)
+        }
+        stage.count(.spreadCollection, times: try CollectionAudit.verify(on: hosts()))
+    }
+
+    /// Sends reads until they all succeed.
+    private func ask(
+        _ reads: [ClientRequest],
+        in database: Int,
+        _ wait: ApplicationWorkload.Wait
+    ) throws -> [RedisReply] {
+        var replies: [RedisReply] = []
+        for _ in 0..<10 {
+            guard let connection = stage.connect() else { break }
+            let exchanges = ([.other(["select", String(database)])] + reads).map {
+                Exchange($0, sessionWrite: nil, connection: connection.id)
+            }
+            connection.write(exchanges.map { ($0, $0.request.words(stage.plan.keys)) })
+            try wait("the final reads are answered", 30) { connection.isIdle || !connection.isOpen }
+            replies = exchanges.dropFirst().compactMap(\.reply)
+            if replies.count == reads.count, !replies.contains(where: \.isRefusal) { return replies }
+        }
+        throw SimulationViolation("liveness", "the final reads keep failing: \(replies)")
+    }
+
+    func checkHistory() throws {
+        try subscriber?.check()
+        stage.count(try stage.history.check(printsAll: stage.cluster.options.logsEvents) ? .explained : .undecided)
+    }
+
+    /// Adds the run's counts to `totals`.
+    func addCounts(to totals: inout SimulationTotals) {
+        var applied: Set<Int> = []
+        for exchange in stage.history.exchanges {
+            guard let reply = exchange.reply, !reply.isUnknownOutcome else {
+                totals.unknown += 1
+                stage.count(.unknownOutcome)
+                continue
+            }
+            guard !reply.isRefusal else {
+                totals.refused += 1
+                stage.count(reply.isAtLimit ? .refusedAtLimit : .refusedByCluster)
+                continue
+            }
+            totals.ok += 1
+            if let write = exchange.sessionWrite, !applied.insert(write).inserted { stage.count(.retry) }
+            count(exchange.request, reply)
+        }
+        for measurements in stage.cluster.live.compactMap({ $0.node?.measurements }) {
+            stage.count(.parts, times: measurements.groups.reduce(0) { $0 + Int($1.writeParts) })
+            stage.count(.diskRead, times: Int(measurements.storage.cacheMisses))
+            stage.count(.acrossGroups, times: Int(measurements.transactions.jobs))
+        }
+        totals.sessions = stage.counts
+    }
+
+    private func count(_ request: ClientRequest, _ reply: RedisReply) {
+        if let key = request.commands.first?.keys.first, stage.plan.keys.database(of: key) > 0 {
+            stage.count(.otherDatabase)
+        }
+        switch request {
+        case .transaction: stage.count(reply == .null ? .watchFailed : .transaction)
+        case .step(.script): stage.count(reply.errorLine == nil ? .script : .scriptFailed)
+        case .step(.command(let command)) where command.verb == .flushdb:
+            let level = stage.cluster.live.first?.node?.clusterFeatureLevel ?? .max
+            stage.count(level < FeatureLevel.applications ? .lowLevelFlush : .flush)
+        case .step(.command(let command)) where command.verb == .dbsize: stage.count(.keyCount)
+        case .step(.command(let command)) where command.verb.isBlocking && reply != .null: stage.count(.blockingPop)
+        default: break
+        }
+    }
+}

@@ -1,0 +1,41 @@
+import KVBase
+import KVEnvironment
+import KVNode
+import KVRedisCommands
+import KVSimulation
+import KVTelemetry
+import Logging
+
+/// The listener `resp` of one process of a node, set up as `kvnode` does it.
+// SENDABLE: the simulator runs in one thread.
+final class SimulatedRedisListener: @unchecked Sendable {
+    let shared: RESPShared
+    let loop: SimulatedEventLoop
+    let domain: SimulatedDomain
+    /// Whether a client has sent the listener its CONFIG SET commands.
+    var isConfigured = false
+
+    /// Returns nil if the host has no running node.
+    init?(on host: SimulatedCluster.Host, of cluster: SimulatedCluster, _ plan: SessionPlan, _ logger: Logger) {
+        guard let node = host.node, let home = host.home, let domain = host.domain else { return nil }
+        let random = cluster.world.randomness.split()
+        let scheduler = plan.hasOwnLoop ? cluster.world.makeScheduler("connections", in: domain) : home
+        if plan.hasOwnLoop { scheduler.jobCost = { UInt64(random.below(40_000)) } }
+        var settings = RESPSettings(node: host.id, softwareVersion: "0") { [clock = node.steadyClock] in
+            clock.wallMilliseconds
+        }
+        settings.random = { random.next() }
+        settings.replies = node.replyBudget
+        // The slow log and the scripts' time limit read real clocks.
+        settings.slowLogMicrosecondsDefault = -1
+        settings.scripts.millisecondsMax = 3_600_000
+        plan.shrink(&settings)
+        self.domain = domain
+        loop = SimulatedEventLoop(scheduler, host.clock)
+        shared = RESPShared(node, nil, settings, Self.metrics, logger)
+        node.setProgramRunner(shared.makeScriptRunner(SimulatedEventLoop(home, host.clock)))
+    }
+
+    /// All runs share one registry, which nothing reads, because creating each command's instruments is slow.
+    private static let metrics = MetricRegistry(countsRequests: false)
+}
