@@ -184,4 +184,14 @@ import Testing
             #expect(try WaitAnswer(decoding: answer.encoded) == answer)
         }
     }
+
+    @Test mutating func `a waiter takes an element that is reserved for another instead of timing out`() throws {
+        add(Self.order(1, [.isFirst, .signals]), finds: [1])
+        add(Self.order(2), finds: [1])
+        #expect(effects(count: 1) == ["1 hears signal"])
+        queues.end(try ticket(2), with: .nothing, isTimeUp: true)
+        #expect(effects(count: 1) == ["2 takes 1"])
+        queues.taken(try ticket(2), .success(Self.empty))
+        #expect(effects() == ["2 hears nothing"])
+    }
 }

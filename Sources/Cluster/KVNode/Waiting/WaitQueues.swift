@@ -66,8 +66,14 @@ struct WaitQueues {
         var passedSource = Int.max
         /// The source that had an element before the waiter's keys were read again.
         var foundSource = Int.max
+        /// The sources whose elements were all reserved for earlier waiters when the keys were last read.
+        var reservedSources: [Int] = []
         /// Whether the waiter's pop was queued behind a push that is not applied yet.
         var isEarly = false
+        /// Whether the end of the wait is the client's timeout, before which it tries the reserved sources.
+        var mayTakeReserved: Bool {
+            !reservedSources.isEmpty && order.holdMilliseconds > 0 && !order.flags.contains(.signals)
+        }
         /// The answer to give if the read or pop in progress finds nothing.
         ///
         /// It is set only if the wait was ended while that operation was running.
@@ -156,6 +162,11 @@ struct WaitQueues {
         switch waiter.state {
         case .expected: remove(waiter, nil)
         case .waiting where isTimeUp && waiter.order.flags.contains(.isRenewed): expect(waiter, after: answer)
+        case .waiting where isTimeUp && waiter.mayTakeReserved:
+            // The earlier waiters may never take those elements, and a timeout means that the keys were empty.
+            waiters[ticket.id]?.ending = (answer, true)
+            waiters[ticket.id]?.reservedSources.removeFirst()
+            serve(waiter, source: waiter.reservedSources[0])
         case .waiting: remove(waiter, .success(answer))
         case .looking where !isTimeUp: remove(waiter, .success(answer))
         case .looking, .taking: waiters[ticket.id]?.ending = (answer, isTimeUp)
@@ -181,7 +192,7 @@ struct WaitQueues {
     /// Handles the element counts that were read for a new waiter's keys.
     mutating func looked(_ ticket: Ticket, _ counts: [Result<Int, ServiceError>]) {
         guard let waiter = waiter(ticket), waiter.state == .looking else { return }
-        var wasPassed = waiter.wasPassed
+        var (wasPassed, reserved) = (waiter.wasPassed, [Int]())
         for (index, result) in counts.enumerated() {
             switch result {
             case .failure(let error):
@@ -189,8 +200,10 @@ struct WaitQueues {
             case .success(let count):
                 if hasTurn(waiter, source: index, count: count) { return serveInOrder(waiter, source: index) }
                 wasPassed = wasPassed || count > 0
+                if count > 0 { reserved.append(index) }
             }
         }
+        waiters[ticket.id]?.reservedSources = reserved
         wait(waiter, probes: wasPassed)
     }
 
