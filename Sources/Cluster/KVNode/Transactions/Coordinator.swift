@@ -61,6 +61,9 @@ final class Coordinator {
 
     private var timeoutNanoseconds: UInt64 { context.settings.group.requestTimeoutNanoseconds }
 
+    /// The deadline of a job that begins to wait for a round now.
+    private var nextDeadline: UInt64 { context.clock.monotonicNanoseconds + timeoutNanoseconds / 4 * 3 }
+
     private var isLeading: Bool {
         groups[cluster.shardMap.owner(of: .ofCoordinator).group]?.isLeader == true && !lifecycle.isStopping
     }
@@ -200,14 +203,19 @@ final class Coordinator {
             return finisher.commit(round, result)
         case .givenUp(let silent):
             finisher.abort(round, silent: silent)
-            queue.putBack(round.jobs)
+            var jobs = round.jobs
+            // A job that has spent its time on passes may wait for a round again.
+            if jobs.count == 1, round.passCount > 2 {
+                jobs[0].deadline = max(jobs[0].deadline, min(nextDeadline, jobs[0].lastDeadline))
+                jobs[0].origin.sendSignOfLife()
+            }
+            queue.putBack(jobs)
         case .isolated(let count):
             finisher.abort(round)
             // These jobs have spent their time on passes, so their wait for a round starts again.
-            let deadline = context.clock.monotonicNanoseconds + timeoutNanoseconds / 4 * 3
             var jobs = round.jobs
             for position in 0..<count {
-                (jobs[position].runsAlone, jobs[position].deadline) = (true, deadline)
+                (jobs[position].runsAlone, jobs[position].deadline) = (true, nextDeadline)
                 jobs[position].origin.sendSignOfLife()
             }
             queue.putBack(jobs)

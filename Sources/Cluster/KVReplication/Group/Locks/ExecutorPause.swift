@@ -7,6 +7,8 @@ import KVShard
 struct ExecutorPause {
     /// When the executor may start its next round; nil if the coordinator is not owed a turn.
     private var end: UInt64?
+    /// The bound on `end`, so that a job with many passes cannot make the waiting scripts time out.
+    private var endMax: UInt64 = 0
     private var slowNanoseconds: UInt64 = 0
     private var patienceNanoseconds: UInt64 = 0
     /// The coordinator's round that is using the turn.
@@ -23,6 +25,7 @@ struct ExecutorPause {
         guard hasRefused || end != nil else { return }
         patienceNanoseconds = UInt64(settings.electionTicks) * settings.tickNanoseconds
         (end, slowNanoseconds, round) = (now + patienceNanoseconds, duration, nil)
+        endMax = now + max(patienceNanoseconds, settings.requestTimeoutNanoseconds / 2)
     }
 
     /// Notes a step that has arrived while no round of the executor runs.
@@ -30,7 +33,7 @@ struct ExecutorPause {
         guard lasts(at: now) else { return }
         switch command.step {
         case .lock where round == nil || round == command.round, .part where round == command.round:
-            (round, end) = (command.round, now + patienceNanoseconds)
+            (round, end) = (command.round, min(now + patienceNanoseconds, endMax))
         case .finish(let writes) where round == command.round:
             // A round without writes may have been refused by another group, whose slow script is about to end.
             end = writes == nil ? min(now + slowNanoseconds, end ?? now) : nil

@@ -73,7 +73,11 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
         }
         // A decision changes the random seed of shard 0. Parts carry the seed that the requests saw, unless a rollback
         // in a continued round has lost it.
-        guard trial.writes.contains(where: { $0.shard == .ofCoordinator }) else { return }
+        guard trial.writes.contains(where: { $0.shard == .ofCoordinator }) else {
+            // If no decision gets into the log after all, the next round may continue from this one.
+            _ = trial.endRound()
+            return
+        }
         if trial.needsAppliedState { mustRunAgain = true } else { parted = trial.takeParts() }
     }
 
