@@ -44,8 +44,11 @@ extension EndToEnd {
                 let connection = try RESPConnection(port: cluster.node(1).resp)
                 try #require(try connection.ask([Array("SET".utf8), Array("large".utf8), value]) == .ok)
                 try cluster.add(2)
-                let sent = try #require(metric("kv_snapshot_sent_bytes_total", of: cluster.node(1)))
-                #expect((600_000..<750_000).contains(sent))
+                // The metric can lag behind the transfer.
+                let leader = try cluster.node(1)
+                let sent = { metric("kv_snapshot_sent_bytes_total", of: leader) ?? 0 }
+                #expect(Poll.until(30) { sent() >= 600_000 })
+                #expect(sent() < 750_000)
             }
         }
 

@@ -20,6 +20,7 @@ struct LoopSimulationTests {
     @Test(.thorough) func `blocked clients and transactions work in placed groups`() throws {
         var options = options(.placement)
         options.useApplications()
-        #expect(try Seeds.run(1...3, options).loopJobs > 0)
+        // Only some seeds give two groups work in the same turn.
+        #expect(try Seeds.run(1...8, options).loopJobs > 0)
     }
 }

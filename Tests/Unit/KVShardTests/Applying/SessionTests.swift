@@ -60,7 +60,9 @@ extension RequestBatch {
         }
         let first = try bench.run(requests)
         try bench.run { $0.put("k", "5") }
-        #expect(try bench.run(requests) == first)
+        var replayed = first
+        replayed[2].reply.integer = SessionStamp.replayMark
+        #expect(try bench.run(requests) == replayed)
         #expect(first[0].code == .notAnInteger)
         #expect(first[1] == .done(1, 2, value: "text"))
         #expect(first[2].parts.last?.reply.value == Array("x".utf8))
