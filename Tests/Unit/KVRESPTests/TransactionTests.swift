@@ -230,6 +230,20 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
         }
     }
 
+    @Test func `a transaction publishes nothing if one of its reads exceeds a size limit`() throws {
+        let harness = try RESPHarness()
+        let listener = try harness.connect()
+        _ = try harness.pipeline("SUBSCRIBE news", on: listener)
+        let answer = try last(harness, "SADD s m", "MULTI", "SRANDMEMBER s -20000000", "PUBLISH news sent", "EXEC")
+        #expect(answer.hasPrefix("-ERR the command's reply would be longer than limits.atomic_bytes"))
+        #expect(try harness.received(on: listener) == "")
+    }
+
+    @Test func `a one-pair MSET works in a session`() throws {
+        let harness = try RESPHarness()
+        #expect(try last(harness, "KV.SESSION DO \(try open(harness)) 1 1 MSET k v") == "+OK\r\n")
+    }
+
     @Test func `a retry does not publish its messages again`() throws {
         let harness = try RESPHarness()
         let (exec, listener) = ("KV.SESSION DO \(try open(harness)) 1 1 EXEC", try harness.connect())

@@ -28,6 +28,8 @@ final class Capture {
     var isSingle = false
     /// Whether all requests only read, even if they go through the log.
     var changesNothing = false
+    /// Whether the commands only read, so that they were not tried for size limits before they ran.
+    var onlyReads = false
     /// Whether one of the commands is known to use several groups.
     var spansGroups = false
     /// The requests of a chain in flight, kept so that `DividedChains` can resend them if a node refuses the chain.
@@ -66,6 +68,16 @@ final class Capture {
         }
     }
 
+    /// The size limit that a read has exceeded, which must also stop the deferred actions.
+    fileprivate func exceededLimit(in reply: borrowing Reply) -> ServiceError? {
+        guard onlyReads, !actions.isEmpty else { return nil }
+        var exceeded: ServiceError?
+        try? ReplyFormat.decode(reply.value ?? .empty) { _, part in
+            if part.error?.needsAllowance == true { exceeded = part.error }
+        }
+        return exceeded
+    }
+
     /// Learns from the reply how many keys were watched, because an earlier attempt may have watched other keys.
     fileprivate func adopt(attemptOf reply: borrowing Reply) {
         var count = 0
@@ -100,6 +112,7 @@ extension ByteBuffer {
     ) {
         if reply.outcome == .failed { return writeError(reply.errorLine) }
         if reply.outcome == .conditionFailed { return writeNullArray(isRESP3: isRESP3) }
+        if let error = capture.exceededLimit(in: reply) { return writeError(error.respLine) }
         capture.hasTakenEffect = true
         if capture.isInSession { capture.adopt(attemptOf: reply) }
         let start = writerIndex

@@ -222,7 +222,8 @@ struct Destination: SessionPart {
                 ? .line("EXECABORT a session cannot hold scripts, MSETNX, MSETEX or keys of several slots") : .crossSlot
         }
         capture.isInSession = stamp != nil
-        capture.changesNothing = stamp == nil && batch.onlyReads(from: first)
+        capture.onlyReads = batch.onlyReads(from: first)
+        capture.changesNothing = stamp == nil && capture.onlyReads
         let route = batch.atomicRoute(from: first, in: service.shardLayout)
         guard route != .chain else {
             let tag = expect(parts: batch.chainLength(from: first), .chain, .write)

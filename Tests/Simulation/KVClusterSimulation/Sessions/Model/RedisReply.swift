@@ -30,7 +30,8 @@ enum RedisReply: Hashable, CustomStringConvertible {
     var isRefusal: Bool {
         guard let line = errorLine else { return false }
         let codes = ["CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "DISKFULL", "LOADING", "EXECABORT", "UNBLOCKED"]
-        return codes.contains { line.hasPrefix($0) } || isAtLimit || line.contains("feature level")
+        let awaitsUpgrade = ["feature level", "must confirm"].contains { line.contains($0) }
+        return codes.contains { line.hasPrefix($0) } || isAtLimit || awaitsUpgrade
     }
 
     var description: String {
