@@ -17,6 +17,10 @@ struct SessionSimulationTests {
         #expect(totals.undecided < totals.runs)
     }
 
+    @Test func `a script that runs again does not wait for the memory of its discarded answer`() throws {
+        #expect(try Seeds.run([2077], Self.options).ok > 0)
+    }
+
     @Test func `a seed determines the whole run`() throws {
         #expect(try Seeds.run([4], Self.options).table == Seeds.run([4], Self.options).table)
     }

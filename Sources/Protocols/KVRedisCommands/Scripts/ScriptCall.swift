@@ -211,6 +211,8 @@ final class ScriptCall: @unchecked Sendable {
             guard replies.first?.outcome == .conditionFailed else { return succeed() }
             session.tracking.distrustOwnWrites()
             if let line = placement.failureAfterConflict() { return fail(line) }
+            // The answer is discarded. If its memory stayed reserved, the read could wait for that memory forever.
+            room.release()
             read(view.keys)
         }
     }
