@@ -179,7 +179,12 @@ extension RequestBatch {
         }
     }
 
-    mutating func wrapLast(_ operation: Operation, flags: RequestFlags = [], tag: UInt64?, _ header: (inout [UInt8]) -> Void) {
+    mutating func wrapLast(
+        _ operation: Operation,
+        flags: RequestFlags = [],
+        tag: UInt64?,
+        _ header: (inout [UInt8]) -> Void
+    ) {
         guard let last = items.last else { preconditionFailure("the batch is empty") }
         precondition(
             last.operation.mayBeOnce || operation == .across || operation == .claim,

@@ -45,7 +45,9 @@ struct Pipeline: SessionPart {
     let session: RedisSession
     private var state: State { session.pipelineState }
 
-    /// How many reads may follow a write through the log. Further reads wait, because every replica runs a logged read.
+    /// How many reads may follow a write through the log.
+    ///
+    /// Further reads wait, because every replica runs a logged read.
     private static let loggedReadsMax = 16
 
     /// The requests that have not been submitted yet.
