@@ -6,7 +6,12 @@ struct AtomicRouteTests {
     private typealias Call = (command: CollectionCommand, line: String)
 
     /// The route of a transaction that runs `call`, and then increments or reads the key `last`.
-    private func route(_ call: Call, then last: String, writes: Bool = true, in layout: ShardLayout = ShardLayout())
+    private func route(
+        _ call: Call,
+        then last: String,
+        writes: Bool = true,
+        in layout: ShardLayout = ShardLayout()
+    )
         -> AtomicRoute
     {
         var batch = RequestBatch()
