@@ -4,7 +4,7 @@ import KVRequests
 // These methods read buckets whole, without trusting that each member is where its hash says.
 
 extension MemberTable {
-    /// What the buckets of a spread table really hold.
+    /// The actual contents of the buckets of a spread table.
     struct Census {
         var count = 0
         var byteCount = 0

@@ -1,7 +1,7 @@
 import KVBase
 import KVRequests
 
-/// What a round knows about one shard's logged time, and about when the rows from that shard expire.
+/// One shard's logged time and the expiry times of its rows, as far as a round knows them.
 ///
 /// Times are in milliseconds since 1970. Unless stated otherwise, they are real times, not logged times.
 struct ShardClock {

@@ -1,6 +1,6 @@
 import KVSimulation
 
-/// What the Redis clients of a run share.
+/// The state that the Redis clients of a run share.
 final class SessionStage {
     let cluster: SimulatedCluster
     let plan: SessionPlan

@@ -1,4 +1,4 @@
-// What each command does, for the arguments that `RequestMaker` gives it.
+// The effect of each command, for the arguments that `RequestMaker` gives it.
 
 extension ModelStore {
     mutating func perform(

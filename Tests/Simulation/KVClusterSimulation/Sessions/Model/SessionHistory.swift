@@ -1,4 +1,4 @@
-/// What a client asks for, in one or several commands.
+/// A client's request, which consists of one or several commands.
 enum ClientRequest {
     case step(ModelStep)
     /// MULTI, the steps and EXEC.
