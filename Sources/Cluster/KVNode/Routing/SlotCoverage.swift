@@ -6,11 +6,17 @@ import KVRequests
 /// A shard that has been split says in its reply where its slots end. If they end earlier than the map says, the
 /// request is sent again for the remaining slots.
 ///
-/// SENDABLE: its state never changes.
+/// SENDABLE: touched on the home scheduler only.
 final class SlotCoverage: ReplySink, @unchecked Sendable {
     private let request: ShardRequest
     private let replies: ShardReplies
     private let router: Router
+    private let effect: Effect
+
+    /// Whether a shard has applied the request, or may still do so.
+    ///
+    /// SENDABLE: touched on the home scheduler only.
+    private final class Effect: @unchecked Sendable { var isPossible = false }
 
     /// Sends the request to every shard; `starts` has the first slot of each shard, in ascending order.
     static func send(
@@ -19,11 +25,21 @@ final class SlotCoverage: ReplySink, @unchecked Sendable {
         through router: Router,
         _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
     ) {
-        SlotCoverage(request, ShardReplies(count: starts.count, completion), router).send(starts, end: Slot.count)
+        let effect = Effect()
+        let replies = ShardReplies(count: starts.count) { result in
+            completion(result.mapError { request.clears && effect.isPossible ? partialFlush(after: $0) : $0 })
+        }
+        SlotCoverage(request, replies, router, effect).send(starts, end: Slot.count)
     }
 
-    private init(_ request: ShardRequest, _ replies: ShardReplies, _ router: Router) {
-        (self.request, self.replies, self.router) = (request, replies, router)
+    /// A client takes a refusal to mean that its keys are still there, so one shard's refusal must not be passed on.
+    private static func partialFlush(after error: ServiceError) -> ServiceError {
+        guard error.code != .unknownOutcome else { return error }
+        return ServiceError(.unknownOutcome, "the flush may have deleted only some of the keys: \(error.message)")
+    }
+
+    private init(_ request: ShardRequest, _ replies: ShardReplies, _ router: Router, _ effect: Effect) {
+        (self.request, self.replies, self.router, self.effect) = (request, replies, router, effect)
     }
 
     /// Sends one request per start slot; each request's tag is the end of the slot range that it must cover.
@@ -43,6 +59,7 @@ final class SlotCoverage: ReplySink, @unchecked Sendable {
             // Defer the new request, because this reply may arrive while an entry is being applied.
             router.home.execute { self.send([covered], end: end) }
         }
+        if reply.error?.code ?? .unknownOutcome == .unknownOutcome { effect.isPossible = true }
         replies.complete(tag, reply)
     }
 }

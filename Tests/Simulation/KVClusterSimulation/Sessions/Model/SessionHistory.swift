@@ -150,15 +150,14 @@ final class SessionHistory {
     }
 
     private func parts(of step: ModelStep, _ reply: RedisReply?, request: Int) -> [ModelEvent] {
+        guard reply?.isRefusal != true else { return [] }
         guard case .command(let command) = step, case let parts = keys.atomicParts(of: command), parts.count > 1 else {
-            guard reply?.isRefusal != true else { return [] }
             return [event(.step(step), step.commands, reply.map { $0.isUnknownOutcome ? $0 : step.canonical($0) })]
         }
         return parts.map { positions in
             let values = command.verb == .mset ? positions.map { command.arguments[$0] } : []
             let part = ModelCommand(command.verb, positions.map { command.keys[$0] }, values)
-            // If one group refuses its part, the other groups may still apply theirs.
-            guard let reply, !reply.isRefusal, !reply.isUnknownOutcome else { return event(part, nil) }
+            guard let reply, !reply.isUnknownOutcome else { return event(part, nil) }
             switch reply {
             case .integer: return event(.share(part, request: request, count: parts.count), [part], reply)
             case .array: return event(part, .array(positions.map(reply.element)))
