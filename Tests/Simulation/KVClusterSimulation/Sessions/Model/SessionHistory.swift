@@ -137,7 +137,7 @@ final class SessionHistory {
         guard reply?.isRefusal != true else { return [] }
         if let replies = reply?.elements, replies.count == steps.count {
             // A transaction that only reads has changed nothing, wherever its reply has the error.
-            let onlyReads = exchange.request.commands.allSatisfy { $0.verb.isReadOnly && $0.verb != .publish }
+            let onlyReads = exchange.request.commands.allSatisfy(\.neverHasEffect)
             if onlyReads, replies.contains(where: \.isAtLimit) { return [] }
             reply = .array(zip(steps, replies).map { $0.canonical($1) })
         }
