@@ -76,12 +76,40 @@ import Testing
         #expect(push(count: 3) == ["8 takes 1"])
     }
 
-    @Test mutating func `a newcomer gets only an element that nobody in front of it needs`() {
+    @Test mutating func `a newcomer gets only an element that nobody in front of it needs`() throws {
         add(Self.order(1))
         add(Self.order(2, keys: [1, 2]), finds: [1, 1])
+        #expect(effects(count: 1) == ["1 takes 1"])
+        queues.taken(try ticket(1), .success(Self.element))
+        #expect(effects() == ["1 is served"])
+        queues.looked(try ticket(2), [.success(0), .success(1)])
         #expect(effects() == ["2 takes 2"])
-        add(Self.order(3), finds: [2])
+        add(Self.order(3), finds: [1])
         #expect(effects() == ["3 takes 1"])
+    }
+
+    @Test mutating func `a key is not skipped for an earlier client that never takes its element`() throws {
+        add(Self.order(1, [.isFirst, .signals]), finds: [1])
+        add(Self.order(2, keys: [1, 2]), finds: [1, 1])
+        #expect(effects(count: 1) == ["1 hears signal"])
+        queues.end(try ticket(1), with: .nothing)
+        #expect(effects(count: 1) == ["2 takes 1"])
+    }
+
+    @Test mutating func `a client that was too late for one key tries the next before it times out`() throws {
+        add(Self.order(1, keys: [1, 2]), finds: [1, 1])
+        queues.end(try ticket(1), with: .nothing, isTimeUp: true)
+        queues.taken(try ticket(1), .success(Self.empty))
+        queues.looked(try ticket(1), [.success(0), .success(1)])
+        #expect(effects() == ["1 takes 1", "1 takes 2"])
+    }
+
+    @Test mutating func `no pop follows a push to a later key while another write may fill an earlier key`() {
+        add(Self.order(1, keys: [1, 2]), finds: [0, 0])
+        queues.pushQueued(to: [2], count: 1, countedBy: .llen, isAlone: false)
+        #expect(effects() == [])
+        queues.pushQueued(to: [2], count: 1, countedBy: .llen, isAlone: true)
+        #expect(effects() == ["1 takes 2"])
     }
 
     @Test mutating func `a client whose keys are filled together is served from the first`() throws {
@@ -114,9 +142,9 @@ import Testing
 
     @Test mutating func `a pop follows a queued push, and its client waits on if that push fails`() throws {
         for client: UInt64 in 1...3 { add(Self.order(client)) }
-        queues.pushQueued(to: [1], count: 1, countedBy: .zcard)
+        queues.pushQueued(to: [1], count: 1, countedBy: .zcard, isAlone: false)
         #expect(effects() == [])
-        queues.pushQueued(to: [1], count: 2, countedBy: .llen)
+        queues.pushQueued(to: [1], count: 2, countedBy: .llen, isAlone: false)
         #expect(effects() == ["1 takes 1", "2 takes 1"])
         for client: UInt64 in 1...2 { queues.taken(try ticket(client), .failure(.wrongType)) }
         #expect(effects() == [] && push(count: 1) == ["1 takes 1"])
@@ -185,11 +213,13 @@ import Testing
         }
     }
 
-    @Test mutating func `a waiter takes an element that is reserved for another instead of timing out`() throws {
+    @Test mutating func `a waiter does not time out while an element is only reserved for another`() throws {
         add(Self.order(1, [.isFirst, .signals]), finds: [1])
         add(Self.order(2), finds: [1])
         #expect(effects(count: 1) == ["1 hears signal"])
         queues.end(try ticket(2), with: .nothing, isTimeUp: true)
+        #expect(effects(count: 1) == [])
+        queues.end(try ticket(1), with: .nothing)
         #expect(effects(count: 1) == ["2 takes 1"])
         queues.taken(try ticket(2), .success(Self.empty))
         #expect(effects() == ["2 hears nothing"])

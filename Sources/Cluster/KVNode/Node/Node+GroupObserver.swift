@@ -134,7 +134,9 @@ extension Node: GroupObserver {
         router.admitsReply(of: bytes, to: request, origin)
     }
 
-    package func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer) { waitServer.collectionWriteQueued(bytes) }
+    package func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer, isAlone: Bool) {
+        waitServer.collectionWriteQueued(bytes, isAlone: isAlone)
+    }
 
     package func historyChanged(_ group: GroupReplica) { changeReader.historyChanged(group) }
 

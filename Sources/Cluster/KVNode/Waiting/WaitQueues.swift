@@ -9,7 +9,8 @@ import KVRequests
 /// looking ──────▶ waiting ─────────────────▶ taking ──▶ gone
 ///    │               ▲                        │  ▲
 ///    │               └──── found nothing ─────┘  │
-///    └───────────── a key has enough for it ─────┘
+///    ├───────────── a key has enough for it ─────┤
+///    └──▶ yielding ── earlier waiters left some ─┘
 /// ```
 ///
 /// A waiter joins its queues before its keys are read, and every later change to a key triggers another read. So no
@@ -17,6 +18,9 @@ import KVRequests
 ///
 /// A waiter is served from the first of its keys that has an element. If an earlier key may have changed together with
 /// the key that was found, the waiter goes back to `looking`.
+///
+/// An element that is reserved for an earlier waiter may never be taken. A waiter therefore neither skips such a key
+/// nor times out, until the key is empty.
 struct WaitQueues {
     enum Effect: Equatable {
         /// Asks the caller to count the elements of a new waiter's keys with linearizable reads, and to pass the counts
@@ -50,6 +54,8 @@ struct WaitQueues {
 
     private enum State: Equatable {
         case looking, waiting
+        /// The waiter's first key with elements has only enough for earlier waiters.
+        case yielding(source: Int)
         case taking(source: Int)
         /// The waiter was answered, but keeps its queue position until its next `WaitOrder` arrives.
         case expected
@@ -66,20 +72,25 @@ struct WaitQueues {
         var passedSource = Int.max
         /// The source that had an element before the waiter's keys were read again.
         var foundSource = Int.max
-        /// The sources whose elements were all reserved for earlier waiters when the keys were last read.
-        var reservedSources: [Int] = []
+        /// How many of the sources, from the first on, have been found empty.
+        var emptyCount = 0
         /// Whether the waiter's pop was queued behind a push that is not applied yet.
         var isEarly = false
-        /// Whether the end of the wait is the client's timeout, before which it tries the reserved sources.
-        var mayTakeReserved: Bool {
-            !reservedSources.isEmpty && order.holdMilliseconds > 0 && !order.flags.contains(.signals)
-        }
         /// The answer to give if the read or pop in progress finds nothing.
         ///
         /// It is set only if the wait was ended while that operation was running.
         var ending: (answer: WaitAnswer, isTimeUp: Bool)?
 
         var place: Place { Place(since: order.since, id: ticket.id) }
+        /// Whether the order may time out; the client's node otherwise concludes that all its keys were empty.
+        var mayTimeOut: Bool {
+            emptyCount == order.sources.count || !order.flags.isDisjoint(with: [.signals, .isRenewed])
+        }
+
+        /// Whether the waiter is idle, and knows of no element in an earlier source.
+        func accepts(source: Int) -> Bool {
+            if case .yielding(let filled) = state { source <= filled } else { state == .waiting }
+        }
     }
 
     private struct Place: Comparable {
@@ -95,6 +106,10 @@ struct WaitQueues {
         var isProbing = false
         /// Whether the key has changed since the running probe began.
         var isStale = false
+        /// Whether the key had elements when it was last read.
+        var isFilled = false
+        /// Whether a waiter may be `yielding` for this key.
+        var hasYielding = false
 
         /// The index at which `place` is, or would be inserted.
         func index(of place: Place) -> Int {
@@ -161,13 +176,10 @@ struct WaitQueues {
         guard let waiter = waiter(ticket), !(isTimeUp && waiter.state == .expected) else { return }
         switch waiter.state {
         case .expected: remove(waiter, nil)
-        case .waiting where isTimeUp && waiter.order.flags.contains(.isRenewed): expect(waiter, after: answer)
-        case .waiting where isTimeUp && waiter.mayTakeReserved:
-            // The earlier waiters may never take those elements, and a timeout means that the keys were empty.
-            waiters[ticket.id]?.ending = (answer, true)
-            waiters[ticket.id]?.reservedSources.removeFirst()
-            serve(waiter, source: waiter.reservedSources[0])
-        case .waiting: remove(waiter, .success(answer))
+        case .yielding where isTimeUp && !waiter.mayTimeOut: waiters[ticket.id]?.ending = (answer, true)
+        case .waiting, .yielding:
+            let isRenewed = isTimeUp && waiter.order.flags.contains(.isRenewed)
+            if isRenewed { expect(waiter, after: answer) } else { remove(waiter, .success(answer)) }
         case .looking where !isTimeUp: remove(waiter, .success(answer))
         case .looking, .taking: waiters[ticket.id]?.ending = (answer, isTimeUp)
         }
@@ -192,19 +204,20 @@ struct WaitQueues {
     /// Handles the element counts that were read for a new waiter's keys.
     mutating func looked(_ ticket: Ticket, _ counts: [Result<Int, ServiceError>]) {
         guard let waiter = waiter(ticket), waiter.state == .looking else { return }
-        var (wasPassed, reserved) = (waiter.wasPassed, [Int]())
-        for (index, result) in counts.enumerated() {
+        // After the timeout, skip the keys that have been empty, so that busy keys cannot prolong the wait.
+        for (index, result) in counts.enumerated().dropFirst(waiter.ending == nil ? 0 : waiter.emptyCount) {
             switch result {
             case .failure(let error):
                 return remove(waiter, error.isPassing ? .success(.elsewhere) : .success(.reply(.failure(error))))
-            case .success(let count):
-                if hasTurn(waiter, source: index, count: count) { return serveInOrder(waiter, source: index) }
-                wasPassed = wasPassed || count > 0
-                if count > 0 { reserved.append(index) }
+            case .success(let count) where count > 0:
+                waiters[ticket.id]?.emptyCount = max(waiter.emptyCount, index)
+                guard hasTurn(waiter, source: index, count: count) else { return giveWay(waiter, at: index) }
+                return serveInOrder(waiter, source: index)
+            case .success: break
             }
         }
-        waiters[ticket.id]?.reservedSources = reserved
-        wait(waiter, probes: wasPassed)
+        // A waiter that has looked before may have reserved elements, which those behind it can now have.
+        wait(waiter, probes: waiter.wasPassed || waiter.emptyCount > 0)
     }
 
     mutating func keyChanged(_ key: [UInt8]) {
@@ -214,8 +227,8 @@ struct WaitQueues {
     /// Queues pops for the first waiters right behind a push, without waiting for the push to be applied.
     ///
     /// This is only an optimization. If the push fails, those waiters stay blocked. Any other waiters are served after
-    /// the push is applied.
-    mutating func pushQueued(to key: [UInt8], count: Int, countedBy command: CollectionCommand) {
+    /// the push is applied. Set `isAlone` if the group has no other unapplied write, which could fill an earlier key.
+    mutating func pushQueued(to key: [UInt8], count: Int, countedBy command: CollectionCommand, isAlone: Bool) {
         for queue in queues[key] ?? [] where Self.command(of: queue.probe) == command {
             var left = count
             for place in queue.places {
@@ -223,8 +236,9 @@ struct WaitQueues {
                 if case .taking = waiter.state { continue }
                 // Only a plain pop can be queued behind the push. A command that needs the leader executor would
                 // overtake the push.
-                guard waiter.state == .waiting, !waiter.order.flags.contains(.signals),
+                guard !waiter.order.flags.contains(.signals),
                     let source = waiter.order.sources.firstIndex(where: { $0.key == key && $0.probe == queue.probe }),
+                    waiter.accepts(source: source), source == 0 || isAlone && !mayHaveElement(waiter, before: source),
                     waiter.order.sources[source].take.first == Operation.collectionWrite.rawValue
                 else { break }
                 serve(waiter, source: source)
@@ -249,7 +263,8 @@ struct WaitQueues {
     /// Set `hasLocks` if a transaction across groups holds keys of the group, and so may be only partly applied.
     mutating func probed(_ id: QueueID, _ result: Result<Int, ServiceError>, hasLocks: Bool = false) {
         guard let queue = queue(id) else { return }
-        change(id) { ($0.isProbing, $0.isStale) = (false, false) }
+        let isFilled = ((try? result.get()) ?? 0) > 0
+        change(id) { ($0.isProbing, $0.isStale, $0.isFilled) = (false, false, isFilled) }
         switch result {
         case .success(var count):
             for place in queue.places {
@@ -258,7 +273,7 @@ struct WaitQueues {
                     let source = waiter.order.sources.firstIndex(where: { $0.queueID == id })
                 else { continue }
                 if holdsElement(waiter, of: id) { count -= 1 }
-                if waiter.state == .waiting {
+                if waiter.accepts(source: source) {
                     serveInOrder(waiter, source: source, hasLocks: hasLocks)
                 } else {
                     waiters[place.id]?.wasPassed = true
@@ -271,18 +286,18 @@ struct WaitQueues {
                 end(waiter.ticket, with: error.isPassing ? .elsewhere : .reply(.failure(error)))
             }
         }
-        if queue.isStale { probeSoon(id) }
+        if queue.isStale { probeSoon(id) } else if queue.hasYielding, !isFilled { resumeYielding(in: id) }
     }
 
     /// Handles the reply to a waiter's command.
     mutating func taken(_ ticket: Ticket, _ result: Result<OwnedReply, ServiceError>) {
-        guard let waiter = waiter(ticket), case .taking = waiter.state else { return }
+        guard let waiter = waiter(ticket), case .taking(let source) = waiter.state else { return }
         switch result {
-        case .failure(let error) where error.code == .wrongType && waiter.isEarly: wait(waiter, probes: true)
+        case .failure(let error) where error.code == .wrongType && waiter.isEarly: pass(waiter, empty: source)
         case .failure(let error): remove(waiter, error.isPassing ? .failure(error) : .success(.reply(result)))
         // The client's node has already cancelled this attempt.
         case .success(let reply) where reply.outcome == .absent: remove(waiter, .success(.nothing))
-        case .success(let reply) where reply.isEmptyHanded: wait(waiter, probes: true)
+        case .success(let reply) where reply.isEmptyHanded: pass(waiter, empty: source)
         case .success: remove(waiter, .success(.reply(result)))
         }
     }
@@ -313,11 +328,47 @@ struct WaitQueues {
     ///
     /// Each repetition is for an earlier source than the last, so busy keys cannot keep a waiter from being served.
     private mutating func serveInOrder(_ waiter: Waiter, source index: Int, hasLocks: Bool = false) {
-        let earlier = waiter.order.sources[..<index]
         guard index > 0, index < waiter.foundSource, !waiter.order.flags.contains(.signals),
-            hasLocks || waiter.passedSource < index || earlier.contains(where: { queue($0.queueID)?.isProbing == true })
+            hasLocks || waiter.passedSource < index || mayHaveElement(waiter, before: index)
         else { return serve(waiter, source: index) }
+        lookAgain(waiter, foundSource: index)
+    }
+
+    private func mayHaveElement(_ waiter: Waiter, before index: Int) -> Bool {
+        waiter.order.sources[..<index].contains { queue($0.queueID).map { $0.isProbing || $0.isFilled } == true }
+    }
+
+    /// Makes a waiter wait until the earlier waiters have taken the elements of a source, or have left.
+    private mutating func giveWay(_ waiter: Waiter, at source: Int) {
+        let id = waiter.order.sources[source].queueID
+        change(id) { $0.hasYielding = true }
+        // Read the earlier keys again too, because they may have been filled during the look.
+        let first = waiter.wasPassed ? 0 : source
+        for source in waiter.order.sources[first...source] { probeSoon(source.queueID) }
+        rest(waiter, as: .yielding(source: source))
+    }
+
+    private mutating func resumeYielding(in id: QueueID) {
+        change(id) { $0.hasYielding = false }
+        for place in queue(id)?.places ?? [] {
+            guard let waiter = waiters[place.id], case .yielding(let source) = waiter.state else { continue }
+            if waiter.order.sources[source].queueID == id { pass(waiter, empty: source) }
+        }
+    }
+
+    /// Continues with a waiter's other keys, after a source has turned out to be empty.
+    private mutating func pass(_ waiter: Waiter, empty source: Int) {
+        let emptyCount = max(waiter.emptyCount, source + 1)
+        guard emptyCount < waiter.order.sources.count, waiter.ending?.isTimeUp != false else {
+            return wait(waiter, probes: true)
+        }
+        waiters[waiter.ticket.id]?.emptyCount = emptyCount
+        lookAgain(waiter, foundSource: .max)
+    }
+
+    private mutating func lookAgain(_ waiter: Waiter, foundSource index: Int) {
         waiters[waiter.ticket.id]?.state = .looking
+        waiters[waiter.ticket.id]?.isEarly = false
         waiters[waiter.ticket.id]?.passedSource = .max
         waiters[waiter.ticket.id]?.foundSource = index
         effects.append(.look(waiter.ticket, waiter.order.sources.map(\.probe)))
@@ -332,12 +383,17 @@ struct WaitQueues {
     }
 
     private mutating func wait(_ waiter: Waiter, probes: Bool) {
-        waiters[waiter.ticket.id]?.state = .waiting
+        waiters[waiter.ticket.id]?.emptyCount = waiter.order.sources.count
+        if probes { for source in waiter.order.sources { probeSoon(source.queueID) } }
+        rest(waiter, as: .waiting)
+    }
+
+    private mutating func rest(_ waiter: Waiter, as state: State) {
+        waiters[waiter.ticket.id]?.state = state
         waiters[waiter.ticket.id]?.wasPassed = false
         waiters[waiter.ticket.id]?.passedSource = .max
         waiters[waiter.ticket.id]?.foundSource = .max
         waiters[waiter.ticket.id]?.isEarly = false
-        if probes { for source in waiter.order.sources { probeSoon(source.queueID) } }
         if let ending = waiter.ending { end(waiter.ticket, with: ending.answer, isTimeUp: ending.isTimeUp) }
     }
 

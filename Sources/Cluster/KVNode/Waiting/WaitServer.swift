@@ -82,13 +82,13 @@ final class WaitServer: @unchecked Sendable {
     }
 
     /// Queues the waiting clients' pops directly after a push, so that the push and the pops are replicated together.
-    func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer) {
+    func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer, isAlone: Bool) {
         guard let request = try? Request(bytes, from: .logged), case .collection(let write) = request.body,
             write.command == .lpush || write.command == .rpush || write.command == .zadd
         else { return }
         let (probe, count): (CollectionCommand, Int) =
             write.command == .zadd ? (.zcard, 1) : (.llen, write.arguments.count - 1)
-        changeWaits { $0.pushQueued(to: Array(request.key), count: count, countedBy: probe) }
+        changeWaits { $0.pushQueued(to: Array(request.key), count: count, countedBy: probe, isAlone: isAlone) }
     }
 
     /// Notes that this node has begun or ceased to lead a group.

@@ -176,8 +176,8 @@ package protocol GroupObserver: AnyObject {
     func spannedSlots(_ group: GroupReplica, count: Int)
     /// Called after a write to a collection is queued, but only if some client is waiting in a blocking command.
     ///
-    /// The observer may respond by queuing further writes.
-    func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer)
+    /// The observer may respond by queuing further writes. `isAlone` says that the group has no other unapplied write.
+    func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer, isAlone: Bool)
     /// The kinds of key events that leaders must record.
     var eventDemand: EventDemand { get }
     /// Called after the leader has applied an entry that produced these events, and has answered the entry's requests.
@@ -204,7 +204,7 @@ extension GroupObserver {
     package var hasLargeWrites: Bool { true }
     package func requestLargeWrites() throws(ServiceError) -> Bool { true }
     package func spannedSlots(_ group: GroupReplica, count: Int) {}
-    package func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer) {}
+    package func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer, isAlone: Bool) {}
     package var eventDemand: EventDemand { [] }
     package func keysChanged(_ group: GroupReplica, _ events: KeyEvents) {}
     package func historyChanged(_ group: GroupReplica) {}

@@ -25,7 +25,10 @@ extension GroupReplica {
             if locks.isActive, lockKeeper?.holds(write: request, origin: origin) == true { return }
             enqueue(request, origin: origin)
             if request.item.operation == .collectionWrite, host.hasWaiters {
-                observer?.collectionWriteQueued(request.bytes)
+                let isAlone =
+                    proposals.bytes == request.bytes.count && core.log.applied == core.lastIndex
+                    && !executor.holdsWrites && heldLocks.isEmpty
+                observer?.collectionWriteQueued(request.bytes, isAlone: isAlone)
             }
         } else {
             let waiting = reads.count + expiryReads.count
