@@ -19,4 +19,6 @@ package enum FeatureLevel {
     package static let splits: UInt8 = 11
     /// The feature level that introduces etcd keyspaces.
     package static let etcd: UInt8 = 12
+    /// A node that supports this feature level accepts forwarded writes that name their connection.
+    package static let orderedWrites: UInt8 = 13
 }

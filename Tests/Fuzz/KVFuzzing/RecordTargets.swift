@@ -20,7 +20,7 @@ enum RecordTargets {
         case 1: readEntry(rest)
         case 2:
             var batch = RequestBatch()
-            try? ProxyFormat.decodeRequests(rest, into: &batch)
+            _ = try? ProxyFormat.decodeRequests(rest, into: &batch)
             consume(batch.items.count)
         case 3: try? ProxyFormat.decodeReplies(rest) { consume($0 &+ $1.version &+ ($2?.index ?? 0)) }
         case 4:

@@ -123,7 +123,7 @@ import Testing
         }
         let (_, message) = try #require(proxies.takeFilled { _ in NodeID(2) }.first)
         var batch = RequestBatch()
-        try message.payload.withUnsafeBytes { try ProxyFormat.decodeRequests($0, into: &batch) }
+        _ = try message.payload.withUnsafeBytes { try ProxyFormat.decodeRequests($0, into: &batch) }
         #expect(batch.items.map(\.joinsPrevious) == [false, true, false])
     }
 }

@@ -17,6 +17,7 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     var backlog: ForwardedReplies?
     /// Sends the replies that are too long for one message.
     var longForwarding: LongForwarding?
+    var connections = ForwardedConnections()
     private let outbox: Outbox
     private let turnEnd: TurnEnd
     private let enlist: (IncomingProxy) -> Void
@@ -70,6 +71,11 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
             enlist(self)
             turnEnd.ask()
         }
+    }
+
+    func connection(of tag: UInt64) -> UInt32? {
+        // Each node counts its connections from 1, so spread the nodes over the range.
+        connections[tag].map { max(1, $0 &+ UInt32(truncatingIfNeeded: from.rawValue) &* 0x9e37_79b1) }
     }
 
     /// Tells the sender that a request is still being worked on, so that it keeps waiting for the reply.

@@ -16,6 +16,17 @@ struct OutgoingProxies {
         var mayBeRefused = false
         /// The positions of requests that the target returned unexecuted; they still count as unanswered.
         var returned: Set<Int> = []
+
+        fileprivate func payload(namingConnections: Bool) -> [UInt8] {
+            var (payload, last) = ([UInt8](), UInt32(0))
+            payload.reserveCapacity(requests.bytes.count + origins.count * ProxyFormat.overheadBytesMax)
+            for (position, item) in requests.items.enumerated() {
+                let connection = namingConnections && item.isWrite ? origins[position]?.connection ?? 0 : last
+                ProxyFormat.append(item, of: requests, connection: connection == last ? nil : connection, to: &payload)
+                last = connection
+            }
+            return payload
+        }
     }
 
     /// The batches being filled in this turn, one for each leader and group.
@@ -150,8 +161,12 @@ struct OutgoingProxies {
 
     /// Turns the pending batches into messages, and marks the batches as sent.
     ///
-    /// The `leader` closure must return a group's current leader.
-    mutating func takeFilled(_ leader: (GroupID) -> NodeID?) -> [(NodeID, ProxiedRequests)] {
+    /// The `leader` closure must return a group's current leader. `ordersWrites` says whether a node supports
+    /// `FeatureLevel.orderedWrites`.
+    mutating func takeFilled(
+        _ leader: (GroupID) -> NodeID?,
+        ordersWrites: (NodeID) -> Bool = { _ in false }
+    ) -> [(NodeID, ProxiedRequests)] {
         guard !filling.isEmpty else { return [] }
         let leaving = full + filling.values.sorted { ($0.target, $0.group) < ($1.target, $1.group) }
         filling.removeAll(keepingCapacity: true)
@@ -160,11 +175,7 @@ struct OutgoingProxies {
             lastID &+= 1
             sent[lastID] = batch
             if batch.target != leader(batch.group), outdated.insert(lastID).inserted { noteOutdated(batch, by: 1) }
-            var payload: [UInt8] = []
-            payload.reserveCapacity(
-                batch.requests.bytes.count + batch.origins.count * ProxyFormat.overheadBytesMax
-            )
-            for item in batch.requests.items { ProxyFormat.append(item, of: batch.requests, to: &payload) }
+            let payload = batch.payload(namingConnections: ordersWrites(batch.target))
             return (batch.target, ProxiedRequests(id: lastID, group: batch.group, payload: payload))
         }
     }

@@ -62,7 +62,7 @@ final class ProxyServer: @unchecked Sendable {
         proxy.longForwarding = LongForwarding(router)
         var batch = RequestBatch()
         do {
-            try requests.payload.withUnsafeBufferPointer { (bytes) throws(DecodingError) in
+            proxy.connections = try requests.payload.withUnsafeBufferPointer { (bytes) throws(DecodingError) in
                 try ProxyFormat.decodeRequests(UnsafeRawBufferPointer(bytes), into: &batch)
             }
         } catch {

@@ -396,7 +396,10 @@ final class Router: @unchecked Sendable {
 
     /// Puts the requests that were forwarded in this turn into the outbox.
     func sendForwarded() {
-        for (node, requests) in proxies.takeFilled(leaders.leader(of:)) { outbox.add(.requests(requests), to: node) }
+        let filled = proxies.takeFilled(leaders.leader(of:)) {
+            cluster.connected[$0]?.featureLevel ?? 0 >= FeatureLevel.orderedWrites
+        }
+        for (node, requests) in filled { outbox.add(.requests(requests), to: node) }
     }
 
     /// Holds back a client's new writes until the group has answered or sent back every write already forwarded for

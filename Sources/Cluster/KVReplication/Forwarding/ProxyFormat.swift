@@ -3,8 +3,8 @@ package import KVRequests
 
 // The format of `ProxiedRequests.payload` and `ProxiedReplies.payload`. docs/formats/proxy.md
 //
-//   requests   repeated: u8 flags · varint length · request (docs/formats/request.md)
-//              flags: bits 0…1 consistency · bit 2 joins the previous request
+//   requests   repeated: u8 flags [· u32 connection] · varint length · request (docs/formats/request.md)
+//              flags: bits 0…1 consistency · bit 2 joins the previous request · bit 3 has a connection
 //   replies    those of ReplyFormat
 //
 // A reply's tag is the index of its request in the batch, from 0. A reply with `positionTag` answers no request. It gives
@@ -20,30 +20,43 @@ package enum ProxyFormat {
     package static let repliesBytesMax = 48 << 20
     /// The size at which a payload of replies is full, in bytes; a single reply may be larger.
     package static let repliesPayloadBytes = 1 << 20
-    /// The maximum size of a request's flags and length.
-    package static let overheadBytesMax = 1 + 5
+    /// The maximum size of a request's flags, connection and length.
+    package static let overheadBytesMax = 1 + 4 + 5
 
     /// No batch has this many requests, so older releases ignore a reply with this tag.
     static let positionTag: UInt64 = 1 << 27
     static let consistencyMask: UInt8 = 3
     static let joinsPrevious: UInt8 = 4
-    static let knownRequestFlags: UInt8 = 7
+    static let hasConnection: UInt8 = 8
+    static let knownRequestFlags: UInt8 = 15
 
     /// Appends an item of a batch to a payload of requests.
-    package static func append(_ item: RequestBatch.Item, of batch: borrowing RequestBatch, to payload: inout [UInt8]) {
-        payload.append(item.consistency.rawValue | (item.joinsPrevious ? joinsPrevious : 0))
+    ///
+    /// A `connection` also holds for the following requests, and 0 means none. The receiver must support
+    /// `FeatureLevel.orderedWrites`.
+    package static func append(
+        _ item: RequestBatch.Item,
+        of batch: borrowing RequestBatch,
+        connection: UInt32? = nil,
+        to payload: inout [UInt8]
+    ) {
+        let flags = item.consistency.rawValue | (item.joinsPrevious ? joinsPrevious : 0)
+        payload.append(connection == nil ? flags : flags | hasConnection)
+        if let connection { payload.append(littleEndian: connection) }
         let range = Int(item.offset)..<Int(item.offset) + Int(item.length)
         batch.bytes.withUnsafeBytes { payload.append(lengthPrefixed: UnsafeRawBufferPointer(rebasing: $0[range])) }
     }
 
     /// Decodes a payload of requests into a batch, with the tags 0, 1, 2 and so on.
     ///
+    /// - Returns: the connections that sent the requests.
     /// - Throws: at the first malformed request or internal operation. The batch keeps the earlier requests.
+    @discardableResult
     package static func decodeRequests(
         _ payload: UnsafeRawBufferPointer,
         into batch: inout RequestBatch
-    ) throws(DecodingError) {
-        var reader = ByteReader(payload)
+    ) throws(DecodingError) -> ForwardedConnections {
+        var (reader, connections) = (ByteReader(payload), ForwardedConnections())
         var tag: UInt64 = 0
         while !reader.isAtEnd {
             let start = reader.offset
@@ -51,6 +64,7 @@ package enum ProxyFormat {
             guard flags & ~knownRequestFlags == 0, let consistency = Consistency(rawValue: flags & consistencyMask),
                 tag > 0 || flags & joinsPrevious == 0
             else { throw .invalid(offset: start, what: "request flags \(flags)") }
+            if flags & hasConnection != 0 { connections.note(try reader.readLittleEndian(), from: tag) }
             let request = try reader.readLengthPrefixed()
             try batch.append(
                 encoded: request,
@@ -60,6 +74,7 @@ package enum ProxyFormat {
             )
             tag += 1
         }
+        return connections
     }
 
     /// Appends a reply to a payload of replies.

@@ -89,6 +89,11 @@ package protocol ReplySink: AnyObject, Sendable {
     /// Such a sink never mixes reads and writes in a batch.
     var keepsReadsInOrder: Bool { get }
 
+    /// A number for the connection that sent a write; nil if the write may overtake those to other slots.
+    ///
+    /// If two connections get the same number, one may wait for the other needlessly.
+    func connection(of tag: UInt64) -> UInt32?
+
     /// Whether the sink can accept a reply of this size now.
     ///
     /// The home scheduler polls this until the sink is ready.
@@ -105,6 +110,7 @@ extension ReplySink {
         complete(tag, reply)
     }
     package var keepsReadsInOrder: Bool { false }
+    package func connection(of tag: UInt64) -> UInt32? { nil }
     package func demand(for tag: UInt64, bytes: Int) -> ReplyDemand { .ready }
     package func keep(_ charge: ReplyCharge, for tag: UInt64) {}
 }

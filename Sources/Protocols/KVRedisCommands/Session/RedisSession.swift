@@ -154,6 +154,8 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
 
     package var keepsReadsInOrder: Bool { true }
 
+    package func connection(of tag: UInt64) -> UInt32? { max(1, UInt32(truncatingIfNeeded: info.id)) }
+
     package func demand(for tag: UInt64, bytes: Int) -> ReplyDemand {
         replies.charges?.demand(for: tag, bytes: bytes) ?? .ready
     }

@@ -13,7 +13,6 @@ struct SessionKeys {
     private(set) var tags: [Int] = []
     /// Each key's group; nil if shards move between groups during the run.
     var groups: [Int]?
-    var hasSeveralGroups = false
     /// Whether shards split during the run, in which case a flush may clear one half before the other.
     var areShardsSplit = false
 
@@ -50,9 +49,9 @@ struct SessionKeys {
 
     /// The parts of the key space in which a connection's reads, or its writes, keep their order.
     ///
-    /// These are the groups. With several groups, a write can wait for a lock, so only each slot keeps its order.
-    func scopes(of keys: NumberSet, isWrite: Bool) -> NumberSet {
-        let parts = isWrite && hasSeveralGroups ? tags : groups ?? tags
+    /// These are the groups. If shards move, only the keys of one slot are known to share a group.
+    func scopes(of keys: NumberSet) -> NumberSet {
+        let parts = groups ?? tags
         return NumberSet(numbers: (0..<count).filter(keys.has).map { parts[$0] })
     }
 

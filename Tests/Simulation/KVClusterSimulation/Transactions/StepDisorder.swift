@@ -48,7 +48,7 @@ extension PeerMessage {
     var steps: [RoundCommand] {
         guard case .requests(let requests) = self else { return [] }
         var batch = RequestBatch()
-        try? requests.payload.withUnsafeBytes { try ProxyFormat.decodeRequests($0, into: &batch) }
+        _ = try? requests.payload.withUnsafeBytes { try ProxyFormat.decodeRequests($0, into: &batch) }
         let steps = batch.items.compactMap { batch.withRequest($0, RoundCommand.init(request:)) }
         return steps.count == batch.items.count ? steps : []
     }

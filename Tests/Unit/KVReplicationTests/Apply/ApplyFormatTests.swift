@@ -37,7 +37,7 @@ private func decodedReplies(_ payload: [UInt8]) throws -> [Copied] {
 
 private func decodedRequests(_ payload: [UInt8]) throws -> RequestBatch {
     var batch = RequestBatch()
-    try payload.withUnsafeBytes { (buffer) throws in try ProxyFormat.decodeRequests(buffer, into: &batch) }
+    _ = try payload.withUnsafeBytes { (buffer) throws in try ProxyFormat.decodeRequests(buffer, into: &batch) }
     return batch
 }
 
@@ -88,6 +88,19 @@ private func commands(_ payload: [UInt8]) throws -> [EntryCommand] {
     #expect(read.items.map(\.joinsPrevious) == batch.items.map(\.joinsPrevious))
 }
 
+@Test func `a forwarded request belongs to the connection that was named last`() throws {
+    var (payload, read) = ([UInt8](), RequestBatch())
+    let batch = mixedBatch()
+    for (item, connection) in zip(batch.items, [nil, 7, nil, 0, UInt32.max]) {
+        ProxyFormat.append(item, of: batch, connection: connection, to: &payload)
+    }
+    ProxyFormat.append(batch.items[0], of: batch, to: &payload)
+    let connections = try payload.withUnsafeBytes { try ProxyFormat.decodeRequests($0, into: &read) }
+    let found: [UInt32?] = read.items.map { connections[$0.tag] }
+    #expect(found == [nil, 7, 7, nil, UInt32.max, UInt32.max])
+    #expect(read.bytes.starts(with: batch.bytes))
+}
+
 @Test func `a peer cannot submit internal operations or join nothing`() {
     var builder = EntryBuilder()
     builder.appendAdvanceTime(shard: ShardID(0), epoch: Epoch(1))
@@ -128,7 +141,7 @@ private func commands(_ payload: [UInt8]) throws -> [EntryCommand] {
     var replies: [UInt8] = []
     var builder = EntryBuilder()
     for item in batch.items {
-        ProxyFormat.append(item, of: batch, to: &requests)
+        ProxyFormat.append(item, of: batch, connection: item.isWrite ? 9 : nil, to: &requests)
         builder.append(item, of: batch, shard: ShardID(3), epoch: Epoch(200))
         ProxyFormat.append(.failed(ServiceError(.moving, "m", leader: NodeID(4))), tag: item.tag, to: &replies)
         ProxyFormat.append(Reply(.number, version: 4, integer: 5), tag: item.tag, to: &replies)

@@ -71,7 +71,7 @@ struct LockKeeper {
         }
         group.locks.lastWrite = .admitted
         guard let place = LockQueue.Place(request.item.operation, request.item.slot, in: request.shard),
-            mustWait(.write, at: CollectionOfOne(place))
+            mustWait(.write, at: CollectionOfOne(place)) || group.locks.queue.followsWrite(of: origin)
         else { return false }
         let writes = (isJoined ? group.proposals.takeLastJoined(of: origin.sink) : []) + [HeldRequest(request, origin)]
         let places = writes.compactMap { LockQueue.Place($0.item.operation, $0.item.slot, in: $0.shard) }
@@ -120,7 +120,7 @@ struct LockKeeper {
         var (late, reads) = ([HeldRequest](), [HeldRequest]())
         let now = now
         for waiter in group.locks.queue.takeWaiters() {
-            let isBlocked = mustWait(waiter.kind, at: waiter.places)
+            let isBlocked = mustWait(waiter.kind, at: waiter.places) || followsOwnWrite(waiter)
             if isBlocked, now - waiter.since < waitNanosecondsMax {
                 group.locks.queue.add(waiter)
                 continue
@@ -138,6 +138,10 @@ struct LockKeeper {
         // submitting another request.
         for request in late { request.origin.fail(.locked(request.shard)) }
         for read in reads { read.withRequest { group.serve($0, origin: read.origin, now: group.logTime) } }
+    }
+
+    private func followsOwnWrite(_ waiter: LockQueue.Waiter) -> Bool {
+        waiter.kind == .write && waiter.requests.first.map { group.locks.queue.followsWrite(of: $0.origin) } == true
     }
 
     private func release(_ waiter: LockQueue.Waiter) {

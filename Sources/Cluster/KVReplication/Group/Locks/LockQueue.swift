@@ -52,8 +52,10 @@ struct LockQueue {
     private var waiters: [Waiter] = []
     private(set) var count = 0
     private var bytes = 0
-    /// The places of the waiting writes, which later writes must not overtake.
+    /// The places of the waiting writes that name no connection; any later write there could be from the same client.
     private var writtenPlaces: Set<Place> = []
+    /// The connections of the waiting writes, whose later writes must wait too.
+    private var writingConnections: Set<UInt32> = []
     /// The locks that are queued or logged but not yet applied, by ticket; `unappliedPlaces` counts them by place.
     private var unapplied: [UInt64: (round: RoundID, places: [Place])] = [:]
     private var unappliedPlaces: [Place: Int] = [:]
@@ -99,6 +101,11 @@ struct LockQueue {
         }
     }
 
+    /// Whether an earlier write of the same connection is waiting.
+    func followsWrite(of origin: Origin) -> Bool {
+        !writingConnections.isEmpty && origin.connection.map(writingConnections.contains) == true
+    }
+
     private func followsWrite(at place: Place) -> Bool {
         guard place.slot != nil else { return writtenPlaces.contains { $0.shard == place.shard } }
         return writtenPlaces.contains(place) || writtenPlaces.contains(Place(shard: place.shard, slot: nil))
@@ -110,7 +117,12 @@ struct LockQueue {
         waiters.append(waiter)
         count += waiter.requests.count
         bytes += waiter.requests.reduce(0) { $0 + $1.item.queuedBytes }
-        if waiter.kind == .write { writtenPlaces.formUnion(waiter.places) }
+        guard waiter.kind == .write else { return }
+        if let connection = waiter.requests.first?.origin.connection {
+            writingConnections.insert(connection)
+        } else {
+            writtenPlaces.formUnion(waiter.places)
+        }
     }
 
     /// Adds a write to the last waiter; returns false if that waiter is not a write of the same caller.
@@ -122,7 +134,7 @@ struct LockQueue {
         (count, bytes) = (count + 1, bytes + write.item.queuedBytes)
         guard let place = Place(write.item.operation, write.item.slot, in: write.shard) else { return true }
         waiters[waiters.count - 1].places.append(place)
-        writtenPlaces.insert(place)
+        if write.origin.connection == nil { writtenPlaces.insert(place) }
         return true
     }
 
@@ -130,7 +142,7 @@ struct LockQueue {
     ///
     /// The caller must add back, in order, the waiters that are still blocked.
     mutating func takeWaiters() -> [Waiter] {
-        (count, bytes, writtenPlaces) = (0, 0, [])
+        (count, bytes, writtenPlaces, writingConnections) = (0, 0, [], [])
         return exchange(&waiters, with: [])
     }
 

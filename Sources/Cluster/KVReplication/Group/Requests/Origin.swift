@@ -18,6 +18,9 @@ package struct Origin: Sendable {
         self.arrival = arrival
     }
 
+    /// The connection whose earlier writes this write must not overtake.
+    package var connection: UInt32? { sink.connection(of: tag) }
+
     package func complete(_ reply: borrowing Reply) {
         sink.complete(tag, reply)
     }

@@ -15,7 +15,7 @@ final class SessionStage {
         (self.cluster, self.plan, onViolation) = (cluster, plan, report)
         random = cluster.world.randomness.split()
         var keys = plan.keys
-        (keys.hasSeveralGroups, keys.areShardsSplit) = (plan.isDivided || plan.movesShards, plan.splitsShards)
+        keys.areShardsSplit = plan.splitsShards
         if !plan.movesShards, let map = cluster.shardMap {
             keys.groups = (0..<keys.count).map { Int(map.locate(plan.keys.slot(of: $0)).group.rawValue) }
         }

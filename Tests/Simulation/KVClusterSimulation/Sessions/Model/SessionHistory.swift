@@ -113,7 +113,7 @@ final class SessionHistory {
             request: index,
             connection: exchange.connection,
             isWrite: isWrite,
-            scopes: isBarrier ? .all : keys.scopes(of: model.keys, isWrite: isWrite),
+            scopes: isBarrier ? .all : keys.scopes(of: model.keys),
             arrived: exchange.arrived,
             answered: exchange.answered
         )

@@ -1,0 +1,20 @@
+/// Says which client connection sent each request of a forwarded batch.
+package struct ForwardedConnections {
+    /// The connection of each request, up to the last change; 0 means none.
+    private var numbers: [UInt32] = []
+
+    package init() {}
+
+    /// The connection that sent the request with this tag, by the forwarding node's number for it.
+    package subscript(tag: UInt64) -> UInt32? {
+        let number = tag < numbers.count ? numbers[Int(tag)] : numbers.last
+        return number == 0 ? nil : number
+    }
+
+    /// Notes that the requests from `tag` on come from another connection.
+    mutating func note(_ number: UInt32, from tag: UInt64) {
+        if numbers.isEmpty { numbers.reserveCapacity(64) }
+        while numbers.count < tag { numbers.append(numbers.last ?? 0) }
+        numbers.append(number)
+    }
+}
