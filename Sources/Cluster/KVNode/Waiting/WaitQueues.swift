@@ -181,7 +181,7 @@ struct WaitQueues {
             let isRenewed = isTimeUp && waiter.order.flags.contains(.isRenewed)
             if isRenewed { expect(waiter, after: answer) } else { remove(waiter, .success(answer)) }
         case .looking where !isTimeUp: remove(waiter, .success(answer))
-        case .looking, .taking: waiters[ticket.id]?.ending = (answer, isTimeUp)
+        case .looking, .taking: if waiter.ending?.isTimeUp != false { waiters[ticket.id]?.ending = (answer, isTimeUp) }
         }
     }
 
@@ -204,8 +204,9 @@ struct WaitQueues {
     /// Handles the element counts that were read for a new waiter's keys.
     mutating func looked(_ ticket: Ticket, _ counts: [Result<Int, ServiceError>]) {
         guard let waiter = waiter(ticket), waiter.state == .looking else { return }
-        // After the timeout, skip the keys that have been empty, so that busy keys cannot prolong the wait.
-        for (index, result) in counts.enumerated().dropFirst(waiter.ending == nil ? 0 : waiter.emptyCount) {
+        // After the timeout, only a key that has never been empty prolongs the wait.
+        let isOver = waiter.ending != nil && counts.dropFirst(waiter.emptyCount).allSatisfy { (try? $0.get()) == 0 }
+        for (index, result) in counts.enumerated() where !isOver {
             switch result {
             case .failure(let error):
                 return remove(waiter, error.isPassing ? .success(.elsewhere) : .success(.reply(.failure(error))))
