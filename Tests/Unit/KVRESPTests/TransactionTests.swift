@@ -252,6 +252,14 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
         #expect(try harness.received(on: listener) == "*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$4\r\npaid\r\n")
     }
 
+    @Test func `a retry of a transaction without keys does not publish again either`() throws {
+        let harness = try RESPHarness()
+        let (exec, listener) = ("KV.SESSION DO \(try open(harness)) 1 1 EXEC", try harness.connect())
+        _ = try harness.pipeline("SUBSCRIBE news", on: listener)
+        for _ in 0..<2 { #expect(try last(harness, "MULTI", "PUBLISH news paid", exec) == "*1\r\n:1\r\n") }
+        #expect(try harness.received(on: listener) == "*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$4\r\npaid\r\n")
+    }
+
     @Test func `a session can be opened for one key`() throws {
         let harness = try RESPHarness()
         let session = try last(harness, "KV.SESSION OPEN 60000 n").filter(\.isNumber)

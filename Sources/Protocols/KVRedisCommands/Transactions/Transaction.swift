@@ -110,6 +110,12 @@ struct Transaction: CommandHandlers {
         }
         capture.checks = watched.keys.count
         for command in queue.commands { session.destination.run(command, capture) }
+        defer { batch.redirects = shared.settings.isRedirecting }
+        if stamp != nil, batch.items.count == first, !capture.unrepeatableActions.isEmpty, service.mayWrite(.empty) {
+            // Only a shard can recognize a retry, so a transaction without keys goes to the shard of the empty key.
+            (batch.redirects, capture.checks) = (false, 1)
+            batch.head(.empty, tag: 0)
+        }
         let mayBeView = queue.onlyReads && stamp == nil && !session.pipeline.hasWritesInFlight
         try session.destination.submitCapture(capture, from: first, in: stamp, mayBeView: mayBeView)
     }

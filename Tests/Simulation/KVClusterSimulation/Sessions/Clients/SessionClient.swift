@@ -113,7 +113,9 @@ final class SessionClient {
 
     /// Plans another attempt, which repeats the first attempt's WATCH commands only sometimes.
     private func planRetry(of write: SessionWrite) {
-        let (id, watchesAgain) = (stage.maker.number(), stage.random.chance(0.5))
+        // As the manual says, only its WATCH leads the retry of a transaction without keys to the right shard.
+        let needsWatch = write.requests.last?.commands.allSatisfy { $0.isSelfCopy || $0.keys.isEmpty } == true
+        let (id, watchesAgain) = (stage.maker.number(), stage.random.chance(0.5) || needsWatch)
         if write.requests.count > 1 { stage.count(.retryAfterWatch) }
         for request in write.requests.dropLast() where watchesAgain {
             if case .watch(let key, _) = request { planned.append(Planned(request: .watch(key: key, transaction: id))) }

@@ -38,8 +38,11 @@ struct ModelCommand {
         (self.verb, self.keys, self.arguments) = (verb, keys, arguments)
     }
 
-    /// Whether the command neither writes nor publishes; a COPY of a key to itself is always an error.
-    var neverHasEffect: Bool { verb == .copy ? keys[0] == keys[1] : verb.isReadOnly && verb != .publish }
+    /// Whether the command copies a key to itself, which is an error whatever the key holds.
+    var isSelfCopy: Bool { verb == .copy && keys[0] == keys[1] }
+
+    /// Whether the command neither writes nor publishes.
+    var neverHasEffect: Bool { isSelfCopy || verb.isReadOnly && verb != .publish }
 
     /// Removes from a reply what the model does not predict: error texts, the order of members, subscriber counts.
     func canonical(_ reply: RedisReply) -> RedisReply {
