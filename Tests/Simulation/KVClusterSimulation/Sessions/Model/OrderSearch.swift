@@ -12,8 +12,7 @@ struct OrderSearch {
         /// The index of the event's request, in the order of arrival.
         var request: Int
         var connection: Int
-        var isWrite: Bool
-        /// Two reads or two writes of a connection keep their order only if these sets overlap.
+        /// Two requests of a connection keep their order only if these sets overlap.
         var scopes: NumberSet
         var arrived: Int
         var answered: Int
@@ -30,7 +29,7 @@ struct OrderSearch {
                 return false
             }
             if case .watch = model.action { return true }
-            return isWrite != other.isWrite || scopes.overlaps(other.scopes)
+            return scopes.overlaps(other.scopes)
         }
     }
 

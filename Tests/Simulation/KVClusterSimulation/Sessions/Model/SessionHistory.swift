@@ -101,7 +101,6 @@ final class SessionHistory {
     }
 
     private func place(_ model: ModelEvent, _ exchange: Exchange, _ index: Int) -> OrderSearch.Event {
-        let isWrite = exchange.sessionWrite != nil || exchange.request.commands.contains { !$0.verb.isReadOnly }
         let isBarrier =
             switch exchange.request {
             case .step(.script): true
@@ -112,7 +111,6 @@ final class SessionHistory {
             model: model,
             request: index,
             connection: exchange.connection,
-            isWrite: isWrite,
             scopes: isBarrier ? .all : keys.scopes(of: model.keys),
             arrived: exchange.arrived,
             answered: exchange.answered
