@@ -210,7 +210,7 @@ let tree: [[Module]] = [
         ),
         Module("KVRESPReader", .library, ["NIOCore"]),
         Module("KVRedisFormat", .library, ["KVBase"]),
-        Module("KVScript", .library, ["CLua"]),
+        Module("KVScript", .library, ["CLua", "KVBase"]),
         Module(
             "KVRedisCommands",
             .library,

@@ -77,6 +77,10 @@ enum {
     script_library_globals,
     /// The functions of the library that was loaded in this run.
     script_functions,
+    /// The C functions that every run calls; pushing one anew would allocate a closure.
+    script_run_protected,
+    script_note_line,
+    script_perform,
 };
 
 static inline kv_lua *script_vm(lua_State *L) {

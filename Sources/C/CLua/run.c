@@ -3,13 +3,15 @@
 
 #include "internal.h"
 
+static int keep_functions(lua_State *L);
+
 kv_lua *kv_lua_open(const char *version, int version_number) {
     kv_lua *vm = calloc(1, sizeof *vm);
     if (!vm) return NULL;
     vm->version = version;
     vm->version_number = version_number;
     vm->L = lua_newstate(script_allocate, vm);
-    if (!vm->L || lua_cpcall(vm->L, script_open_sandbox, NULL) != 0) {
+    if (!vm->L || lua_cpcall(vm->L, script_open_sandbox, NULL) != 0 || lua_cpcall(vm->L, keep_functions, NULL) != 0) {
         kv_lua_close(vm);
         return NULL;
     }
@@ -142,8 +144,8 @@ static int run_protected(lua_State *L) {
         *end = kv_lua_end_malformed;
         return 0;
     }
-    lua_pushcfunction(L, note_line);
-    lua_pushcfunction(L, perform);
+    lua_rawgeti(L, LUA_REGISTRYINDEX, script_note_line);
+    lua_rawgeti(L, LUA_REGISTRYINDEX, script_perform);
     lua_pushvalue(L, -3);
     bool has_failed = lua_pcall(L, 1, 0, -3) != 0;
     if (vm->run.stop >= kv_lua_end_steps) return 0;
@@ -160,6 +162,16 @@ static int run_protected(lua_State *L) {
     return 0;
 }
 
+static int keep_functions(lua_State *L) {
+    lua_pushcfunction(L, run_protected);
+    lua_rawseti(L, LUA_REGISTRYINDEX, script_run_protected);
+    lua_pushcfunction(L, note_line);
+    lua_rawseti(L, LUA_REGISTRYINDEX, script_note_line);
+    lua_pushcfunction(L, perform);
+    lua_rawseti(L, LUA_REGISTRYINDEX, script_perform);
+    return 0;
+}
+
 kv_lua_result kv_lua_run(kv_lua *vm, const kv_lua_job *job) {
     vm->run = (script_run){
         .job = job,
@@ -170,7 +182,9 @@ kv_lua_result kv_lua_run(kv_lua *vm, const kv_lua_job *job) {
     script_watch(vm->L);
     // Only a lack of memory ends the protected call early without a reason in `stop`.
     kv_lua_end end = kv_lua_end_memory;
-    lua_cpcall(vm->L, run_protected, &end);
+    lua_rawgeti(vm->L, LUA_REGISTRYINDEX, script_run_protected);
+    lua_pushlightuserdata(vm->L, &end);
+    lua_pcall(vm->L, 1, 0, 0);
     lua_settop(vm->L, 0);
     vm->run.job = NULL;
     if (vm->run.stop != kv_lua_end_returned) end = vm->run.stop;

@@ -197,6 +197,8 @@ package final class RESPShared: Sendable {
         changedSettings.withLock { read($0) }
     }
 
+    var scriptSettings: ScriptSettings { changedSettings.withLock { $0.scripts } }
+
     /// Takes the timeouts, the slow log's threshold, and the limits on pipelines, WATCH and scripts from `changed`.
     package func follow(_ changed: RESPSettings) {
         changedSettings.withLock { $0 = changed }

@@ -10,6 +10,7 @@ final class LuaHandle: @unchecked Sendable {
     /// The running job's arguments, concatenated.
     private var bytes: [UInt8] = []
     private var sizes: [Int] = []
+    private let callback = Callback()
 
     /// Returns nil if memory is short.
     init?(redisVersion: String) {
@@ -35,18 +36,19 @@ final class LuaHandle: @unchecked Sendable {
             bytes += name.utf8
         }
         sizes.append(bytes.count)
-        for word in [job.keys, job.arguments].joined() {
+        job.words.visit { word in
             bytes += word
             sizes.append(word.count)
         }
-        raw.key_count = job.keys.count
+        raw.key_count = job.words.keyCount
         raw.is_resp3 = job.isRESP3
         raw.seed = job.seed
         raw.steps_max = Int64(job.limits.stepsMax)
         raw.nanoseconds_max = Int64(job.limits.millisecondsMax) * 1_000_000
         raw.bytes_max = job.limits.bytesMax
         raw.reply_bytes_max = job.limits.replyBytesMax
-        let callback = Callback(delegate)
+        callback.delegate = delegate
+        defer { callback.endRun() }
         raw.context = Unmanaged.passUnretained(callback).toOpaque()
         raw.host = { context, kind, words, isRESP3 in
             guard let context else { preconditionFailure("every job has a context") }
@@ -56,11 +58,11 @@ final class LuaHandle: @unchecked Sendable {
             guard let context else { preconditionFailure("every job has a context") }
             return Unmanaged<Callback>.fromOpaque(context).takeUnretainedValue().isCancelled
         }
-        return withExtendedLifetime(callback) { ScriptResult(run(&raw, job.script)) }
+        return ScriptResult(run(&raw, job.script))
     }
 
     private func run(_ job: inout kv_lua_job, _ script: Script) -> kv_lua_result {
-        ("@" + script.name).withCString { name in
+        script.chunkName.withCString { name in
             script.source.withUnsafeBytes { source in
                 script.digest.withUnsafeBytes { digest in
                     bytes.withUnsafeBytes { bytes in
@@ -80,12 +82,15 @@ final class LuaHandle: @unchecked Sendable {
     }
 }
 
-/// Passes the requests of one run on to its delegate.
+/// Passes the requests of the current run on to its delegate.
 private final class Callback {
-    private let delegate: (any ScriptDelegate)?
+    var delegate: (any ScriptDelegate)?
     private let reply = ScriptReplyArena()
 
-    init(_ delegate: (any ScriptDelegate)?) { self.delegate = delegate }
+    func endRun() {
+        delegate = nil
+        reply.shrink()
+    }
 
     var isCancelled: Bool { delegate?.isCancelled ?? false }
 

@@ -11,7 +11,9 @@ package struct Script: Sendable {
     }
 
     /// The script's name in error messages.
-    package var name: String { isLibrary ? "user_function" : "user_script" }
+    package var name: String { String(chunkName.dropFirst()) }
+    /// The name in the form that Lua expects.
+    var chunkName: String { isLibrary ? "@user_function" : "@user_script" }
 }
 
 /// A request to compile or run a script, with its arguments and limits.
@@ -28,15 +30,16 @@ package struct ScriptJob {
 
     package var script: Script
     package var task: Task
-    package var keys: [[UInt8]] = []
-    package var arguments: [[UInt8]] = []
+    package var words: ScriptWords
     /// Whether the result is encoded in RESP3 instead of RESP2.
     package var isRESP3 = false
     /// The seed of `math.random`.
     package var seed: UInt64 = 0
     package var limits = ScriptLimits.brief
 
-    package init(_ script: Script, _ task: Task) { (self.script, self.task) = (script, task) }
+    package init(_ script: Script, _ task: Task, _ words: ScriptWords = ScriptWords()) {
+        (self.script, self.task, self.words) = (script, task, words)
+    }
 }
 
 /// The resources that one run may use; a script cannot catch the error for exceeding a limit.

@@ -49,9 +49,11 @@ package struct ScriptRequest {
 
 /// Keeps the delegate's latest reply at a fixed address, where Lua reads it after the delegate has returned.
 ///
-/// SAFETY: `storage` is owned by the arena, and only `set` replaces it.
+/// SAFETY: `storage` is owned by the arena, and only `resize` replaces it.
 package final class ScriptReplyArena {
-    private var storage = UnsafeMutableRawBufferPointer.allocate(byteCount: 256, alignment: 1)
+    private static let keptBytes = 4 << 10
+
+    private var storage = UnsafeMutableRawBufferPointer.allocate(byteCount: ScriptReplyArena.keptBytes, alignment: 1)
     private var count = 0
 
     deinit { storage.deallocate() }
@@ -59,11 +61,16 @@ package final class ScriptReplyArena {
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: storage.baseAddress, count: count) }
 
     package func set(_ reply: UnsafeRawBufferPointer) {
-        if reply.count > storage.count {
-            storage.deallocate()
-            storage = .allocate(byteCount: reply.count, alignment: 1)
-        }
+        if reply.count > storage.count { resize(to: reply.count) }
         storage.copyMemory(from: reply)
         count = reply.count
+    }
+
+    /// Frees the memory of a long reply.
+    func shrink() { if storage.count > Self.keptBytes { resize(to: Self.keptBytes) } }
+
+    private func resize(to byteCount: Int) {
+        storage.deallocate()
+        (storage, count) = (.allocate(byteCount: byteCount, alignment: 1), 0)
     }
 }

@@ -71,7 +71,7 @@ enum ScriptTargets {
 
     private static func run(_ script: Script, _ arguments: [[UInt8]] = []) {
         var job = ScriptJob(script, .evaluate)
-        job.arguments = arguments
+        job.words = ScriptWords(arguments: arguments)
         job.limits.stepsMax = 20_000
         job.limits.bytesMax = 1 << 20
         consume(engine.run(job))

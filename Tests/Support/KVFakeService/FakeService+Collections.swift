@@ -68,7 +68,7 @@ extension FakeService.State: CollectionRows {
     mutating func run(_ program: [UInt8]) -> FakeReply {
         guard let runner else { return failure(.unavailable, "no runner") }
         let keys = FakeProgramKeys(self)
-        let outcome = runner.run(program, on: keys)
+        let outcome = program.withUnsafeBytes { runner.run($0, on: keys) }
         if let error = keys.failure { return FakeReply(outcome: .failed, error: error) }
         if outcome.isCommitted {
             self = keys.state

@@ -83,14 +83,14 @@ import Testing
         let database = try #require(Database(3))
         let order = ScriptOrder(
             script: try CachedScript(Array("return".utf8)),
-            keys: [[1], [2, 3]],
-            arguments: [[4]],
+            words: .init(keys: [[1], [2, 3]], arguments: [[4]]),
             isReadOnly: false,
             database: database,
             isRESP3: false,
             isOfOneSlot: false
         )
-        let bytes = ScriptProgram(order, user: nil, isBrief: false, answerBytesMax: 900).encoded(withSource: true)
+        var bytes: [UInt8] = []
+        ScriptProgram(order, user: nil, isBrief: false, answerBytesMax: 900).append(to: &bytes, withSource: true)
         let runner = harness.server.makeScriptRunner(harness.channel.eventLoop)
         #expect(bytes.withUnsafeBytes(runner.declaredKeys) == [database.prefix + [1], database.prefix + [2, 3]])
         #expect(bytes.prefix(7).withUnsafeBytes(runner.declaredKeys).isEmpty)

@@ -77,7 +77,7 @@ import Testing
         let engine = ScriptEngine(redisVersion: "7.4.0")
         func run(_ source: String, keys: [[UInt8]] = []) -> ScriptResult {
             var job = ScriptJob(Script(Array(source.utf8), digest: source), .evaluate)
-            job.keys = keys
+            job.words = ScriptWords(keys: keys)
             return engine.run(job)
         }
         let look = "return {#KEYS, cjson.encode(1 / 3), math.random(1e9), false}"

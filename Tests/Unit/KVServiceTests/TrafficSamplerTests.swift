@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct `sampling requests` {
     private struct Programs: ProgramRunner {
-        func run(_ program: [UInt8], on keys: any ProgramKeys) -> ProgramOutcome {
+        func run(_ program: UnsafeRawBufferPointer, on keys: any ProgramKeys) -> ProgramOutcome {
             ProgramOutcome(answer: [], isCommitted: false)
         }
 

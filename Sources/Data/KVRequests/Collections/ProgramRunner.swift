@@ -54,7 +54,7 @@ package struct ProgramOutcome: Sendable {
 /// The protocol server that understands the programs implements this, so that the node need not import that server.
 package protocol ProgramRunner: Sendable {
     /// Runs a program on a worker thread; a program may run again if its entry could not be proposed.
-    func run(_ program: [UInt8], on keys: any ProgramKeys) -> ProgramOutcome
+    func run(_ program: UnsafeRawBufferPointer, on keys: any ProgramKeys) -> ProgramOutcome
     /// The stored keys that a program names in advance, which the coordinator locks before the first pass.
     func declaredKeys(of program: UnsafeRawBufferPointer) -> [[UInt8]]
 }

@@ -66,7 +66,12 @@ extension RequestBatch {
     ///
     /// The request is routed by `key`, which can be any key that the program uses.
     package mutating func program(_ program: [UInt8], key: UnsafeRawBufferPointer, tag: UInt64) {
-        add(.program, [], key, Slot(key: key), tag: tag) { $0.append(contentsOf: program) }
+        self.program(key: key, tag: tag) { $0.append(contentsOf: program) }
+    }
+
+    /// Adds a program whose bytes `encode` appends.
+    package mutating func program(key: UnsafeRawBufferPointer, tag: UInt64, _ encode: (inout [UInt8]) -> Void) {
+        add(.program, [], key, Slot(key: key), tag: tag, encode)
         requireForLast(FeatureLevel.applications)
     }
 

@@ -260,6 +260,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     /// Overlaps the CPU cache misses of shards that have too few commands to prefetch their rows by themselves.
     private func prefetchCollections(_ payload: UnsafeRawBufferPointer) {
         for machine in touched where machine.commands.count < ShardStateMachine<Store>.announcedReadsMin {
+            guard machine.computed.isEmpty else { continue }
             for command in machine.commands {
                 guard let key = Request.key(ofCollectionWrite: command.request(in: payload)) else { continue }
                 TabletRows.withRowKey(of: key) { machine.store.announceRead($0, to: &readPrefetch) }

@@ -21,8 +21,8 @@ extension ShardStateMachine {
         }
         staged.chainedHash = hash.value
         // Mark the cleared keys as absent, because the store keeps their old rows until the entry is written.
-        for key in Array(known.keys) where databases?.contains(Database(of: key.bytes)) != false {
-            known[key] = .absent
+        for position in known.positions where databases?.contains(Database(of: known.key(at: position))) != false {
+            known[position] = .absent
         }
         let cleared = databases ?? .all
         collections.cleared.rawValue |= cleared.rawValue

@@ -49,7 +49,7 @@ extension ShardStateMachine {
         recordedChanges.removeLast(recordedChanges.count - savepoint.changeBytes)
     }
 
-    /// Adds a compound request's keys to the `known` dictionary.
+    /// Adds a compound request's keys to `known`.
     ///
     /// This ensures that the request sees any writes to those keys by earlier commands in the same entry.
     func noteKeys(of request: Request) throws(DecodingError) {
@@ -72,12 +72,13 @@ extension ShardStateMachine {
         }
     }
 
-    /// Records in the `known` dictionary that the entry needs this key's value.
+    /// Records in `known` that the entry needs this key's value.
     ///
     /// An existing row for the key is kept. A script reveals its keys as it runs, so an earlier command may have
     /// changed that row.
     private func note(_ key: UnsafeRawBufferPointer) {
-        known[BorrowedKey(key), default: .unread].needsValue = true
+        let position = known.add(key)
+        known[position].needsValue = true
     }
 
     /// Runs a compound request and returns its reply.

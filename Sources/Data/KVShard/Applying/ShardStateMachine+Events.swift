@@ -32,7 +32,7 @@ extension ShardStateMachine {
     /// Call it right after staging, while `known` still holds the old row.
     func recordEvents(of request: Request, _ answer: StagedReply) {
         let key = request.key
-        let before = known[BorrowedKey(key)].flatMap { $0.state == .present || $0.state == .absent ? $0 : nil }
+        let before = known[key].flatMap { $0.state == .present || $0.state == .absent ? $0 : nil }
         if let before { noteIfExpired(key, before) }
         guard answer.version != 0 else {
             if before.map(isLive) != false { events.append(request.operation == .evict ? .evicted : .del, key) }

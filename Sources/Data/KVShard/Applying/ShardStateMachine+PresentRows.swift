@@ -9,15 +9,19 @@ extension ShardStateMachine {
     ///
     /// If the row must be fetched first, this method adds the key to the `missing` list and returns nil.
     func present(_ key: UnsafeRawBufferPointer) throws(ApplyError) -> KnownRow? {
-        var needsValue = true
-        if let row = known[BorrowedKey(key)] {
-            if row.state != .unread { return row.state == .missing ? nil : row }
-            needsValue = row.needsValue
-        }
+        let position = known.add(key)
+        let noted = known[position]
+        if noted.state != .unread { return noted.state == .missing ? nil : noted }
+        let row = try fetch(key, needsValue: noted.needsValue)
+        known[position] = row
+        return row.state == .missing ? nil : row
+    }
+
+    private func fetch(_ key: UnsafeRawBufferPointer, needsValue: Bool) throws(ApplyError) -> KnownRow {
         let bytesMax = needsValue ? Int.max : TabletRows.headerBytesMax
         let start = arena.count
         if !fetched.isEmpty, let row = fetched.rows[TabletRows.key(key)] {
-            guard let row else { return remember(key, .absent) }
+            guard let row else { return .absent }
             arena.append(contentsOf: row)
         } else {
             let presence = try reader.withRow(key, !isOnWorker) { row in
@@ -25,21 +29,15 @@ extension ShardStateMachine {
             }
             switch presence {
             case .found: break
-            case .absent: return remember(key, .absent)
+            case .absent: return .absent
             case .needsDisk:
                 let rowKey = TabletRows.key(key)
                 missing.append(rowKey)
                 if !needsValue { missingHeads.insert(rowKey) }
-                _ = remember(key, .missing)
-                return nil
+                return .missing
             }
         }
-        return remember(key, try parseRow(from: start))
-    }
-
-    func remember(_ key: UnsafeRawBufferPointer, _ row: KnownRow) -> KnownRow {
-        known[BorrowedKey(key)] = row
-        return row
+        return try parseRow(from: start)
     }
 
     /// Decodes the row that occupies the arena from offset `start` to the end.

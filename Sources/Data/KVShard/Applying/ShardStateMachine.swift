@@ -52,7 +52,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     ///
     /// Writes to other keys are not tracked, because no command of the entry reads them. The keys are views into the
     /// payload.
-    var known: KnownRows = [:]
+    var known = KnownRows()
     /// The session and token rows that this entry has read or written, by row key; nil means that the row is absent.
     var records: [[UInt8]: [UInt8]?] = [:]
     var missing: [[UInt8]] = []
@@ -176,12 +176,12 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         begin(entry)
         if !computed.isEmpty { stageComputedChanges(in: payload) }
         defer {
-            known.removeAll(keepingCapacity: true)
+            known.removeAll()
             requests.removeAll(keepingCapacity: true)
         }
         try decodeCommands(entry, payload)
         if known.count >= Self.announcedReadsMin, !isOnWorker {
-            store.announceReads(TabletRows.userPrefix, known.keys.map(\.bytes))
+            store.announceReads(TabletRows.userPrefix, known.positions.map { known.key(at: $0) })
         }
         var position = 0
         while position < commands.count, !collections.needsWorker {
@@ -324,12 +324,12 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         }
         for position in commands.indices where isServed(commands[position]) {
             if Decision.readsRow(requests[position]) || looksForNewKey(requests[position]) {
-                let key = BorrowedKey(requests[position].key)
+                let key = requests[position].key
                 // Read only the header if possible, so that deleting many long values does not load them all.
                 if Decision.readsValue(requests[position]) {
-                    known[key] = .unread
-                } else if known[key] == nil {
-                    known[key] = .unreadHead
+                    known.set(key, to: .unread)
+                } else {
+                    known.add(key, startingAs: .unreadHead)
                 }
             } else if requests[position].operation.isCompound {
                 do {
@@ -340,7 +340,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             }
         }
         guard collections.readsUnnamedKeys else { return }
-        for request in requests where !request.operation.isCompound { known[BorrowedKey(request.key)] = .unread }
+        for request in requests where !request.operation.isCompound { known.set(request.key, to: .unread) }
     }
 
     func isServed(_ command: EntryCommand) -> Bool {
@@ -396,7 +396,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         }
         // If any row is missing, stage nothing. This pass then only finds out which other rows must be fetched.
         guard missing.isEmpty else { return }
-        let isTracked = readsRow || known[BorrowedKey(request.key)] != nil
+        let isTracked = readsRow || known.position(of: request.key) != nil
         var answer = stage(request, row, isTracked: isTracked)
         answer.ordinal = command.ordinal
         if wantsReply { replies.append(answer) }
@@ -450,7 +450,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         if isTracked, answer.changed {
             track(request.key, rowCount, answer, kind: kind)
             // `addDecimal` replies with the new value.
-            if request.operation == .addDecimal { answer.value = known[BorrowedKey(request.key)]?.bytes }
+            if request.operation == .addDecimal { answer.value = known[request.key]?.bytes }
         }
         return answer
     }
@@ -531,19 +531,20 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// Remembers the row just written, for the commands that follow.
     func track(_ key: UnsafeRawBufferPointer, _ rowCount: Int, _ answer: StagedReply, kind: ValueKind = .string) {
         guard rowCount > 0 else {
-            known[BorrowedKey(key)] = .absent
+            known.set(key, to: .absent)
             return
         }
         let header = withUnsafeTemporaryAllocation(byteCount: TabletRows.headerBytesMax, alignment: 1) {
             TabletRows.writeHeader(version: answer.version, expiresAt: answer.expiresAt, kind: kind, to: $0)
         }
         batch.withLast(rowCount) { arena.append(contentsOf: $0) }
-        known[BorrowedKey(key)] = KnownRow(
+        let row = KnownRow(
             version: answer.version,
             expiresAt: answer.expiresAt,
             bytes: arena.count - rowCount + header..<arena.count,
             kind: kind
         )
+        known.set(key, to: row)
     }
 
     /// Answers a command that had no effect, so that the leader routes it again.

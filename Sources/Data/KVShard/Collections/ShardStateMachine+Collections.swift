@@ -57,7 +57,7 @@ extension ShardStateMachine {
             var answer = StagedReply(outcome: .result)
             answer.value = intoArena(result)
             answer.isVoidedByDamage = outcome.hasFoundDamage && outcome.changes.isEmpty
-            if let row = known[BorrowedKey(key)], isLive(row) {
+            if let row = known[key], isLive(row) {
                 (answer.version, answer.expiresAt, answer.type) = (row.version, row.expiresAt, row.kind.type)
             }
             return answer
@@ -102,7 +102,7 @@ extension ShardStateMachine: CollectionRows {
     @_specialize(where Store == BorrowedRows)
     func storedRow(of key: Bytes) throws -> KeyRow? {
         try key.withUnsafeBytes { key in
-            if let row = known[BorrowedKey(key)], row.state == .present || row.state == .absent {
+            if let row = known[key], row.state == .present || row.state == .absent {
                 guard row.state == .present else { return nil }
                 let bytes = arena.withUnsafeBytes { Array(UnsafeRawBufferPointer(rebasing: $0[row.bytes])) }
                 return KeyRow(kind: row.kind, expiresAt: row.expiresAt, bytes: bytes)

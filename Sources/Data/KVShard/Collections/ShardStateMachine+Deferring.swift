@@ -13,7 +13,7 @@ extension ShardStateMachine {
         guard !changes.isEmpty else { return true }
         var growth = collections.pages.growth(byMerging: changes.pages)
         for (key, row) in changes.keys {
-            growth += self.growth(of: known.values[index(of: key)], key.count, toRowOf: row?.bytes.count ?? 0)
+            growth += self.growth(of: known[index(of: key)], key.count, toRowOf: row?.bytes.count ?? 0)
         }
         guard reserve(growth) else { return false }
         collections.pages.merge(changes.pages)
@@ -31,8 +31,8 @@ extension ShardStateMachine {
     ///
     /// If the fast path cannot handle the command, returns nil and stages nothing.
     func editPacked(_ collection: CollectionRequest, _ key: UnsafeRawBufferPointer) -> StagedReply? {
-        guard let index = known.index(forKey: BorrowedKey(key)) else { return nil }
-        let (before, isLive) = (known.values[index], isLive(known.values[index]))
+        guard let index = known.position(of: key) else { return nil }
+        let (before, isLive) = (known[index], isLive(known[index]))
         guard before.state == .present || before.state == .absent else { return nil }
         let edited = arena.withUnsafeBytes { arena -> (type: ValueType, size: Int)? in
             let row = isLive ? (before.kind, UnsafeRawBufferPointer(rebasing: arena[before.bytes])) : nil
@@ -68,15 +68,15 @@ extension ShardStateMachine {
         _ reply: ResultToken,
         _ write: (UnsafeMutableRawBufferPointer) -> Void
     ) -> (type: ValueType, size: Int) {
-        if rowBuffer.count < size { rowBuffer = Array(repeating: 0, count: 2 * size) }
+        if rowBuffer.count < size { rowBuffer = Array(repeating: 0, count: max(256, 2 * size)) }
         rowBuffer.withUnsafeMutableBytes(write)
         tokenBuffer.removeAll(keepingCapacity: true)
         tokenBuffer.append(token: reply)
         return (type, size)
     }
 
-    private func index(of key: Bytes) -> KnownRows.Index {
-        guard let index = key.withUnsafeBytes({ known.index(forKey: BorrowedKey($0)) }) else {
+    private func index(of key: Bytes) -> Int {
+        guard let index = key.withUnsafeBytes({ known.position(of: $0) }) else {
             preconditionFailure("a command wrote a key that it does not name")
         }
         return index
@@ -96,18 +96,18 @@ extension ShardStateMachine {
         return true
     }
 
-    /// Stages a new row for the key at `index` in the `known` dictionary.
+    /// Stages a new row for the key at `index` in `known`.
     ///
     /// If `kind` is nil, the key's removal is staged instead.
     private func deferWrite(
         _ bytes: UnsafeRawBufferPointer,
         _ kind: ValueKind?,
         _ expiresAt: UInt64,
-        at index: KnownRows.Index
+        at index: Int
     ) {
         staged.revision += 1
-        let (before, count) = (known.values[index], bytes.count)
-        noteIfExpired(known.keys[index].bytes, before)
+        let (before, count) = (known[index], bytes.count)
+        noteIfExpired(known.key(at: index), before)
         var (start, capacity) = (before.bytes.lowerBound, before.deferredCapacity ?? -1)
         if capacity < count || start < collections.arenaFloor {
             // If the row has already changed in this entry, reserve 50 % extra, because it is likely to keep growing.
@@ -126,18 +126,18 @@ extension ShardStateMachine {
             if expiresAt != 0 || kind.firstFieldExpiry != 0 { staged.flags.insert(.holdsExpiries) }
         }
         (after.version, after.bytes, after.deferredCapacity) = (staged.revision, start..<start + count, capacity)
-        known.values[index] = after
-        recordChange(kind == nil ? .del : .set, known.keys[index].bytes, type: kind?.type ?? .string)
+        known.setDeferred(after, at: index)
+        recordChange(kind == nil ? .del : .set, known.key(at: index), type: kind?.type ?? .string)
     }
 
     /// Adds the deferred rows and pages to the write batch.
     ///
-    /// Replicas visit the rows in different orders, so the row hashes are summed before they enter the chained hash.
+    /// Replicas may visit the rows in different orders, so the row hashes are summed before they enter the chained hash.
     func writeDeferredRows() {
         var sum: UInt64 = 0
-        for (key, row) in known where row.deferredCapacity != nil {
+        while let (key, row) = known.takeDeferred() {
             if row.bytes.count > WriteScale.elementBytesMin, row.kind.isSpread { collections.hasLongRoot = true }
-            sum &+= hash(ofLastRow: key.bytes.count + 1, write(row, to: key.bytes), after: 0)
+            sum &+= hash(ofLastRow: key.count + 1, write(row, to: key), after: 0)
         }
         collections.pages.visit(prefetch: prefetchMemory) { key, page in
             key.withRowKey { rowKey in

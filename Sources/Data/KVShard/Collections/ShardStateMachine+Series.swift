@@ -36,7 +36,7 @@ extension ShardStateMachine {
     @_specialize(where Store == Tablet)
     func stage(_ requests: [CollectionRequest], from start: Int, wantsReplies: Bool) throws(ApplyError) -> Bool {
         let (key, slot) = (self.requests[start].key, self.requests[start].slot)
-        guard let row = known[BorrowedKey(key)],
+        guard let row = known[key],
             case let series?? = try unlessInterrupted({
                 try CommandSeries(requests, type: row.kind.type, in: slot, on: SeriesRows(self), commandContext)
             }),

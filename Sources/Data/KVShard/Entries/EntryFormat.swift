@@ -57,10 +57,9 @@ package struct EntryBuilder: Sendable {
     /// Adds a command that only advances the shard's logged time to the entry's time.
     @discardableResult
     package mutating func appendAdvanceTime(shard: ShardID, epoch: Epoch) -> Int {
-        var request: [UInt8] = [Operation.advanceTime.rawValue, 0]
-        request.append(littleEndian: UInt16(0))
-        request.append(varint: 0)
-        return request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
+        // The operation is followed by empty flags, slot 0 and an empty key.
+        let request: (UInt8, UInt8, UInt8, UInt8, UInt8) = (Operation.advanceTime.rawValue, 0, 0, 0, 0)
+        return withUnsafeBytes(of: request) { append($0, shard: shard, epoch: epoch) }
     }
 
     /// Adds a command that removes `key` if it still has `version` and has expired by the entry's time.

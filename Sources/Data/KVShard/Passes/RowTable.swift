@@ -15,8 +15,7 @@ struct RowTable {
 
     private var keys: [UInt8] = []
     private var entries: [Entry] = []
-    /// An open-addressed hash table that is at most half full; `number` is an entry's position plus 1, or 0 if free.
-    private var buckets = [(hash: UInt32, number: UInt32)](repeating: (0, 0), count: 16)
+    private var index = PositionIndex()
     /// The positions of the entries that were wanted, oldest first; some may have been fetched since.
     private var wanted: ArraySlice<Int> = []
     /// The number of fetched rows that exist.
@@ -26,8 +25,8 @@ struct RowTable {
 
     /// A fetched row: `.some(nil)` if it is absent, and nil if it was not fetched.
     subscript(key: UnsafeRawBufferPointer) -> [UInt8]?? {
-        let number = Int(buckets[bucket(of: key, Self.hash(key))].number)
-        return number > 0 && entries[number - 1].state == .fetched ? .some(entries[number - 1].value) : nil
+        guard let position = find(BorrowedKey(key)), entries[position].state == .fetched else { return nil }
+        return .some(entries[position].value)
     }
 
     /// Notes that a row must be fetched; returns false if the row was already fetched or noted.
@@ -65,41 +64,18 @@ struct RowTable {
         }
     }
 
-    private static func hash(_ key: UnsafeRawBufferPointer) -> UInt32 {
-        UInt32(truncatingIfNeeded: BorrowedKey(key)._rawHashValue(seed: 0))
-    }
-
-    /// The bucket that holds a key, or else the free bucket for it.
-    private func bucket(of key: UnsafeRawBufferPointer, _ hash: UInt32) -> Int {
-        var index = Int(hash) & (buckets.count - 1)
-        while buckets[index].number != 0 {
-            if buckets[index].hash == hash {
-                let range = entries[Int(buckets[index].number) - 1].key
-                if keys.withUnsafeBytes({ BorrowedKey(.init(rebasing: $0[range])) == BorrowedKey(key) }) { break }
-            }
-            index = (index + 1) & (buckets.count - 1)
+    private func find(_ key: BorrowedKey) -> Int? {
+        keys.withUnsafeBytes { keys in
+            index.position(of: key.hash) { BorrowedKey(.init(rebasing: keys[entries[$0].key])) == key }
         }
-        return index
     }
 
     /// The position of a key's entry, which is added if necessary.
     private mutating func position(of key: UnsafeRawBufferPointer) -> Int {
-        let hash = Self.hash(key)
-        let index = bucket(of: key, hash)
-        guard buckets[index].number == 0 else { return Int(buckets[index].number) - 1 }
+        if let position = find(BorrowedKey(key)) { return position }
         entries.append(Entry(key: keys.count..<keys.count + key.count))
         keys.append(contentsOf: key)
-        buckets[index] = (hash, UInt32(entries.count))
-        if 2 * entries.count > buckets.count { grow() }
+        index.append(BorrowedKey(key).hash)
         return entries.count - 1
-    }
-
-    private mutating func grow() {
-        let larger = Array(repeating: (hash: UInt32(0), number: UInt32(0)), count: 2 * buckets.count)
-        for bucket in exchange(&buckets, with: larger) where bucket.number != 0 {
-            var index = Int(bucket.hash) & (buckets.count - 1)
-            while buckets[index].number != 0 { index = (index + 1) & (buckets.count - 1) }
-            buckets[index] = bucket
-        }
     }
 }

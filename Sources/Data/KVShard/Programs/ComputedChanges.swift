@@ -36,14 +36,15 @@ extension ShardStateMachine {
             start: start,
             end: staged,
             demand: demand,
-            batch: exchange(&batch, with: WriteBatch()),
+            batch: batch,
             pages: exchange(&collections.pages, with: PageChanges()),
             hasLongRoot: exchange(&collections.hasLongRoot, with: false),
             events: exchange(&events, with: KeyEvents()),
             expiredCount: exchange(&expiredCount, with: 0)
         )
         collections.earlierPages.merge(changes.pages)
-        for index in known.values.indices { known.values[index].deferredCapacity = nil }
+        // The next entry is probably as large, so a small batch is replaced by one of the same capacity.
+        if batch.byteCount > 4 << 10 { batch = WriteBatch() } else { batch.removeAll() }
         recordedChanges.removeAll(keepingCapacity: true)
         (mark, stagedBytes, collections.byteCount) = (staged, 0, 0)
         return changes

@@ -29,8 +29,9 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         trial.beginJob()
         var answer = Result<OwnedReply, ServiceError>.failure(Self.undecodable)
         trial.attempt {
-            if let request = try? Request(bytes, from: .logged) { answer = owned { perform(request, bytes, $0) } }
-            return (try? answer.get()) != nil
+            if let request = try? Request(bytes, from: .logged) { perform(request, bytes) { answer = $0.owned } }
+            guard case .success = answer else { return false }
+            return true
         }
         return trial.failure.map { .failure($0) } ?? answer
     }
@@ -76,7 +77,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
 
     private func perform(_ request: Request, _ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
         switch request.body {
-        case .program(let code): runProgram(Array(code), body)
+        case .program(let code): runProgram(code, body)
         case .claim(let stamp, let inner): claim(stamp, in: request.slot, inner, body)
         case .across(let bytes):
             guard let inner = try? Request(bytes, from: .logged) else { return body(.failed(Self.undecodable)) }
@@ -86,55 +87,37 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             if case .collection(let long) = inner.body, long.command.keyLayout == .first, !long.isRepair {
                 return perform(inner, bytes, body)
             }
-            inLoggedTime(bytes, of: request.slot, isTransaction: false, body) { bytes, body in
+            guard let shift = shift(in: request.slot) else { return trial.runAcross(inner, body) }
+            Self.inLoggedTime(bytes, shift).withUnsafeBytes { bytes in
                 guard let moved = try? Request(bytes, from: .logged) else { return body(.failed(Self.undecodable)) }
-                trial.runAcross(moved, body)
+                trial.runAcross(moved) { $0.movingMoments(earlierBy: shift, isOfTransaction: false, body) }
             }
         default:
             if trial.answerIfAbsent(request, body) { return }
+            guard let shift = shift(in: request.slot) else {
+                trial.run(bytes, body)
+                return
+            }
             let isTransaction = request.operation == .transaction || request.operation == .inSession
-            inLoggedTime(bytes, of: request.slot, isTransaction: isTransaction, body) {
-                trial.run($0, $1)
+            _ = Self.inLoggedTime(bytes, shift).withUnsafeBytes { bytes in
+                trial.run(bytes) { $0.movingMoments(earlierBy: shift, isOfTransaction: isTransaction, body) }
             }
         }
     }
 
-    /// Runs a request with its absolute times converted to logged time, and converts the reply's times back to real
-    /// time.
-    private func inLoggedTime(
-        _ bytes: UnsafeRawBufferPointer,
-        of slot: Slot,
-        isTransaction: Bool,
-        _ body: (borrowing Reply) -> Void,
-        _ run: (UnsafeRawBufferPointer, (borrowing Reply) -> Void) -> Void
-    ) {
-        let millisecondsAhead = trial.pass?.millisecondsAhead(in: slot) ?? millisecondsAhead
-        guard millisecondsAhead > 0 else {
-            // Swift does not allow passing one non-escaping closure parameter to another.
-            return withoutActuallyEscaping(body) { run(bytes, $0) }
-        }
-        let moved = Request.movingMoments(of: bytes, by: Int64(millisecondsAhead)) ?? Array(bytes)
-        withoutActuallyEscaping(body) { body in
-            moved.withUnsafeBytes { bytes in
-                run(bytes) { $0.movingMoments(earlierBy: millisecondsAhead, isOfTransaction: isTransaction, body) }
-            }
-        }
+    /// How many milliseconds a slot's logged time is ahead of real time; nil if it is not ahead.
+    private func shift(in slot: Slot) -> UInt64? {
+        let milliseconds = trial.pass?.millisecondsAhead(in: slot) ?? millisecondsAhead
+        return milliseconds > 0 ? milliseconds : nil
     }
 
-    private func owned(_ run: (@escaping (borrowing Reply) -> Void) -> Void) -> Result<OwnedReply, ServiceError> {
-        var answer = Result<OwnedReply, ServiceError>.failure(Self.undecodable)
-        run { reply in
-            if let error = reply.error {
-                answer = .failure(error)
-            } else {
-                answer = .success(OwnedReply(copying: reply))
-            }
-        }
-        return answer
+    /// Converts a request's absolute times to logged time.
+    private static func inLoggedTime(_ bytes: UnsafeRawBufferPointer, _ shift: UInt64) -> [UInt8] {
+        Request.movingMoments(of: bytes, by: Int64(shift)) ?? Array(bytes)
     }
 
     /// Runs a program; the reply's integer is 1 if the job has used several groups.
-    private func runProgram(_ code: [UInt8], _ body: (borrowing Reply) -> Void) {
+    private func runProgram(_ code: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
         guard let runner else {
             let error = ServiceError(.unavailable, "the leader is still starting")
             trial.fail(error)
@@ -151,7 +134,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
                 trial.fail(growthRefusal)
             }
             answer = outcome.answer
-            if outcome.isCommitted { afterCommit += outcome.afterCommit }
+            if outcome.isCommitted, !outcome.afterCommit.isEmpty { afterCommit += outcome.afterCommit }
             return outcome.isCommitted
         }
         answer.withUnsafeBytes { body(Reply(.done, integer: trial.pass?.jobSpansGroups == true ? 1 : 0, value: $0)) }
@@ -201,7 +184,9 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         var kept = OwnedReply(.absent)
         let isOpen = settle(as: Reply(.absent), isKept: false) { kept = OwnedReply(copying: $0) }
         guard isOpen else { return kept.lend(body) }
-        switch owned({ serve(bytes, $0) }) {
+        var answer = Result<OwnedReply, ServiceError>.failure(Self.undecodable)
+        serve(bytes) { answer = $0.owned }
+        switch answer {
         case .failure(let error): body(.failed(error))
         case .success(let taken):
             taken.lend { reply in
@@ -209,5 +194,11 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
                 body(reply)
             }
         }
+    }
+}
+
+extension Reply {
+    fileprivate var owned: Result<OwnedReply, ServiceError> {
+        if let error { .failure(error) } else { .success(OwnedReply(copying: self)) }
     }
 }

@@ -18,14 +18,14 @@ package final class GroupTrial<Store: RowStore> {
     }
 
     /// Why a job must run at another time or place.
-    package enum Obstacle {
+    package enum Obstacle: Sendable {
         /// A round of the coordinator holds this slot.
         case lock(ShardID, Slot)
         /// The job needs another group's keys.
         case otherGroup
     }
 
-    /// The overlays are reused for the next round only within these limits, since ending a round visits all their rows.
+    /// The overlays are reused for the next round only within these limits, since a savepoint copies their rows.
     private static var continuedBytesMax: Int { 2 << 20 }
     private static var continuedRowsMax: Int { 2_048 }
 
@@ -57,7 +57,7 @@ package final class GroupTrial<Store: RowStore> {
     /// Set if the trial runs at the coordinator, on rows that were fetched from the groups.
     let pass: Pass?
     private let seed: (ShardID) -> ShardStateMachine<Store>.Seed?
-    private var overlays: [ShardID: ShardStateMachine<Store>] = [:]
+    private var overlays = Overlays<Store>()
     private var copies = RequestArena()
     /// The value of `writtenBytes` when the current job started.
     private var jobStart = 0
@@ -65,7 +65,8 @@ package final class GroupTrial<Store: RowStore> {
     /// The first key that the current job used.
     ///
     /// The error message names this key if the job's keys are in different groups.
-    private var first: (slot: Slot, key: [UInt8])?
+    private var firstKey: [UInt8] = []
+    private var firstSlot: Slot?
 
     package init(
         _ group: GroupID,
@@ -89,8 +90,8 @@ package final class GroupTrial<Store: RowStore> {
 
     package var canContinue: Bool {
         !hasUndone && !needsParts
-            && overlays.values.reduce(copies.byteCount) { $0 + $1.trialBytes } <= Self.continuedBytesMax
-            && overlays.values.reduce(0) { $0 + $1.known.count } <= Self.continuedRowsMax
+            && overlays.all.reduce(copies.byteCount) { $0 + $1.trialBytes } <= Self.continuedBytesMax
+            && overlays.all.reduce(0) { $0 + $1.known.count } <= Self.continuedRowsMax
     }
 
     /// Chooses the keyspace events of the current round, before its first job.
@@ -98,13 +99,13 @@ package final class GroupTrial<Store: RowStore> {
     /// Events that need extra reads are left out, because those reads would count against the limits of a job.
     package func recordEvents(_ wanted: EventDemand) {
         demand = wanted.intersection(.changes)
-        for overlay in overlays.values { overlay.demand = demand }
+        for overlay in overlays.all { overlay.demand = demand }
     }
 
     /// Ends the round, and returns the changes of each shard whose overlay was not discarded by a rollback.
     package func endRound() -> [ComputedChanges] {
         hasEnded = true
-        return overlays.values.compactMap { $0.endTrials() }
+        return overlays.all.compactMap { $0.endTrials() }
     }
 
     /// Starts another round on the same overlays.
@@ -117,7 +118,7 @@ package final class GroupTrial<Store: RowStore> {
         )
         (stamp, isContinued, hasEnded, writtenBytes) = (next, true, false, 0)
         writes.removeAll(keepingCapacity: true)
-        for overlay in overlays.values { overlay.continueTrials(next) }
+        for overlay in overlays.all { overlay.continueTrials(next) }
     }
 
     /// Whether the last job must be rerun in a fresh round, after earlier entries have been applied.
@@ -132,8 +133,10 @@ package final class GroupTrial<Store: RowStore> {
     /// Freeing them here keeps that work on the worker, off the home scheduler.
     package func takeParts() -> PartedWrite {
         // The parts must run with the seed that the overlay had. In a continued round, the store's mark is older.
-        let states = overlays.mapValues { (mark: $0.mark, stagedBytes: $0.trialHeldBytes) }
-        overlays = [:]
+        let states = Dictionary(
+            uniqueKeysWithValues: overlays.all.map { ($0.shard, (mark: $0.mark, stagedBytes: $0.trialHeldBytes)) }
+        )
+        overlays = Overlays()
         var parted = PartedWrite(stamp, partBytes: limits.partBytes)
         let byShard = Dictionary(grouping: exchange(&writes, with: []), by: \.shard)
         for (shard, writes) in byShard.ordered(by: { $0.key < $1.key }) {
@@ -147,14 +150,15 @@ package final class GroupTrial<Store: RowStore> {
     }
 
     /// The changed pages of each shard.
-    var pageChanges: [PageChanges] { overlays.values.map(\.collections.pages) }
+    var pageChanges: [PageChanges] { overlays.all.map(\.collections.pages) }
 
     // MARK: Jobs
 
     /// Resets the per-job limits and state for the next client request.
     func beginJob() {
         (workBytesLeft, jobStart, heldBytes) = (limits.readBytesMax, writtenBytes, 0)
-        (failure, obstacle, spansSlots, first) = (nil, nil, false, nil)
+        (failure, obstacle, spansSlots, firstSlot) = (nil, nil, false, nil)
+        firstKey.removeAll(keepingCapacity: true)
     }
 
     /// Fails the running job; only the first error is kept.
@@ -171,7 +175,7 @@ package final class GroupTrial<Store: RowStore> {
     /// Failures are rare, so there is no undo log. Instead, the overlays are rebuilt from the remaining writes.
     func attempt(_ body: () -> Bool) {
         let before = (count: writes.count, bytes: writtenBytes, needsParts: needsParts)
-        defer { pausedListing = nil }
+        defer { if pausedListing != nil { pausedListing = nil } }
         guard !body() || failure != nil else { return }
         guard failure != nil || writes.count > before.count else { return }
         // A dry run is discarded as a whole.
@@ -179,8 +183,8 @@ package final class GroupTrial<Store: RowStore> {
         hasUndone = true
         if isContinued { fail(Self.startsOver) }
         // A failed request may be partly staged, so discard all overlays.
-        if failure != nil { overlays = [:] }
-        for write in writes[before.count...] { overlays[write.shard] = nil }
+        if failure != nil { overlays = Overlays() }
+        for write in writes[before.count...] { overlays.remove(write.shard) }
         writes.removeLast(writes.count - before.count)
         (writtenBytes, needsParts) = (before.bytes, before.needsParts)
     }
@@ -200,8 +204,8 @@ package final class GroupTrial<Store: RowStore> {
     /// The overlay of a slot's shard; if this group does not serve the slot, the job fails.
     func overlay(for slot: Slot, key: UnsafeRawBufferPointer) throws(ServiceError) -> ShardStateMachine<Store> {
         if let failure { throw failure }
-        if first == nil || (first?.key.isEmpty == true && first?.slot == slot) { first = (slot, Array(key)) }
-        if first?.slot != slot { spansSlots = true }
+        if firstSlot == nil { firstSlot = slot }
+        if firstSlot != slot { spansSlots = true } else if firstKey.isEmpty { firstKey.append(contentsOf: key) }
         let (shard, owner, epoch) = locate(slot)
         guard owner == group else { throw failing(at: .otherGroup, with: apart(key, owner)) }
         pass?.use(slot, in: shard)
@@ -221,14 +225,14 @@ package final class GroupTrial<Store: RowStore> {
         overlay.beginTrials(stamp)
         if let pass { overlay.known.reserveCapacity(pass.work.participant(shard).rows.presentCount) }
         do {
-            for write in writes where write.shard == shard {
+            for write in hasUndone ? writes : [] where write.shard == shard {
                 _ = try overlay.trial(try Request(write.request, from: .logged), workEnd: .max) { _ in }
             }
         } catch {
             throw failing(with: error)
         }
         spend(overlay.trialWork)
-        overlays[shard] = overlay
+        overlays.add(overlay)
         return overlay
     }
 
@@ -245,7 +249,7 @@ package final class GroupTrial<Store: RowStore> {
         func shown(_ key: [UInt8]) -> String {
             key.isEmpty ? "a key" : "'\(String(decoding: Database.name(of: key).prefix(128), as: UTF8.self))'"
         }
-        let other = first?.key == Array(key) ? "the request's first key" : shown(first?.key ?? [])
+        let other = firstKey == Array(key) ? "the request's first key" : shown(firstKey)
         return .apart(other, in: group, shown(Array(key)), in: owner)
     }
 

@@ -30,7 +30,8 @@ struct KeyMerge<Store: RowStore> {
         let upper = range.end.map { [TabletRows.userPrefix] + $0 } ?? [TabletRows.userEnd]
         for overlay in overlays {
             let walk = try ShardWalk(overlay.reader, lower: [TabletRows.userPrefix] + range.start, upper: upper)
-            let present = overlay.known.compactMap { $0.value.state == .present ? Array($0.key.bytes) : nil }
+            let known = overlay.known
+            let present = known.positions.compactMap { known[$0].state == .present ? Array(known.key(at: $0)) : nil }
             let staged = present.filter(range.contains).sorted { $1.lexicographicallyPrecedes($0) }
             sources.append(Source(overlay: overlay, walk: walk, staged: staged))
             try advance(sources.count - 1)
@@ -41,7 +42,7 @@ struct KeyMerge<Store: RowStore> {
     var first: (key: [UInt8], live: Live?)? {
         guard let head = heads.last else { return nil }
         let overlay = sources[head.source].overlay
-        let row = head.key.withUnsafeBytes { overlay.known[BorrowedKey($0)] }
+        let row = head.key.withUnsafeBytes { overlay.known[$0] }
         guard let row, row.state == .present || row.state == .absent else { return (head.key, head.stored) }
         return (head.key, overlay.isLive(row) ? (row.kind.type, row.expiresAt) : nil)
     }

@@ -1,7 +1,7 @@
-/// A dictionary key that points into the entry's payload instead of copying the bytes.
+/// A key that points into the entry's payload instead of copying the bytes.
 ///
-/// SAFETY: used only while the payload is borrowed; the dictionary is emptied before `prepare` returns.
-struct BorrowedKey: Hashable {
+/// SAFETY: used only while the payload is borrowed; `KnownRows` is emptied before `prepare` returns.
+struct BorrowedKey: Equatable {
     /// The hash seeds, which are random for each process so that clients cannot choose colliding keys.
     private static let secrets = (UInt64(truncatingIfNeeded: 1.hashValue), UInt64(truncatingIfNeeded: 2.hashValue))
 
@@ -21,17 +21,12 @@ struct BorrowedKey: Hashable {
         return a.word(at: 0) == b.word(at: 0)
     }
 
-    func hash(into hasher: inout Hasher) { hasher.combine(bytes: bytes) }
-
-    // swift-format-ignore: NoLeadingUnderscores
-    /// Computes a fast hash for `Dictionary`.
+    /// A folded multiplication with a secret in both factors.
     ///
-    /// The standard `Hasher` would account for a tenth of the cost of applying a command. This hash is a folded
-    /// multiplication with a secret in both factors. If this method is absent, `Dictionary` falls back to
-    /// `hash(into:)`.
-    func _rawHashValue(seed: Int) -> Int {
+    /// The standard `Hasher` would account for a tenth of the cost of applying a command.
+    var hash: UInt32 {
         let secrets = Self.secrets
-        var state = secrets.0 &+ UInt64(truncatingIfNeeded: seed)
+        var state = secrets.0
         func mix(_ first: UInt64, _ second: UInt64) {
             let product = (state ^ first).multipliedFullWidth(by: secrets.1 ^ second)
             state = product.high ^ product.low
@@ -42,7 +37,7 @@ struct BorrowedKey: Hashable {
             offset &+= 16
         }
         mix(secrets.0, UInt64(bytes.count))
-        return Int(truncatingIfNeeded: state)
+        return UInt32(truncatingIfNeeded: state)
     }
 
     /// Loads eight bytes at `offset`, or the last eight bytes if fewer remain.

@@ -89,8 +89,6 @@ struct NewRow {
     }
 }
 
-typealias KnownRows = [BorrowedKey: KnownRow]
-
 /// A row that the current entry uses; its bytes are in the arena.
 struct KnownRow {
     var version: UInt64

@@ -25,10 +25,15 @@ final class CommandTable: Sendable {
         var firstKey: Int8
         var lastKey: Int8
         var order: CommandOrder
+        /// Whether a script may call the command, and needs nothing but its handler for that.
+        var isPlainInScripts: Bool
 
         init(_ command: Command) {
             arity = Int16(command.arity)
             (flags, order) = (command.flags, command.order)
+            isPlainInScripts =
+                command.reasonAgainstScripts == nil && !flags.contains(.alone)
+                && command.keys.movable?.keyLayout != .sort
             (firstKey, lastKey) = (Int8(command.keys.first), Int8(command.keys.last))
         }
 
@@ -46,6 +51,7 @@ final class CommandTable: Sendable {
     let commands: [Command]
     let entries: [Entry]
     let handlers: [Command.Handler]
+    let nestedHandlers: [Command.Handler]
     private let buckets: [Bucket]
     /// The commands with names of over 16 letters, by lower-case name.
     private let longNames: [String: Int]
@@ -64,6 +70,7 @@ final class CommandTable: Sendable {
         self.commands = commands
         entries = commands.map(Entry.init)
         handlers = commands.map(\.handler)
+        nestedHandlers = commands.map(\.nestedHandler)
         var buckets = Array(repeating: Bucket(), count: Self.bucketCount)
         var longNames: [String: Int] = [:]
         for (index, command) in commands.enumerated() {

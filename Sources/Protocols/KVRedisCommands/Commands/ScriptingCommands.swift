@@ -143,7 +143,10 @@ private let readingScript: Command.Flags = [.readOnly, .script]
 private let unknownScript = RESPError.line("NOSCRIPT No matching script. Please use EVAL.")
 
 extension Arguments {
-    fileprivate func digest(_ index: Int) -> String { text(index).lowercased() }
+    fileprivate func digest(_ index: Int) -> String {
+        let isLowerCase = self[index].allSatisfy { $0 &- UInt8(ascii: "A") >= 26 }
+        return isLowerCase ? text(index) : text(index).lowercased()
+    }
 }
 
 // MARK: Handlers
@@ -155,7 +158,7 @@ struct ScriptingCommands: CommandHandlers {
     fileprivate func compile(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) -> ScriptOrder {
         let input = try session.scripts.scriptInput(arguments, isReadOnly: isReadOnly)
         return try session.scripts.order(
-            try shared.scripts.compile([UInt8](arguments[1]), sentAt: shared.settings.now()),
+            try shared.scripts.compile(argument: arguments[1], sentAt: shared.settings.now()),
             input
         )
     }

@@ -153,8 +153,8 @@ struct ReplyQueue: SessionPart {
         finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
     }
 
-    private func finishHere(_ sequence: UInt64, _ outcome: OperationOutcome, _ write: (inout ByteBuffer, Bool) -> Void)
-    {
+    /// Like `finish`, on the session's event loop.
+    func finishHere(_ sequence: UInt64, _ outcome: OperationOutcome, _ write: (inout ByteBuffer, Bool) -> Void) {
         guard !session.isClosed, state.pending.contains(sequence) else { return }
         let slot = state.pending[sequence]
         session.pipeline.countAnswered(slot.access)

@@ -41,6 +41,11 @@ struct AnswerRoom {
         return answer
     }
 
+    /// Whether a leader's answer is the script's own, and needs no reservation.
+    static func isShortAndFinal(_ answer: UnsafeRawBufferPointer) -> Bool {
+        answer.count <= freeBytes && answer.first ?? marker != marker
+    }
+
     /// Decodes the size from an answer that was built by the `refusal` method; returns nil for any other answer.
     static func refusedBytes(in answer: [UInt8]) -> Int? {
         guard answer.first == marker else { return nil }

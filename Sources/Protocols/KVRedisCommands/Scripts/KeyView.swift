@@ -12,16 +12,21 @@ enum ScriptInterruption: Error, Equatable {
     case undone(ServiceError)
 }
 
+extension Reply {
+    /// The size with which the reply counts toward a script's limits.
+    var bytesInScript: Int { (value?.count ?? 0) + 13 }
+}
+
 /// The interface through which a running script reads and writes keys.
 protocol ScriptKeys {
     /// The script's clock, which does not advance during a run.
     var time: UInt64 { get }
     /// The number of bytes read and written so far, which counts toward the script's limits.
     var handledBytes: Int { get }
-    /// Executes an encoded request, and appends its reply to `replies` in `ReplyFormat`.
+    /// Executes an encoded request, and passes its reply to `body`.
     ///
     /// - Throws: a `ScriptInterruption`, or a `DecodingError` if the bytes are not a request.
-    mutating func serve(_ request: UnsafeRawBufferPointer, tag: UInt64, _ replies: inout [UInt8]) throws
+    mutating func serve(_ request: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) throws
     /// Visits the stored keys in a range in ascending order, until `body` returns false.
     ///
     /// The type is nil if the script's user may not read the key.
@@ -125,19 +130,19 @@ struct KeyView: ScriptKeys {
 
     func countKeys(of database: Database?) throws -> KeyCensus { throw ScriptInterruption.needsLeader([]) }
 
-    mutating func serve(_ bytes: UnsafeRawBufferPointer, tag: UInt64, _ replies: inout [UInt8]) throws {
+    mutating func serve(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) throws {
         let request = try Request(bytes, from: .logged)
         switch request.body {
         case .collection, .across: throw ScriptInterruption.needsLeader(Array(request.key))
-        case .get, .head: append(try read(request), tag, &replies, withValue: request.operation == .get)
+        case .get, .head: answer(try read(request), withValue: request.operation == .get, body)
         case .rename(let destination, let options):
             let outcome = try rename(Array(request.key), Array(destination), options)
-            ReplyFormat.append(Reply(outcome), tag: tag, to: &replies)
-        case .transaction(let body):
+            body(Reply(outcome))
+        case .transaction(let requests):
             // Decoding cannot fail, because a handler has just encoded this transaction.
-            let inner = (try? Request.requests(ofTransaction: body)) ?? []
-            ReplyFormat.append(Reply(try transact(inner)), tag: tag, to: &replies)
-        default: try write(request, tag, &replies)
+            let inner = (try? Request.requests(ofTransaction: requests)) ?? []
+            body(Reply(try transact(inner)))
+        default: try write(request, body)
         }
     }
 
@@ -154,8 +159,8 @@ struct KeyView: ScriptKeys {
         try entry(Array(request.key)).row
     }
 
-    private mutating func append(_ row: Row?, _ tag: UInt64, _ replies: inout [UInt8], withValue: Bool) {
-        guard let row else { return ReplyFormat.append(Reply(.absent), tag: tag, to: &replies) }
+    private mutating func answer(_ row: Row?, withValue: Bool, _ body: (borrowing Reply) -> Void) {
+        guard let row else { return body(Reply(.absent)) }
         if withValue { handledBytes += row.bytes.count }
         row.bytes.withUnsafeBytes { bytes in
             let reply = Reply(
@@ -164,12 +169,11 @@ struct KeyView: ScriptKeys {
                 integer: Int64(bytes.count),
                 value: withValue ? bytes : nil
             )
-            ReplyFormat.append(reply, tag: tag, to: &replies)
+            body(reply)
         }
     }
 
-    private mutating func write(_ request: Request, _ tag: UInt64, _ replies: inout [UInt8]) throws(ScriptInterruption)
-    {
+    private mutating func write(_ request: Request, _ body: (borrowing Reply) -> Void) throws(ScriptInterruption) {
         let key = Array(request.key)
         var entry = try entry(key)
         let before = entry.row
@@ -187,10 +191,10 @@ struct KeyView: ScriptKeys {
                 row.bytes.withUnsafeBytes { sum in
                     // A decimal increment replies with the new value, which is the sum just stored in the row.
                     reply.value = sum
-                    ReplyFormat.append(reply, tag: tag, to: &replies)
+                    body(reply)
                 }
             } else {
-                ReplyFormat.append(reply, tag: tag, to: &replies)
+                body(reply)
             }
         }
         handledBytes += (before?.bytes.count ?? 0) + (entry.row?.bytes.count ?? 0)
@@ -223,8 +227,7 @@ struct KeyView: ScriptKeys {
             guard case .check(let condition) = request.body else { continue }
             guard try (read(request) != nil) == (condition == .present) else { return .conditionFailed }
         }
-        var replies: [UInt8] = []
-        for request in requests where request.operation != .check { try write(request, 0, &replies) }
+        for request in requests where request.operation != .check { try write(request) { _ in } }
         return .done
     }
 }

@@ -38,20 +38,33 @@ final class CachedScript: Sendable {
 ///
 /// The least recently used scripts are evicted. The scripts of SCRIPT LOAD are kept in `LoadedScripts` instead.
 final class ScriptCache: Sendable {
-    private struct Entry {
+    /// SENDABLE: changed only under the cache's lock.
+    private final class Entry: @unchecked Sendable {
         let script: CachedScript
-        var lastUse: UInt64
+        var lastUse: UInt64 = 0
         /// When a client last sent the source, in milliseconds since 1970.
-        var sentAt: UInt64
+        var sentAt: UInt64 = 0
+
+        init(_ script: CachedScript) { self.script = script }
     }
 
     private struct State {
         var scripts: [String: Entry] = [:]
+        /// The entry that was used last; comparing with it costs far less than computing or hashing a digest.
+        var latest: Entry?
         var uses: UInt64 = 0
         var byteCount = 0
 
+        @discardableResult
+        mutating func use(_ entry: Entry, sentAt: UInt64?) -> CachedScript {
+            uses += 1
+            (entry.lastUse, entry.sentAt, latest) = (uses, sentAt ?? entry.sentAt, entry)
+            return entry.script
+        }
+
         mutating func remove(_ digest: String) {
             byteCount -= scripts.removeValue(forKey: digest)?.script.source.count ?? 0
+            latest = nil
         }
     }
 
@@ -82,12 +95,18 @@ final class ScriptCache: Sendable {
     }
 
     func find(_ digest: String, sentAt: UInt64? = nil) -> CachedScript? {
+        state.withLock { state in state.scripts[digest].map { state.use($0, sentAt: sentAt) } }
+    }
+
+    func find(digest: UnsafeRawBufferPointer) -> CachedScript? {
+        latest(sentAt: nil) { $0.code.digest.equals(digest) } ?? find(String(decoding: digest, as: UTF8.self))
+    }
+
+    private func latest(sentAt: UInt64?, if isWanted: (CachedScript) -> Bool) -> CachedScript? {
         state.withLock { state in
-            guard let index = state.scripts.index(forKey: digest) else { return nil }
-            state.uses += 1
-            state.scripts.values[index].lastUse = state.uses
-            if let sentAt { state.scripts.values[index].sentAt = sentAt }
-            return state.scripts.values[index].script
+            guard let entry = state.latest, isWanted(entry.script) else { return nil }
+            if let sentAt { entry.sentAt = sentAt }
+            return entry.script
         }
     }
 
@@ -99,6 +118,12 @@ final class ScriptCache: Sendable {
         let script = try check(source)
         keep(script, sentAt: sentAt)
         return script
+    }
+
+    /// Like `compile`, for a command's argument.
+    func compile(argument source: UnsafeRawBufferPointer, sentAt: UInt64) throws(RESPError) -> CachedScript {
+        if let known = latest(sentAt: sentAt, if: { $0.source.equals(source) }) { return known }
+        return try compile(Array(source), sentAt: sentAt)
     }
 
     /// Checks the syntax of a script without keeping it.
@@ -116,8 +141,9 @@ final class ScriptCache: Sendable {
     func keep(_ script: CachedScript, sentAt: UInt64 = 0) {
         state.withLock { state in
             guard state.scripts[script.digest] == nil else { return }
-            state.uses += 1
-            state.scripts[script.digest] = Entry(script: script, lastUse: state.uses, sentAt: sentAt)
+            let entry = Entry(script)
+            state.scripts[script.digest] = entry
+            state.use(entry, sentAt: sentAt)
             state.byteCount += script.source.count
             while state.scripts.count > scriptsMax || state.byteCount > bytesMax,
                 let oldest = state.scripts.values.min(by: { $0.lastUse < $1.lastUse })
@@ -137,6 +163,13 @@ final class ScriptCache: Sendable {
     func removeAll() {
         state.withLock { $0 = State() }
         engine.removeAll()
+    }
+}
+
+extension [UInt8] {
+    /// Like `elementsEqual`, but without an early exit, so that the compiler compares many bytes at a time.
+    fileprivate func equals(_ other: UnsafeRawBufferPointer) -> Bool {
+        count == other.count && withUnsafeBytes { own in own.indices.reduce(0) { $0 | (own[$1] ^ other[$1]) } == 0 }
     }
 }
 

@@ -30,7 +30,7 @@ final class ScriptCall: @unchecked Sendable {
     private let sequence: UInt64
     /// The script's KEYS, with the database's prefix.
     private let keys: [[UInt8]]
-    private let slot: Slot?
+    private var slot: Slot? { keys.first.map { Slot(key: $0) } }
     private var placement: ScriptPlacement
     private var room: AnswerRoom
     private var isInGate = false
@@ -44,7 +44,6 @@ final class ScriptCall: @unchecked Sendable {
         (self.order, self.session, self.sequence) = (order, session, sequence)
         keys = order.storedKeys
         placement = ScriptPlacement(keys: keys)
-        slot = keys.first.map { Slot(key: $0) }
         room = AnswerRoom(for: order.script, session.shared.settings.replies, session.shared.scriptSenders)
     }
 
@@ -63,7 +62,10 @@ final class ScriptCall: @unchecked Sendable {
             preferredLeader: order.script.prefersLeader.load(ordering: .relaxed)
         )
         let prefersHere = busy.threshold != nil || session.tracking.tracker?.options.skipsOwnWrites == true
-        start(at: placement.start(history, isUpgraded: isUpgraded, prefersHere: prefersHere))
+        let place = placement.start(history, isUpgraded: isUpgraded, prefersHere: prefersHere)
+        if case .leader(let key) = place { return sendToLeader(of: key) }
+        // A run at this node uses the session, so the current command must end first.
+        session.loop.eventLoop.execute { self.start(at: place) }
     }
 
     private func start(at place: ScriptPlacement.Place) {
@@ -84,12 +86,15 @@ final class ScriptCall: @unchecked Sendable {
     }
 
     private func end(_ whole: [UInt8]) {
-        let answer = session.tracking.extractReply(in: whole, to: order)
-        endWatch()
         session.shared.count(tally)
-        if let charge = room.end(answerBytes: whole.count) { session.keep(charge, for: sequence << 20) }
-        session.replies.answer(sequence, answer.first == UInt8(ascii: "-") ? .failed : .ok) {
-            $0.writeBytes(answer)
+        session.tracking.extractReply(in: whole, to: order).withUnsafeBytes { end($0, heldBytes: whole.count) }
+    }
+
+    private func end(_ answer: UnsafeRawBufferPointer, heldBytes: Int) {
+        endWatch()
+        if let charge = room.end(answerBytes: heldBytes) { session.keep(charge, for: sequence << 20) }
+        session.replies.finishHere(sequence, answer.first == UInt8(ascii: "-") ? .failed : .ok) { output, _ in
+            output.writeBytes(answer)
         }
         leaveGate()
     }
@@ -104,26 +109,27 @@ final class ScriptCall: @unchecked Sendable {
     }
 
     private func leaveGate() {
-        if let slot, exchange(&isInGate, with: false) { session.shared.scriptGate.leave(slot) }
+        if exchange(&isInGate, with: false), let slot { session.shared.scriptGate.leave(slot) }
     }
 
     /// Sends a batch and calls `next` with the replies; a failure ends the script or moves it to the leader.
     private func submit(
-        _ batch: consuming RequestBatch,
-        isRouted: Bool = true,
+        _ batch: RequestBatch,
         bytesMax: Int = .max,
         _ next: @escaping @Sendable ([OwnedReply]) -> Void
     ) {
-        batch.redirects = isRouted && session.shared.settings.isRedirecting
         let changesNothing = order.isReadOnly || !batch.items.contains(where: \.isWrite)
         session.pipeline.gather(batch, from: session.service, bytesMax: bytesMax) { [self] result in
             switch result {
             case .success(let replies): next(replies)
-            case .failure(let error):
-                if let move = placement.move(after: error) { return moveToLeader(move) }
-                fail((session.replies.moved(error) ?? (changesNothing ? error.withoutEffect : error)).respLine)
+            case .failure(let error): moveOrFail(after: error, changesNothing: changesNothing)
             }
         }
+    }
+
+    private func moveOrFail(after error: ServiceError, changesNothing: Bool) {
+        if let move = placement.move(after: error) { return moveToLeader(move) }
+        fail((session.replies.moved(error) ?? (changesNothing ? error.withoutEffect : error)).respLine)
     }
 
     // MARK: At this node
@@ -156,7 +162,7 @@ final class ScriptCall: @unchecked Sendable {
     private func run(_ view: KeyView, charge: ReplyCharge? = nil) {
         session.loop.scripts.run { [self] in
             charge?.end()
-            let host = ScriptHost(order, session, view, session.shared.current(\.scripts).brief)
+            let host = ScriptHost(order, session, session.loop.scriptBuffers, view, session.shared.scriptSettings.brief)
             conclude(host.run(engine, seed: seed), of: host, on: view)
         }
     }
@@ -250,8 +256,9 @@ final class ScriptCall: @unchecked Sendable {
         nonisolated(unsafe) let host = ScriptHost(
             order,
             translator,
+            ScriptBuffers(),
             view,
-            shared.current(\.scripts).cancellable,
+            shared.scriptSettings.cancellable,
             watched: script
         )
         let isStarted = busy.runOnThread(script) { [self, engine, seed, view] in
@@ -308,23 +315,49 @@ final class ScriptCall: @unchecked Sendable {
         if let bytes = room.shortfall(of: offer) {
             return reserve(bytes) { [self] in sendToLeader(of: key, withSource: hasSource) }
         }
-        var batch = RequestBatch()
+        var batch = exchange(&session.loop.scriptBatch, with: RequestBatch())
+        defer {
+            batch.removeAll(keepingAtMost: RedisSession.keptBytesMax)
+            swap(&batch, &session.loop.scriptBatch)
+        }
         do throws(RESPError) {
             // DBSIZE and `KEYS *` name no key. For a user with ACL selectors, the selectors authorize these commands,
             // so no key is checked here. The script then keeps the lower limits of `ScriptSettings.brief`.
-            let namesNoKey = session.service.permit != nil && Database.name(of: key).isEmpty
-            let named = keys.isEmpty && !namesNoKey ? [key] : keys
-            let program = try session.scripts.program(order, using: named, withSource: hasSource, answerBytesMax: offer)
-            key.withUnsafeBytes { batch.program(program, key: $0, tag: 0) }
+            let checksKey = keys.isEmpty && (session.service.permit == nil || !Database.name(of: key).isEmpty)
+            let program = try session.scripts.program(order, using: checksKey ? [key] : keys, answerBytesMax: offer)
+            var start = 0
+            key.withUnsafeBytes { key in
+                batch.program(key: key, tag: 0) { bytes in
+                    start = bytes.count
+                    program.append(to: &bytes, withSource: hasSource)
+                }
+            }
+            try session.scripts.requireRoom(forProgramOf: batch.bytes.count - start)
         } catch {
             return fail(error.text)
         }
         batch.requireForLast(placement.featureLevel)
         if session.scripts.needsCoordinator(order, keys, routedBy: key) { batch.coordinateLast() }
         if watch == nil { _ = beginWatch() }
-        submit(batch, isRouted: !keys.isEmpty || !key.isEmpty) { [self] replies in
-            let answer = replies[0].value ?? []
-            if replies[0].integer == 1 { noteSeveralGroups(routedBy: key) }
+        session.service.submit(batch, to: LeaderAnswer(for: self, key: key, hasSource: hasSource))
+    }
+
+    /// Takes the leader's reply, on any thread.
+    func receive(_ reply: borrowing Reply, to attempt: LeaderAnswer) {
+        let eventLoop = session.loop.eventLoop
+        if eventLoop.inEventLoop, let answer = reply.value, AnswerRoom.isShortAndFinal(answer), reply.integer == 0,
+            order.trackingMark == nil, !session.subscriber.isListening
+        {
+            return end(answer, heldBytes: answer.count)
+        }
+        let (owned, error) = (OwnedReply(copying: reply), reply.error)
+        let charge = session.shared.settings.replies?.charge(for: [owned])
+        // Continue in a later task, because a retry must not start while an entry is being applied.
+        eventLoop.executeFairly { [self, key = attempt.key, hasSource = attempt.hasSource] in
+            defer { withExtendedLifetime(charge) {} }
+            if let error { return moveOrFail(after: error, changesNothing: order.isReadOnly) }
+            let answer = owned.value ?? []
+            if owned.integer == 1 { noteSeveralGroups(routedBy: key) }
             if let bytes = AnswerRoom.refusedBytes(in: answer) {
                 return reserve(bytes) { [self] in sendToLeader(of: key) }
             }

@@ -23,7 +23,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     ///
     /// The value is derived from the step limit, but also applies to scripts that run without a step limit.
     private var actionsMax: Int { settings.stepsMax / Self.callSteps }
-    private var settings: ScriptSettings { session.shared.current(\.scripts) }
+    private var settings: ScriptSettings { session.shared.scriptSettings }
 
     private(set) var keys: Keys
     private(set) var tally = CallTally()
@@ -39,6 +39,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private let limits: ScriptLimits
     private var actions: [@Sendable () -> Void] = []
     private var argumentBytes = 0
+    /// The size of all commands and replies so far.
+    private var handledBytes = 0
     private var reads: ScriptReads?
     private(set) var listing = ScriptListing()
     private var refusesGrowth: Bool
@@ -46,20 +48,21 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private var earlyEnd: ScriptOutcome?
     /// The current command's index in the table, and whether it was allowed to run.
     private var attempt: (index: Int, isAdmitted: Bool)?
-    // These buffers are reused for every command, to avoid allocations.
-    private var ranges: [ArgumentRange] = []
-    private var replies: [UInt8] = []
-    private var output = ByteBuffer()
-    private let capture = Capture()
+    private let buffers: ScriptBuffers
+    private var output: ByteBuffer {
+        get { buffers.output }
+        _modify { yield &buffers.output }
+    }
 
     init(
         _ order: ScriptOrder,
         _ session: RedisSession,
+        _ buffers: ScriptBuffers,
         _ keys: Keys,
         _ limits: ScriptLimits,
         watched: WatchedScript? = nil
     ) {
-        self.watched = watched
+        (self.buffers, self.watched) = (buffers, watched)
         (self.order, self.session, self.keys, self.limits) = (order, session, keys, limits)
         (reads, refusesGrowth) = (order.trackingMark == nil ? nil : ScriptReads(), order.isOverDataLimit)
     }
@@ -68,15 +71,15 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
 
     /// Runs the script; the same seed gives the same random numbers.
     func run(_ engine: ScriptEngine, seed: UInt64) -> ScriptOutcome {
-        var job = ScriptJob(order.script.code, order.function.map { .call($0) } ?? .evaluate)
-        (job.keys, job.arguments, job.isRESP3) = (order.keys, order.arguments, order.isRESP3)
-        (job.seed, job.limits) = (seed, limits)
+        var job = ScriptJob(order.script.code, order.function.map { .call($0) } ?? .evaluate, order.words)
+        (job.isRESP3, job.seed, job.limits) = (order.isRESP3, seed, limits)
         // A script runs alone, so it can borrow its session's batch.
         assert(session.pipeline.batch.items.isEmpty)
         let before = (session.isRESP3, session.database)
         defer {
             session.pipeline.batch.removeAll(keepingAtMost: RedisSession.keptBytesMax)
             (session.isRESP3, session.database) = before
+            buffers.endRun()
         }
         session.database = order.database
         switch engine.run(job, self) {
@@ -145,9 +148,11 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             earlyEnd = .interrupted(interruption)
             return nil
         } catch {
+            output.clear()
             output.writeError((error as? RESPError)?.text ?? "ERR internal: a command produced an invalid request")
             if earlyEnd != nil { return nil }
         }
+        handledBytes = argumentBytes + keys.handledBytes
         // Limit the total size, because requests and written values stay in memory until the script ends.
         guard handledBytes <= 2 * limits.bytesMax else {
             earlyEnd = exhausted(.memory, "\(2 * limits.bytesMax) bytes in its commands and their replies", 0)
@@ -157,22 +162,22 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             earlyEnd = exhausted(.steps, "\(actionsMax) messages", 0)
             return nil
         }
-        if let attempt { tally.add(attempt.index, isAdmitted: attempt.isAdmitted, reply: output) }
-        output.withUnsafeReadableBytes(reply.set)
+        output.withUnsafeReadableBytes { bytes in
+            if let attempt { tally.add(attempt.index, isAdmitted: attempt.isAdmitted, reply: bytes) }
+            reply.set(bytes)
+        }
         return Self.callSteps + (handledBytes - before) >> 8
     }
 
-    private var handledBytes: Int { argumentBytes + keys.handledBytes }
-
     private func withArguments(_ request: ScriptRequest, _ body: (Arguments) throws -> Void) throws {
         guard let base = request.bytes.baseAddress else { preconditionFailure("even empty words have an address") }
-        ranges.removeAll(keepingCapacity: true)
+        buffers.ranges.removeAll(keepingCapacity: true)
         var offset = 0
         for size in request.sizes {
-            ranges.append(ArgumentRange(offset: offset, count: size))
+            buffers.ranges.append(ArgumentRange(offset: offset, count: size))
             offset += size
         }
-        try ranges.withUnsafeBufferPointer { try body(Arguments(base: base, ranges: $0)) }
+        try buffers.ranges.withUnsafeBufferPointer { try body(Arguments(base: base, ranges: $0)) }
     }
 
     private func trace(_ add: (inout ScriptTraces) -> Void) {
@@ -200,22 +205,23 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             throw RESPError.line(refusal(of: arguments) ?? "ERR Unknown Redis command called from script")
         }
         attempt = (index, false)
-        let listsKeys = arguments.matches(0, "KEYS") || arguments.matches(0, "SCAN")
-        let asksServer = table.entries[index].flags.contains(.alone) && ScriptInfo.answers(arguments)
-        if let reason = table.commands[index].reasonAgainstScripts, !listsKeys, !asksServer {
+        let entry = table.entries[index]
+        let listsKeys = !entry.isPlainInScripts && (arguments.matches(0, "KEYS") || arguments.matches(0, "SCAN"))
+        let asksServer = entry.flags.contains(.alone) && ScriptInfo.answers(arguments)
+        if !entry.isPlainInScripts, let reason = table.commands[index].reasonAgainstScripts, !listsKeys, !asksServer {
             throw RESPError.line("ERR This Redis command is not allowed from script: \(reason)")
         }
-        guard table.entries[index].accepts(argumentCount: arguments.count) else {
+        guard entry.accepts(argumentCount: arguments.count) else {
             throw RESPError.line("ERR Wrong number of args calling Redis command from script")
         }
         if let message = session.authorization.refusal(of: index, arguments, .lua) {
             throw RESPError.line("ERR ACL failure in script: \(message)")
         }
-        if order.isReadOnly, table.entries[index].flags.contains(.write) {
+        if order.isReadOnly, entry.flags.contains(.write) {
             throw RESPError.line("ERR Write commands are not allowed from read-only scripts.")
         }
-        if order.lacksReplicas, table.entries[index].flags.contains(.write) { throw ReplicaMinimum.refusal }
-        if refusesGrowth, table.entries[index].flags.contains(.write) {
+        if order.lacksReplicas, entry.flags.contains(.write) { throw ReplicaMinimum.refusal }
+        if refusesGrowth, entry.flags.contains(.write) {
             if session.admission.mayGrow(index, arguments) {
                 trace { $0.dataLimitRefusals += 1 }
                 throw RESPError.line(Admission.shortDataLimitLine)
@@ -240,7 +246,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
                 to: &output
             )
         }
-        if let ordered = try keys.orderedSort(index, arguments, in: session.database) {
+        if !entry.isPlainInScripts, let ordered = try keys.orderedSort(index, arguments, in: session.database) {
             return try ordered.withArguments { try serve(translate(index, $0, isRESP3: isRESP3), isRESP3: isRESP3) }
         }
         try serve(translate(index, arguments, isRESP3: isRESP3), isRESP3: isRESP3)
@@ -248,33 +254,33 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
 
     /// Serves the requests in the connection's batch, and writes their command's reply.
     private func serve(_ capture: Capture, isRESP3: Bool) throws {
-        replies.removeAll(keepingCapacity: true)
-        try session.pipeline.batch.bytes.withUnsafeBytes { bytes in
-            for (tag, item) in session.pipeline.batch.items.enumerated() {
+        var (writer, room) = (CaptureWriter(capture, isRESP3: isRESP3, time: keys.time), limits.replyBytesMax)
+        let batch = session.pipeline.batch
+        try batch.bytes.withUnsafeBytes { bytes in
+            for item in batch.items {
                 let range = Int(item.offset)..<(Int(item.offset) + Int(item.length))
-                try keys.serve(UnsafeRawBufferPointer(rebasing: bytes[range]), tag: UInt64(tag), &replies)
+                try keys.serve(UnsafeRawBufferPointer(rebasing: bytes[range])) { reply in
+                    room -= reply.bytesInScript
+                    if room >= 0 { writer.take(reply, to: &buffers.output) }
+                }
                 // Limit the reply's size, because even a short command can ask for the same long value many times.
-                guard replies.count <= limits.replyBytesMax else {
+                guard room >= 0 else {
                     hasLongReply = true
                     earlyEnd = endAtLongReply
                     throw RESPError.line(longReplyLine)
                 }
             }
         }
-        actions += capture.actions
-        replies.withUnsafeBytes { bytes in
-            var reply = Reply(.done)
-            reply.value = bytes
-            output.write(reply, capture, isRESP3: isRESP3, now: { [time = keys.time] in time })
-        }
+        guard writer.finish(to: &output) else { throw RESPError.line("ERR internal: a command lacks its reply") }
+        if !capture.actions.isEmpty { actions += capture.actions }
     }
 
     /// Adds a command's requests to the session's batch, and returns a `Capture` that describes how to build its reply.
     private func translate(_ index: Int, _ arguments: Arguments, isRESP3: Bool) -> Capture {
         session.pipeline.batch.removeAll()
         session.isRESP3 = isRESP3
+        let capture = buffers.capture
         capture.reuse()
-        capture.isSingle = true
         session.destination.run(index, arguments, capture)
         return capture
     }

@@ -29,10 +29,9 @@ extension ScriptKeys {
 
     private mutating func holdsSet(_ key: [UInt8]) throws -> Bool {
         guard key.count <= Limits.keyBytesMax else { return false }
-        var (batch, replies, isSet) = (RequestBatch(), [UInt8](), false)
+        var (batch, isSet) = (RequestBatch(), false)
         key.withUnsafeBytes { batch.head($0, tag: 0) }
-        try batch.bytes.withUnsafeBytes { try serve($0, tag: 0, &replies) }
-        try replies.withUnsafeBytes { try ReplyFormat.decode($0) { _, reply in isSet = reply.type == .set } }
+        try batch.bytes.withUnsafeBytes { try serve($0) { isSet = $0.type == .set } }
         return isSet
     }
 }

@@ -1,12 +1,13 @@
 import KVAccess
 import KVBase
+import KVRequests
+import KVScript
 
 /// The keys and arguments of an EVAL or FCALL.
 struct ScriptInput: Sendable {
     static let keysMax = 65_536
 
-    let keys: [[UInt8]]
-    let arguments: [[UInt8]]
+    let words: ScriptWords
     /// Whether the script was called with a read-only command, such as EVAL_RO or FCALL_RO.
     let isReadOnly: Bool
 }
@@ -20,11 +21,17 @@ struct ScriptLauncher: CommandHandlers {
         guard end - 3 <= ScriptInput.keysMax else {
             throw .line("ERR a script may name at most \(ScriptInput.keysMax) keys; divide them among several calls")
         }
-        let keys = (3..<end).map { [UInt8](arguments[$0]) }
-        for key in keys { try requireLength(ofKey: database == .first ? key : database.stored(key)) }
-        if shared.settings.isRedirecting, Set(keys.map { Slot(key: $0) }).count > 1 { throw .crossSlot }
-        let rest = (end..<arguments.count).map { [UInt8](arguments[$0]) }
-        return ScriptInput(keys: keys, arguments: rest, isReadOnly: isReadOnly)
+        for index in 3..<end {
+            let key = arguments[index]
+            if database == .first {
+                try requireLength(ofKey: key)
+            } else {
+                try requireLength(ofKey: database.stored(key))
+            }
+        }
+        if shared.settings.isRedirecting, Set((3..<end).map { Slot(key: arguments[$0]) }).count > 1 { throw .crossSlot }
+        let words = ScriptWords(3..<arguments.count, keyCount: end - 3) { arguments[$0] }
+        return ScriptInput(words: words, isReadOnly: isReadOnly)
     }
 
     /// Describes a call of a script or function, with this client's database and protocol version.
@@ -43,8 +50,7 @@ struct ScriptLauncher: CommandHandlers {
         return ScriptOrder(
             script: script,
             function: function?.name,
-            keys: input.keys,
-            arguments: input.arguments,
+            words: input.words,
             isReadOnly: input.isReadOnly || flags.contains(.noWrites),
             database: database,
             isRESP3: isRESP3,
@@ -58,16 +64,16 @@ struct ScriptLauncher: CommandHandlers {
 
     /// Starts a script; later commands wait until it has ended.
     func start(_ order: ScriptOrder) {
-        let call = ScriptCall(order, session, session.pipeline.expectCustom())
-        // Start in a later task, because the current command must first be removed from the input buffer.
-        loop.eventLoop.execute { call.begin() }
+        ScriptCall(order, session, session.pipeline.expectCustom()).begin()
     }
 
     /// Adds a script to the transaction that EXEC is building; it will run at the leader.
     func addToTransaction(_ order: ScriptOrder) throws(RESPError) {
         // Always include the source, because the leader cannot ask for it in the middle of a transaction.
         let keys = order.storedKeys
-        let program = try program(order, using: keys, withSource: true)
+        var program: [UInt8] = []
+        try self.program(order, using: keys).append(to: &program, withSource: true)
+        try requireRoom(forProgramOf: program.count)
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.convert = { answer, output, _ in
             output.writeBytes(session.tracking.extractReply(in: answer.value ?? [], to: order))
@@ -87,26 +93,25 @@ struct ScriptLauncher: CommandHandlers {
             || shared.spanningScripts.contains(order.call(routedBy: key), now: shared.settings.now())
     }
 
-    /// Encodes a script for the leader.
+    /// Prepares a script for the leader.
     ///
     /// The client must have permission for all of `keys` before the script is sent, because a running script delays the
     /// other writes of its group.
     func program(
         _ order: ScriptOrder,
         using keys: [[UInt8]],
-        withSource hasSource: Bool,
         answerBytesMax: Int? = nil
-    ) throws(RESPError) -> [UInt8] {
+    ) throws(RESPError) -> ScriptProgram {
         let isFree = service.isAdministrator
         guard isFree || keys.allSatisfy({ $0.withUnsafeBytes(service.mayUse) }) else {
             throw .line(ClientSession.deniedError.respLine)
         }
         let isBrief = keys.isEmpty && !service.mayUse(UnsafeRawBufferPointer(start: nil, count: 0))
-        let program = ScriptProgram(order, user: service.principal, isBrief: isBrief, answerBytesMax: answerBytesMax)
-            .encoded(withSource: hasSource)
-        guard program.count <= shared.settings.argumentBytesMax else {
-            throw .overAtomicBytes("the script with its arguments", shared.settings.argumentBytesMax)
-        }
-        return program
+        return ScriptProgram(order, user: service.principal, isBrief: isBrief, answerBytesMax: answerBytesMax)
+    }
+
+    func requireRoom(forProgramOf byteCount: Int) throws(RESPError) {
+        guard byteCount > shared.settings.argumentBytesMax else { return }
+        throw .overAtomicBytes("the script with its arguments", shared.settings.argumentBytesMax)
     }
 }

@@ -7,9 +7,8 @@ struct ScriptOrder: Sendable {
     let script: CachedScript
     /// The function to call, if the script is a library.
     var function: String?
-    /// The names of the script's keys, without the database prefix.
-    let keys: [[UInt8]]
-    let arguments: [[UInt8]]
+    /// The script's keys, without the database prefix, and its arguments.
+    let words: ScriptWords
     let isReadOnly: Bool
     let database: Database
     let isRESP3: Bool
@@ -28,7 +27,7 @@ struct ScriptOrder: Sendable {
     /// The value comes from `RecentChanges.mark()`, and is meaningful only on the client's node.
     var trackingMark: UInt64?
 
-    var storedKeys: [[UInt8]] { database == .first ? keys : keys.map(database.stored) }
+    var storedKeys: [[UInt8]] { database == .first ? words.keys : words.keys.map(database.stored) }
 }
 
 // The format in which a script is sent to the leader; it is never stored. docs/formats/collections.md
@@ -83,33 +82,26 @@ struct ScriptProgram {
             throw RESPError.line("ERR the script came through a node of an earlier version; finish the upgrade")
         }
         let (digestBytes, source) = (try reader.readLengthPrefixed(), try reader.readLengthPrefixed())
-        let digest = String(decoding: digestBytes, as: UTF8.self)
         // Only one of the digest and the source is needed, so the other field may hold the answer's size limit as a
         // varint. A real digest is too long to be mistaken for a varint.
         var spare = ByteReader(flags.contains(.hasSource) ? digestBytes : source)
         answerBytesMax = (try? spare.readVarint()).flatMap { spare.isAtEnd ? Int(clamping: $0) : nil }
-        let function = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
-        let name = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
+        let (function, name) = (try Self.readText(&reader), try Self.readText(&reader))
         let credentialVersion = try reader.readVarint()
         let keyCount = Int(clamping: try reader.readVarint())
-        var (keys, arguments): ([[UInt8]], [[UInt8]]) = ([], [])
-        while !reader.isAtEnd {
-            let word = Array(try reader.readLengthPrefixed())
-            if keys.count < keyCount { keys.append(word) } else { arguments.append(word) }
-        }
+        let words = try ScriptWords(decoding: try reader.readBytes(reader.remaining), keyCount: keyCount)
         let script: CachedScript
-        if let known = cache.find(digest) {
+        if let known = cache.find(digest: digestBytes) {
             script = known
         } else {
             guard flags.contains(.hasSource) else { return nil }
-            script = try CachedScript(Array(source), isLibrary: !function.isEmpty)
+            script = try CachedScript(Array(source), isLibrary: function != nil)
             cache.keep(script)
         }
         order = ScriptOrder(
             script: script,
-            function: function.isEmpty ? nil : function,
-            keys: keys,
-            arguments: arguments,
+            function: function,
+            words: words,
             isReadOnly: flags.contains(.readOnly),
             database: database,
             isRESP3: flags.contains(.resp3),
@@ -118,7 +110,7 @@ struct ScriptProgram {
             lacksReplicas: flags.contains(.fewReplicas),
             trackingMark: flags.contains(.reportsReads) ? 0 : nil
         )
-        user = name.isEmpty ? nil : Principal(name, credentialVersion: credentialVersion)
+        user = name.map { Principal($0, credentialVersion: credentialVersion) }
         isBrief = flags.contains(.brief)
     }
 
@@ -135,7 +127,7 @@ struct ScriptProgram {
         return keys
     }
 
-    func encoded(withSource hasSource: Bool) -> [UInt8] {
+    func append(to bytes: inout [UInt8], withSource hasSource: Bool) {
         var flags: Flags = hasSource ? .hasSource : []
         if order.isReadOnly { flags.insert(.readOnly) }
         if order.isRESP3 { flags.insert(.resp3) }
@@ -144,21 +136,29 @@ struct ScriptProgram {
         if order.lacksReplicas { flags.insert(.fewReplicas) }
         if order.trackingMark != nil { flags.insert(.reportsReads) }
         if isBrief { flags.insert(.brief) }
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(512)
-        bytes += [flags.rawValue, UInt8(order.database.number)]
+        bytes.append(flags.rawValue)
+        bytes.append(UInt8(order.database.number))
         if hasSource, answerBytesMax != nil {
             appendRoom(to: &bytes)
         } else {
             bytes.append(lengthPrefixed: order.script.code.digest)
         }
         if hasSource { bytes.append(lengthPrefixed: order.script.source) } else { appendRoom(to: &bytes) }
-        bytes.append(lengthPrefixed: Array((order.function ?? "").utf8))
-        bytes.append(lengthPrefixed: Array((user?.name ?? "").utf8))
+        Self.append(order.function, to: &bytes)
+        Self.append(user?.name, to: &bytes)
         bytes.append(varint: user?.credentialVersion ?? 0)
-        bytes.append(varint: UInt64(order.keys.count))
-        for word in [order.keys, order.arguments].joined() { bytes.append(lengthPrefixed: word) }
-        return bytes
+        bytes.append(varint: UInt64(order.words.keyCount))
+        bytes += order.words.encoded
+    }
+
+    private static func append(_ text: String?, to bytes: inout [UInt8]) {
+        guard var text else { return bytes.append(0) }
+        text.withUTF8 { bytes.append(lengthPrefixed: UnsafeRawBufferPointer($0)) }
+    }
+
+    private static func readText(_ reader: inout ByteReader) throws(DecodingError) -> String? {
+        let bytes = try reader.readLengthPrefixed()
+        return bytes.isEmpty ? nil : String(decoding: bytes, as: UTF8.self)
     }
 
     private func appendRoom(to bytes: inout [UInt8]) {

@@ -11,14 +11,23 @@ import Synchronization
 /// The answer is encoded as RESP, and the client's node forwards it unchanged. An empty answer tells that node to send
 /// the script again with its source.
 final class ScriptRunner: ProgramRunner {
+    /// A session that translates a script's commands, with its buffers.
+    ///
+    /// SENDABLE: the pool lends it to one thread at a time.
+    private struct Translator: @unchecked Sendable {
+        let session: RedisSession
+        let buffers = ScriptBuffers()
+        var hasUser: Bool
+    }
+
     private let shared: RESPShared
     private let loop: LoopContext
     /// The runner's own script cache.
     ///
     /// It is separate from the listener's cache, because clients can observe which scripts the listener has cached.
     private let scripts = ScriptCache()
-    /// A pool of idle sessions, which grows to the largest number of scripts that have run concurrently.
-    private let idleSessions = Mutex<[RedisSession]>([])
+    /// A pool that grows to the largest number of scripts that have run concurrently.
+    private let idleTranslators = Mutex<[Translator]>([])
     /// A sequence of seeds for `math.random`, which saves a system call for each script.
     private let lastSeed: Atomic<UInt64>
 
@@ -33,10 +42,9 @@ final class ScriptRunner: ProgramRunner {
         (try? ScriptProgram.storedKeys(in: program)) ?? []
     }
 
-    func run(_ bytes: [UInt8], on keys: any ProgramKeys) -> ProgramOutcome {
-        var output = ByteBuffer()
+    func run(_ bytes: UnsafeRawBufferPointer, on keys: any ProgramKeys) -> ProgramOutcome {
         do {
-            guard let program = try bytes.withUnsafeBytes({ try ScriptProgram($0, scripts) }) else {
+            guard let program = try ScriptProgram(bytes, scripts) else {
                 return ProgramOutcome(answer: [], isCommitted: false)
             }
             switch run(program, on: keys) {
@@ -44,22 +52,27 @@ final class ScriptRunner: ProgramRunner {
                 return ProgramOutcome(answer: AnswerRoom.refusal(bytes: answer.count), isCommitted: false)
             case .answer(let answer, let actions):
                 return ProgramOutcome(answer: answer, isCommitted: true, afterCommit: actions)
-            case .failure(let line), .exhausted(let line): output.writeError(line)
-            case .interrupted(.undone(let error)): output.writeError(error.respLine)
-            case .interrupted: output.writeError(RESPError.crossSlot.text)
+            case .failure(let line), .exhausted(let line): return Self.failure(line)
+            case .interrupted(.undone(let error)): return Self.failure(error.respLine)
+            case .interrupted: return Self.failure(RESPError.crossSlot.text)
             }
         } catch {
-            output.writeError((error as? RESPError)?.text ?? "ERR internal: the script cannot be decoded: \(error)")
+            return Self.failure((error as? RESPError)?.text ?? "ERR internal: the script cannot be decoded: \(error)")
         }
+    }
+
+    private static func failure(_ line: String) -> ProgramOutcome {
+        var output = ByteBuffer()
+        output.writeError(line)
         return ProgramOutcome(answer: Array(output.readableBytesView), isCommitted: false)
     }
 
-    private func takeSession(for user: Principal?) -> RedisSession {
-        guard let session = idleSessions.withLock({ $0.popLast() }) else {
-            return RedisSession(detachedFrom: shared, loop, user: user)
+    private func takeTranslator(for user: Principal?) -> Translator {
+        guard var idle = idleTranslators.withLock({ $0.popLast() }) else {
+            return Translator(session: RedisSession(detachedFrom: shared, loop, user: user), hasUser: user != nil)
         }
-        session.authorization.begin(as: user)
-        return session
+        if exchange(&idle.hasUser, with: user != nil) || user != nil { idle.session.authorization.begin(as: user) }
+        return idle
     }
 
     private func nextSeed() -> UInt64 {
@@ -76,13 +89,14 @@ final class ScriptRunner: ProgramRunner {
         {
             return .failure("TRYAGAIN the node that runs the script does not know this login, so nothing was done")
         }
-        let session = takeSession(for: program.user)
+        let translator = takeTranslator(for: program.user)
+        let (session, seed) = (translator.session, keys.seed)
         // Do not reuse the session after a pass at the coordinator, because it keeps that pass's clock and seed.
-        defer { if keys.seed == nil { idleSessions.withLock { $0.append(session) } } }
-        let (view, seed) = (LeaderKeys(keys, session.service, program.order), keys.seed)
-        if let seed { session.destination.beginPass(PassInputs(time: keys.time, seed: seed)) }
-        let settings = shared.current(\.scripts)
-        let host = ScriptHost(program.order, session, view, program.isBrief ? settings.brief : settings.full)
+        defer { if seed == nil { idleTranslators.withLock { $0.append(translator) } } }
+        let view = LeaderKeys(keys, session.service, program.order)
+        if let seed { session.destination.beginPass(PassInputs(time: view.time, seed: seed)) }
+        let limits = program.isBrief ? shared.scriptSettings.brief : shared.scriptSettings.full
+        let host = ScriptHost(program.order, session, translator.buffers, view, limits)
         host.traces = ScriptTraces()
         let outcome = host.run(scripts.engine, seed: seed ?? nextSeed())
         switch outcome {
@@ -132,18 +146,17 @@ private struct LeaderKeys: ScriptKeys {
     private let session: ClientSession?
     private let isOfOneSlot: Bool
     private let featureLevel: UInt8
+    let time: UInt64
     private var slot: Slot?
     private(set) var handledBytes = 0
 
     init(_ keys: any ProgramKeys, _ session: ClientSession, _ order: ScriptOrder) {
-        self.keys = keys
+        (self.keys, time) = (keys, keys.time)
         self.session = session.isAdministrator ? nil : session
         isOfOneSlot = order.isOfOneSlot
         featureLevel = session.featureLevel
-        slot = isOfOneSlot ? order.keys.first.map { Slot(key: $0) } : nil
+        slot = isOfOneSlot ? order.words.keys.first.map { Slot(key: $0) } : nil
     }
-
-    var time: UInt64 { keys.time }
 
     mutating func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType?) -> Bool) throws {
         guard !isOfOneSlot else { throw ScriptInterruption.crossSlot }
@@ -165,25 +178,23 @@ private struct LeaderKeys: ScriptKeys {
         do { return try keys.countKeys(of: database) } catch { throw error.inScript }
     }
 
-    mutating func serve(_ bytes: UnsafeRawBufferPointer, tag: UInt64, _ replies: inout [UInt8]) throws {
+    mutating func serve(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) throws {
         if session != nil || isOfOneSlot {
             let request = try Request(bytes, from: .logged)
             slot = slot ?? request.slot
             if isOfOneSlot, request.slot != slot || request.operation == .across { throw ScriptInterruption.crossSlot }
-            if session?.mayDo(request) == false {
-                return ReplyFormat.append(.failed(ClientSession.deniedError), tag: tag, to: &replies)
-            }
+            if session?.mayDo(request) == false { return body(.failed(ClientSession.deniedError)) }
         }
         if try ScriptUpgrade.isNeeded(for: bytes, at: featureLevel) {
             throw ScriptInterruption.undone(ScriptUpgrade.refusal)
         }
-        let start = replies.count
-        var failure: ServiceError?
+        var (failure, byteCount) = (ServiceError?.none, 0)
         keys.serve(bytes) { reply in
             if reply.outcome == .failed { failure = reply.error }
-            ReplyFormat.append(reply, tag: tag, to: &replies)
+            byteCount += reply.bytesInScript
+            body(reply)
         }
         if let failure, failure.undoesScript { throw ScriptInterruption.undone(failure) }
-        handledBytes += replies.count - start
+        handledBytes += byteCount
     }
 }

@@ -1,4 +1,5 @@
 import KVListening
+import KVRequests
 import KVTelemetry
 import NIOCore
 
@@ -20,6 +21,9 @@ final class LoopContext: @unchecked Sendable {
     /// The subscribers on this event loop; nil until a client subscribes or enables tracking.
     var subscribers: LoopSubscribers?
     let scripts: ScriptPace
+    let scriptBuffers = ScriptBuffers()
+    /// An empty batch whose memory the next script for a leader reuses.
+    var scriptBatch = RequestBatch()
     private let operations: [OperationMetrics]
     private let isCounting: Bool
     private let slowLog: SlowLog

@@ -1,4 +1,3 @@
-import NIOCore
 import Synchronization
 
 /// The call statistics of one command.
@@ -27,16 +26,17 @@ struct CallTally {
     /// The beginning of the latest error reply, without RESP's leading `-`.
     private var lastError: [UInt8] = []
 
-    mutating func add(_ index: Int, isAdmitted: Bool, reply: ByteBuffer) {
-        let isError = reply.getInteger(at: reply.readerIndex, as: UInt8.self) == UInt8(ascii: "-")
+    mutating func add(_ index: Int, isAdmitted: Bool, reply: UnsafeRawBufferPointer) {
+        let isError = reply.first == UInt8(ascii: "-")
         let counts = isAdmitted ? CallCounts(calls: 1, failed: isError ? 1 : 0) : CallCounts(rejected: 1)
         if let position = commands.firstIndex(where: { $0.index == index }) {
             commands[position].counts += counts
         } else {
+            if commands.isEmpty { commands.reserveCapacity(8) }
             commands.append((index, counts))
         }
         guard isError else { return }
-        lastError = Array(reply.readableBytesView.dropFirst().prefix(63).prefix { $0 != 0x0d })
+        lastError = Array(reply.dropFirst().prefix(63).prefix { $0 != 0x0d })
         errors[lastWord, default: 0] += 1
     }
 

@@ -137,6 +137,9 @@ struct ClientStatistics: SessionPart {
         guard arguments.count > 1, !entry.flags.isDisjoint(with: Self.flagsWithSubject)
         else { return nil }
         if entry.firstKey == 1 { return KeyStart(arguments[1]) }
+        if entry.flags.contains(.script) {
+            return arguments.count > 3 && ((try? arguments.scriptKeyCount()) ?? 0) > 0 ? KeyStart(arguments[3]) : nil
+        }
         let command = shared.table.commands[index]
         let position: Int? =
             switch command.name {

@@ -226,7 +226,7 @@ struct Tracking: CommandHandlers {
             return Array("-ERR internal: the leader's answer to the script cannot be decoded\r\n".utf8)
         }
         // Track the keys in a later task, because a reply may be only partly written at this point.
-        loop.eventLoop.execute { track(reads ?? ScriptReads(order.keys), since: mark) }
+        loop.eventLoop.execute { track(reads ?? ScriptReads(order.words.keys), since: mark) }
         return reply
     }
 

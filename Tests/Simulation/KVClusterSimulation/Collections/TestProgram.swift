@@ -76,10 +76,10 @@ private func firstKey(of bytes: UnsafeRawBufferPointer) -> [UInt8] {
 struct TestProgramRunner: ProgramRunner {
     var onRun: @Sendable () -> Void = {}
 
-    func run(_ program: [UInt8], on keys: any ProgramKeys) -> ProgramOutcome {
+    func run(_ program: UnsafeRawBufferPointer, on keys: any ProgramKeys) -> ProgramOutcome {
         onRun()
         guard program[0] >= UInt8(ascii: "a") else {
-            return ProgramOutcome(answer: serve(program[1...], on: keys), isCommitted: program[0] % 2 == 1)
+            return ProgramOutcome(answer: serve(ArraySlice(program[1...]), on: keys), isCommitted: program[0] % 2 == 1)
         }
         let words = String(decoding: program, as: UTF8.self).split(separator: " ").map(String.init)
         guard words.count == 5, let kind = TestProgram.Kind(rawValue: words[0]), let amount = Int64(words[3]) else {

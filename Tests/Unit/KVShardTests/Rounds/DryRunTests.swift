@@ -12,7 +12,7 @@ private final class Drainer: ProgramRunner {
 
     init(pop: RequestBatch) { self.pop = pop }
 
-    func run(_ program: [UInt8], on keys: any ProgramKeys) -> ProgramOutcome {
+    func run(_ program: UnsafeRawBufferPointer, on keys: any ProgramKeys) -> ProgramOutcome {
         func call(_ request: RequestBatch) -> CollectionResult? {
             var result: CollectionResult?
             request.bytes.withUnsafeBytes {
@@ -30,7 +30,7 @@ private final class Drainer: ProgramRunner {
 
 /// Joins the values of numbered keys, up to the first absent key.
 private struct Joiner: ProgramRunner {
-    func run(_ program: [UInt8], on keys: any ProgramKeys) -> ProgramOutcome {
+    func run(_ program: UnsafeRawBufferPointer, on keys: any ProgramKeys) -> ProgramOutcome {
         var joined: [UInt8] = []
         for number in 0... {
             var (read, value) = (RequestBatch(), [UInt8]?.none)

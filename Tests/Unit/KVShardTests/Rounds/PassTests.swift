@@ -8,7 +8,7 @@ import Testing
 private struct ClosureRunner: ProgramRunner {
     let body: @Sendable (any ProgramKeys) -> [UInt8]
 
-    func run(_ program: [UInt8], on keys: any ProgramKeys) -> ProgramOutcome {
+    func run(_ program: UnsafeRawBufferPointer, on keys: any ProgramKeys) -> ProgramOutcome {
         ProgramOutcome(answer: body(keys), isCommitted: true)
     }
 }

@@ -11,13 +11,13 @@ import KVStorage
 struct StepBypass {
     struct State {
         /// The executor's latest round, and when it began in monotonic nanoseconds.
-        fileprivate weak var round: ExecutorRound<Tablet>?
+        fileprivate weak var round: ExecutorRound?
         fileprivate var began: UInt64 = 0
         /// Whether a step has arrived since the waiting steps were last examined.
         var hasNewSteps = false
         var pause = ExecutorPause()
 
-        mutating func note(_ round: ExecutorRound<Tablet>, beginningAt now: UInt64) {
+        mutating func note(_ round: ExecutorRound, beginningAt now: UInt64) {
             (self.round, began) = (round, now)
         }
     }
@@ -57,7 +57,7 @@ struct StepBypass {
     /// Logs the steps that only close rounds; returns false if that is not possible now.
     ///
     /// They change no key, and their entry does not advance the time. The executor's results therefore stay valid.
-    private func logDecisions(aheadOf round: ExecutorRound<Tablet>) -> Bool {
+    private func logDecisions(aheadOf round: ExecutorRound) -> Bool {
         let isLogging = group.executor.logging != nil
         // The final entry of a large write waits until the log is committed, so further entries could starve it.
         guard group.takesWrites, !isLogging || round.parted?.hasParts == true else { return false }

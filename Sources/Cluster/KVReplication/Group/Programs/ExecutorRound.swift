@@ -2,6 +2,7 @@ import KVBase
 import KVEnvironment
 import KVRequests
 import KVShard
+import KVStorage
 import Synchronization
 
 /// A batch of requests that the leader executor runs in order and logs as one entry.
@@ -9,20 +10,7 @@ import Synchronization
 /// Each request sees the writes of the earlier requests.
 ///
 /// SENDABLE: made on the home scheduler, then touched by one worker, and then on the home scheduler again.
-final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
-    /// The result of one request.
-    struct Outcome {
-        let answer: Result<OwnedReply, ServiceError>
-        let afterCommit: [@Sendable () -> Void]
-        let spansSlots: Bool
-        /// Set if the request had no effect, and must wait for a lock or go to the coordinator.
-        let obstacle: GroupTrial<Store>.Obstacle?
-        var changesNothing = false
-
-        /// Whether the request needs a shard that is moving; if so, it had no effect and must be routed again.
-        var isMoving: Bool { if case .failure(let error) = answer { error.code == .moving } else { false } }
-    }
-
+final class ExecutorRound: @unchecked Sendable {
     /// Limits on a round's duration and on the bytes that it writes.
     ///
     /// Rounds must be short, because all other writes wait for them.
@@ -31,8 +19,10 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
 
     let programs: [HeldRequest]
     /// The outcomes of the requests that ran, which are a prefix of `programs`.
-    private(set) var outcomes: [Outcome] = []
-    let trial: GroupTrial<Store>
+    private(set) var outcomes: [ExecutorOutcome] = []
+    /// How many of those requests used several slots.
+    private(set) var spanningCount = 0
+    let trial: GroupTrial<Tablet>
     /// The writes of the last request that ran, if they are too large for one entry and must be logged in parts.
     var parted: PartedWrite?
     /// The changes that the round's entry makes, kept so that the leader need not recompute them to apply the entry.
@@ -47,8 +37,12 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
     /// The error for scripts that add data, while a disk is full.
     private let growthRefusal: ServiceError?
 
-    init(_ programs: [HeldRequest], _ trial: GroupTrial<Store>, millisecondsAhead: UInt64, growthRefusal: ServiceError?)
-    {
+    init(
+        _ programs: [HeldRequest],
+        _ trial: GroupTrial<Tablet>,
+        millisecondsAhead: UInt64,
+        growthRefusal: ServiceError?
+    ) {
         self.growthRefusal = growthRefusal
         (self.programs, self.trial, self.millisecondsAhead) = (programs, trial, millisecondsAhead)
     }
@@ -87,22 +81,24 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
     func run(_ runner: (any ProgramRunner)?, _ clock: some Clock) {
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
         defer { endRun() }
+        outcomes.reserveCapacity(programs.count)
         for program in programs {
             let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead, growthRefusal: growthRefusal)
             let writeCount = trial.writes.count
-            let answer = program.bytes.withUnsafeBytes(job.run)
+            let answer = program.bytes.withUnsafeBytes { job.run($0) }
             if trial.needsAppliedState { return }
-            outcomes.append(
-                Outcome(
-                    answer: answer,
-                    afterCommit: job.afterCommit,
-                    spansSlots: trial.spansSlots,
-                    obstacle: trial.obstacle
-                )
-            )
             // Never report a request that can be a retry as having no effect, because an earlier attempt may have had one.
             let mayBeRetry = program.item.operation == .claim || program.item.operation == .inSession
-            outcomes[outcomes.count - 1].changesNothing = trial.writes.count == writeCount && !mayBeRetry
+            outcomes.append(
+                ExecutorOutcome(
+                    origin: program.origin,
+                    answer: answer,
+                    afterCommit: job.afterCommit,
+                    obstacle: trial.obstacle,
+                    changesNothing: trial.writes.count == writeCount && !mayBeRetry
+                )
+            )
+            if trial.spansSlots { spanningCount += 1 }
             if trial.needsParts { parted = trial.takeParts() }
             if trial.needsParts || trial.writtenBytes >= Self.bytesMax || clock.monotonicNanoseconds >= end { return }
         }
@@ -114,10 +110,13 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
     /// state they read was current.
     func entry() -> Proposals.Filling {
         var filled = Proposals.Filling()
-        for (program, outcome) in zip(programs, outcomes) where !outcome.isMoving && outcome.obstacle == nil {
-            filled.entry.appendAdvanceTime(shard: program.shard, epoch: program.epoch)
-            let sink = HeldAnswer(origin: program.origin, outcome)
-            filled.origins.append(Origin(sink: sink, tag: 0, deadline: program.origin.deadline))
+        filled.entry.reserveCapacity(min(trial.writtenBytes, Self.bytesMax) + 16 * outcomes.count)
+        filled.origins.reserveCapacity(outcomes.count)
+        let answers = HeldAnswers(outcomes)
+        for position in outcomes.indices where outcomes[position].isLogged {
+            filled.entry.appendAdvanceTime(shard: programs[position].shard, epoch: programs[position].epoch)
+            let deadline = programs[position].origin.deadline
+            filled.origins.append(Origin(sink: answers, tag: UInt64(position), deadline: deadline))
         }
         for write in trial.writes { filled.entry.append(write.request, shard: write.shard, epoch: write.epoch) }
         parted?.finish(&filled.entry)
@@ -125,28 +124,4 @@ final class ExecutorRound<Store: RowStore>: @unchecked Sendable {
     }
 
     func failAll(_ error: ServiceError) { for program in programs { program.origin.fail(error) } }
-}
-
-/// Gives a request's answer to its caller once the request's entry is applied.
-private final class HeldAnswer: ReplySink {
-    private let origin: Origin
-    private let answer: Result<OwnedReply, ServiceError>
-    private let afterCommit: [@Sendable () -> Void]
-    private let changesNothing: Bool
-
-    init<Store>(origin: Origin, _ outcome: ExecutorRound<Store>.Outcome) {
-        (self.origin, answer, afterCommit) = (origin, outcome.answer, outcome.afterCommit)
-        changesNothing = outcome.changesNothing
-    }
-
-    func complete(_ tag: UInt64, _ reply: borrowing Reply) {
-        if changesNothing, let error = reply.error { return origin.fail(error.withoutEffect) }
-        guard reply.outcome == .done else { return origin.complete(reply) }
-        switch answer {
-        case .failure(let error): origin.fail(error)
-        case .success(let owned):
-            for action in afterCommit { action() }
-            owned.lend(origin.complete)
-        }
-    }
 }

@@ -22,9 +22,11 @@ extension GroupReplica {
         else { return }
         let continued = core.log.applied == core.lastIndex ? nil : trialOfLastEntry
         guard continued != nil || core.log.applied == core.lastIndex else { return }
-        let programs = executor.takeRound().filter { program in
-            if !shards.serves(program.shard, program.epoch) { returnMoving(program) }
-            return shards.serves(program.shard, program.epoch)
+        var programs = executor.takeRound()
+        programs.removeAll { program in
+            guard !shards.serves(program.shard, program.epoch) else { return false }
+            returnMoving(program)
+            return true
         }
         guard !programs.isEmpty, let locate = observer?.shardLocator else {
             for program in programs { program.origin.fail(ServiceError(.unavailable, "the leader is still starting")) }
@@ -72,14 +74,14 @@ extension GroupReplica {
     }
 
     /// Whether the round's results are still valid; a new term or another entry in the log invalidates them.
-    private func mayPropose(_ round: ExecutorRound<Tablet>) -> Bool {
+    private func mayPropose(_ round: ExecutorRound) -> Bool {
         let isNext = core.lastIndex + 1 == round.nextIndex || settings.plantedBugs.contains(.releasesExecutorEarly)
         let followsState =
             core.term == round.stamp.term ? isNext : settings.plantedBugs.contains(.proposesRoundInLaterTerm)
         return isLeader && !mayBeReplaced && followsState && !round.mustRunAgain
     }
 
-    private func renewLogging(of round: ExecutorRound<Tablet>) {
+    private func renewLogging(of round: ExecutorRound) {
         executor.logging = (round, host.clock.monotonicNanoseconds + settings.requestTimeoutNanoseconds)
         askForTurn()
     }
@@ -87,7 +89,7 @@ extension GroupReplica {
     /// Proposes as many parts of a large write as may be in flight.
     ///
     /// After the last part, it proposes the round's final entry.
-    private func logParts(of round: ExecutorRound<Tablet>) {
+    private func logParts(of round: ExecutorRound) {
         guard mayPropose(round) else { return finish(round) }
         do {
             guard try observer?.requestLargeWrites() == true, takesWrites else { return }
@@ -107,13 +109,13 @@ extension GroupReplica {
         if round.parted?.hasParts == false, core.log.commit == core.lastIndex { finish(round) }
     }
 
-    private func finish(_ round: ExecutorRound<Tablet>) {
+    private func finish(_ round: ExecutorRound) {
         if round.parted?.hasParts == true, mayPropose(round) { return renewLogging(of: round) }
         let isValid = mayPropose(round) && takesWrites
         end(round, isValid: isValid, unfinished: round.programs.dropFirst(isValid ? round.outcomes.count : 0))
     }
 
-    private func end(_ round: ExecutorRound<Tablet>, isValid: Bool, unfinished: ArraySlice<HeldRequest>) {
+    private func end(_ round: ExecutorRound, isValid: Bool, unfinished: ArraySlice<HeldRequest>) {
         defer { askForTurn() }
         let postponed = executor.endRound(unfinished: unfinished)
         guard isLeader, !isQuarantined else { return giveBack() }
@@ -126,7 +128,7 @@ extension GroupReplica {
     }
 
     /// If a program was blocked by a lock, queues it; if it needs another group, passes it to the coordinator.
-    private func passOn(_ program: HeldRequest, after outcome: ExecutorRound<Tablet>.Outcome) {
+    private func passOn(_ program: HeldRequest, after outcome: ExecutorOutcome) {
         guard let obstacle = outcome.obstacle, case .failure(let error) = outcome.answer else { return }
         switch obstacle {
         case .lock(let shard, let slot):
@@ -143,9 +145,10 @@ extension GroupReplica {
         }
     }
 
-    private func proposeEntry(of round: ExecutorRound<Tablet>) {
-        for (program, outcome) in zip(round.programs, round.outcomes) where outcome.isMoving { returnMoving(program) }
-        defer { for (program, outcome) in zip(round.programs, round.outcomes) { passOn(program, after: outcome) } }
+    private func proposeEntry(of round: ExecutorRound) {
+        let unlogged = round.outcomes.indices.filter { !round.outcomes[$0].isLogged }
+        for position in unlogged where round.outcomes[position].isMoving { returnMoving(round.programs[position]) }
+        defer { for position in unlogged { passOn(round.programs[position], after: round.outcomes[position]) } }
         let filled = round.entry()
         guard !filled.entry.isEmpty else { return }
         let time = max(round.stamp.time, core.log.lastTime)
@@ -154,9 +157,10 @@ extension GroupReplica {
             return
         }
         proposals.wait(filled, index: proposed.index, term: proposed.term)
-        for changes in round.changes { (machine as? ShardGroupMachine)?.machine(of: changes.shard)?.expect(changes) }
+        let shards = machine as? ShardGroupMachine
+        for changes in round.changes { shards?.machine(of: changes.shard)?.expect(changes) }
         if round.trial.canContinue, proposed.index == round.stamp.index { executor.lastTrial = round.trial }
         counters.programs += UInt64(filled.origins.count)
-        observer?.spannedSlots(self, count: round.outcomes.count(where: \.spansSlots))
+        observer?.spannedSlots(self, count: round.spanningCount)
     }
 }

@@ -29,7 +29,7 @@ struct LeaderExecutor {
     /// The current round, while its large write is being logged in parts.
     ///
     /// The round is abandoned if the next part is not logged by `deadline`.
-    var logging: (round: ExecutorRound<Tablet>, deadline: UInt64)?
+    var logging: (round: ExecutorRound, deadline: UInt64)?
 
     var hasWaiting: Bool { !waiting.isEmpty }
     var holdsWrites: Bool { isRunning || hasWaiting }
@@ -61,7 +61,9 @@ struct LeaderExecutor {
     mutating func takeRound() -> [HeldRequest] {
         guard let lastCount else { return takeWaiting() }
         let busy = waiting.count + (lastTrial == nil ? 0 : lastCount)
-        let taken = Array(waiting.prefix(max(Self.sharedRoundMin, (busy + 1) / 2)))
+        let countMax = max(Self.sharedRoundMin, (busy + 1) / 2)
+        guard waiting.count > countMax else { return takeWaiting() }
+        let taken = Array(waiting.prefix(countMax))
         waiting.removeFirst(taken.count)
         waitingBytes -= taken.reduce(0) { $0 + $1.item.queuedBytes }
         return taken

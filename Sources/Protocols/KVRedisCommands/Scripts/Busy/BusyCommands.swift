@@ -37,7 +37,10 @@ struct BusyCommands: CommandHandlers {
             throw .line(script.busyLine)
         }
         var command = [order.isNamedReadOnly ? "fcall_ro" : "fcall", name].map { Array($0.utf8) }
-        if controls(script) { command += [Array(String(order.keys.count).utf8)] + order.keys + order.arguments }
+        if controls(script) {
+            command.append(Array(String(order.words.keyCount).utf8))
+            order.words.visit { command.append(Array($0)) }
+        }
         let elapsed = loop.eventLoop.now - script.startedAt
         return RunningFunction(name: name, command: command, milliseconds: elapsed.nanoseconds / 1_000_000)
     }

@@ -119,11 +119,13 @@ extension ByteBuffer {
         if !capture.isSingle { writeArrayHead(capture.parts.count) }
         // All commands see one time. The coordinator reports the time at which it ran them.
         let time = reply.integer > SessionStamp.replayMark ? UInt64(reply.integer) : now()
-        var writer = PartWriter(capture, isRESP3: isRESP3, time: time)
-        do throws(DecodingFailure) {
-            try writer.write(reply.value, to: &self, now: { time })
-            if !capture.isSingle { capture.errorOffsets = writer.errorOffsets }
-        } catch {
+        var writer = CaptureWriter(capture, isRESP3: isRESP3, time: time)
+        let decoded: Void? = try? ReplyFormat.decode(reply.value ?? .empty) { tag, reply in
+            if tag >= UInt64(capture.checks) { writer.take(reply, to: &self) }
+        }
+        if decoded != nil, writer.finish(to: &self) {
+            capture.errorOffsets = writer.errorOffsets
+        } else {
             moveWriterIndex(to: start)
             writeError("ERR internal: the transaction's replies cannot be read")
         }
@@ -134,90 +136,5 @@ extension ByteBuffer {
         writeArrayHead(2)
         writeBulk(String(milliseconds / 1_000))
         writeBulk(String(milliseconds % 1_000 * 1_000))
-    }
-}
-
-/// Thrown if the replies of a transaction do not match its requests.
-private struct DecodingFailure: Error {}
-
-/// Matches a transaction's replies with its commands, and writes each command's reply.
-private struct PartWriter {
-    private let parts: [Capture.Part]
-    private let checks: Int
-    private let isRESP3: Bool
-    private let time: UInt64
-    private var index = 0
-    private var taken = 0
-    private var aggregate: Aggregate?
-    private(set) var errorOffsets: [Int] = []
-
-    init(_ capture: Capture, isRESP3: Bool, time: UInt64) {
-        self.time = time
-        parts = capture.parts
-        checks = capture.checks
-        self.isRESP3 = isRESP3
-    }
-
-    mutating func write(
-        _ bytes: UnsafeRawBufferPointer?,
-        to output: inout ByteBuffer,
-        now: @Sendable () -> UInt64
-    ) throws(DecodingFailure) {
-        var isWhole = true
-        do {
-            try ReplyFormat.decode(bytes ?? UnsafeRawBufferPointer(start: nil, count: 0)) { tag, reply in
-                if tag < UInt64(checks) { return }
-                writeAnswers(to: &output)
-                guard index < parts.count else {
-                    isWhole = false
-                    return
-                }
-                take(reply, to: &output, now)
-            }
-        } catch {
-            throw DecodingFailure()
-        }
-        writeAnswers(to: &output)
-        guard isWhole, index == parts.count else { throw DecodingFailure() }
-    }
-
-    /// Writes the stored replies of commands that were answered immediately, up to the next command that was not.
-    private mutating func writeAnswers(to output: inout ByteBuffer) {
-        while index < parts.count, let answer = parts[index].answer {
-            let start = output.writerIndex
-            if parts[index].isTime { output.writeTime(milliseconds: time) } else { output.writeImmutableBuffer(answer) }
-            noteError(in: output, from: start)
-            index += 1
-        }
-    }
-
-    private mutating func noteError(in output: ByteBuffer, from start: Int) {
-        if output.getInteger(at: start, as: UInt8.self) == UInt8(ascii: "-") { errorOffsets.append(start) }
-    }
-
-    private mutating func take(_ reply: borrowing Reply, to output: inout ByteBuffer, _ now: @Sendable () -> UInt64) {
-        let part = parts[index]
-        let start = output.writerIndex
-        defer { if output.writerIndex > start { noteError(in: output, from: start) } }
-        if let detail = part.detail {
-            output.write(reply, as: part.shape, detail, isRESP3: isRESP3, now: now)
-            index += 1
-        } else if part.shape == .sum || part.shape == .values || part.shape == .allOK {
-            let aggregate =
-                aggregate ?? Aggregate(parts: part.requests, keepsValues: part.shape == .values)
-            // No size limit is needed here, because the transaction or script has already limited the size of these
-            // replies.
-            aggregate.take(part: taken, reply, bytesMax: .max)
-            taken += 1
-            self.aggregate = aggregate
-            guard aggregate.remaining == 0 else { return }
-            output.write(aggregate, as: part.shape, isRESP3: isRESP3, now: now)
-            self.aggregate = nil
-            taken = 0
-            index += 1
-        } else {
-            output.write(reply, as: part.shape, isRESP3: isRESP3, now: now)
-            index += 1
-        }
     }
 }

@@ -173,7 +173,7 @@ struct Destination: SessionPart {
         state.capture = capture
         defer { state.capture = nil }
         do throws(RESPError) {
-            try session.databases.invoke(shared.table.commands[index].nestedHandler, index, arguments)
+            try session.databases.invoke(shared.table.nestedHandlers[index], index, arguments)
         } catch {
             let line = error.text
             capture.reply({ output, _ in output.writeError(line) }, isRESP3: isRESP3)

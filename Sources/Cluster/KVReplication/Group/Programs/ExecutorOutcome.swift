@@ -1,0 +1,40 @@
+import KVRequests
+import KVShard
+import KVStorage
+
+/// The result of one request that the leader executor has run.
+struct ExecutorOutcome {
+    let origin: Origin
+    let answer: Result<OwnedReply, ServiceError>
+    let afterCommit: [@Sendable () -> Void]
+    /// Set if the request had no effect, and must wait for a lock or go to the coordinator.
+    let obstacle: GroupTrial<Tablet>.Obstacle?
+    let changesNothing: Bool
+
+    /// Whether the request needs a shard that is moving; if so, it had no effect and must be routed again.
+    var isMoving: Bool { if case .failure(let error) = answer { error.code == .moving } else { false } }
+
+    /// Whether the round's entry answers the request.
+    var isLogged: Bool { obstacle == nil && !isMoving }
+
+    /// Answers the caller, given the reply to the request's placeholder in the entry.
+    fileprivate func deliver(after reply: borrowing Reply) {
+        if changesNothing, let error = reply.error { return origin.fail(error.withoutEffect) }
+        guard reply.outcome == .done else { return origin.complete(reply) }
+        switch answer {
+        case .failure(let error): origin.fail(error)
+        case .success(let owned):
+            for action in afterCommit { action() }
+            owned.lend { origin.complete($0) }
+        }
+    }
+}
+
+/// Keeps a round's outcomes until its entry is applied; a tag is an outcome's position.
+final class HeldAnswers: ReplySink {
+    private let outcomes: [ExecutorOutcome]
+
+    init(_ outcomes: [ExecutorOutcome]) { self.outcomes = outcomes }
+
+    func complete(_ tag: UInt64, _ reply: borrowing Reply) { outcomes[Int(tag)].deliver(after: reply) }
+}
