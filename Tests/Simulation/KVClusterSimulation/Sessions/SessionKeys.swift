@@ -47,6 +47,8 @@ struct SessionKeys {
     /// Whether the keys are known to be in several groups.
     func spansGroups(_ keys: NumberSet) -> Bool { Set((0..<count).filter(keys.has).map { groups?[$0] }).count > 1 }
 
+    func maySpanGroups(_ keys: [Int]) -> Bool { scopes(of: NumberSet(numbers: keys)).rawValue.nonzeroBitCount > 1 }
+
     /// The parts of the key space in which a connection's requests keep their order.
     ///
     /// These are the groups. If shards move, only the keys of one slot are known to share a group.

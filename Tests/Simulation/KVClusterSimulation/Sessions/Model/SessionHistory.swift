@@ -89,6 +89,7 @@ final class SessionHistory {
                 models = transaction(steps, id: id, exchange, watches: watches[id] ?? [])
             case .step(.command(let command)) where command.verb.isBlocking:
                 models = blocking(command, exchange.reply, request: index)
+            case .step(.command(let command)) where command.verb == .dbsize && mayMeetLocks(exchange): return []
             case .step(let step): models = parts(of: step, exchange.reply, request: index)
             }
             let retried = exchange.sessionWrite.flatMap { attempts[$0, default: 0] > 1 ? $0 : nil }
@@ -97,6 +98,17 @@ final class SessionHistory {
                 (models[position].retried, models[position].writtenKeys) = (retried, models[position].keys)
             }
             return models.filter { $0.reply != nil || !$0.writtenKeys.isEmpty }.map { place($0, exchange, index) }
+        }
+    }
+
+    /// Whether a write across groups may be half applied during a request; as the manual says, listings can see that.
+    private func mayMeetLocks(_ exchange: Exchange) -> Bool {
+        exchanges.contains { other in
+            let commands = other.request.commands
+            let isUnfinished = other.answered > exchange.arrived && other.connection != exchange.connection
+            return other.arrived < exchange.answered && (isUnfinished || other.reply?.isUnknownOutcome != false)
+                && commands.contains { !$0.verb.isReadOnly && $0.verb.namesKeys }
+                && keys.maySpanGroups(commands.flatMap(\.keys))
         }
     }
 
