@@ -224,7 +224,7 @@ struct Destination: SessionPart {
         capture.isInSession = stamp != nil
         capture.onlyReads = batch.onlyReads(from: first)
         capture.changesNothing = stamp == nil && capture.onlyReads
-        let route = batch.atomicRoute(from: first, in: service.shardLayout)
+        let route = batch.atomicRoute(from: first, in: service.shardLayout, memberBytesMax: shared.limits.valueBytesMax)
         guard route != .chain else {
             let tag = expect(parts: batch.chainLength(from: first), .chain, .write)
             session.replies[tag >> 20].aggregate?.capture = capture
