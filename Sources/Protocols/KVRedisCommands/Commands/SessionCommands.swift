@@ -68,8 +68,8 @@ struct SessionCommands: CommandHandlers {
             }
             life = asked
         }
-        // The id must fit Redis's signed integers, and 0 means no session.
-        let id = max(1, shared.settings.random() >> 1)
+        let slot = arguments.count == 4 ? Slot(key: arguments[3]) : nil
+        let id = SessionHome.makeID(from: shared.settings.random(), naming: slot)
         let sequence = expectCustom()
         let answer: @Sendable (Result<Bool, ServiceError>) -> Void = { result in
             switch result {
@@ -102,8 +102,9 @@ struct SessionCommands: CommandHandlers {
     }
 
     private func doInSession(_ arguments: Arguments) throws(RESPError) {
+        let id = try sessionNumber(arguments, 2)
         let stamp = SessionStamp(
-            session: Ownership.session(try sessionNumber(arguments, 2), of: service.name),
+            session: Ownership.session(id, of: service.name),
             sequence: try sessionNumber(arguments, 3),
             lowestOutstanding: try sessionNumber(arguments, 4)
         )
@@ -119,7 +120,7 @@ struct SessionCommands: CommandHandlers {
             if command.name == "exec" { session.transaction.reset() }
             throw .line("NOPERM \(message)")
         }
-        if command.name == "exec" { return try session.transaction.exec(in: stamp) }
+        if command.name == "exec" { return try session.transaction.exec(in: stamp, home: SessionHome(of: id)) }
         guard !session.transaction.isOpen else {
             throw .line("ERR inside MULTI, KV.SESSION is only allowed as KV.SESSION DO … EXEC")
         }

@@ -85,7 +85,7 @@ struct Transaction: CommandHandlers {
     func exec(_ arguments: Arguments) throws(RESPError) { try exec(in: nil) }
 
     /// Submits the queued commands as one request; a stamp from KV.SESSION makes it safe to retry.
-    func exec(in stamp: SessionStamp?) throws(RESPError) {
+    func exec(in stamp: SessionStamp?, home: SessionHome? = nil) throws(RESPError) {
         guard let queue = state.queue else { throw .line("ERR EXEC without MULTI") }
         let watched = state.watch
         reset()
@@ -111,10 +111,10 @@ struct Transaction: CommandHandlers {
         capture.checks = watched.keys.count
         for command in queue.commands { session.destination.run(command, capture) }
         defer { batch.redirects = shared.settings.isRedirecting }
-        if stamp != nil, batch.items.count == first, !capture.unrepeatableActions.isEmpty, service.mayWrite(.empty) {
-            // Only a shard can recognize a retry, so a transaction without keys goes to the shard of the empty key.
+        if let home, batch.items.count == first, !capture.unrepeatableActions.isEmpty, service.mayWrite(.empty) {
+            // Only a shard can recognize a retry, so a transaction without keys goes to one that has the session.
             (batch.redirects, capture.checks) = (false, 1)
-            batch.head(.empty, tag: 0)
+            home.key.withUnsafeBytes { batch.head($0, tag: 0) }
         }
         let mayBeView = queue.onlyReads && stamp == nil && !session.pipeline.hasWritesInFlight
         try session.destination.submitCapture(capture, from: first, in: stamp, mayBeView: mayBeView)
