@@ -80,6 +80,33 @@ extension EndToEnd {
             }
         }
 
+        @Test func `lets workers drain their queues, and refuses what adds data on every route`() throws {
+            try TestCluster.run(nodes: 1, settings: Self.settings, diskBytes: Self.diskBytes) { cluster in
+                let node = cluster.nodes[0]
+                let connection = try RESPConnection(port: node.resp, within: 30)
+                func error(of lines: String) throws -> String? {
+                    let answers = try lines.split(separator: ";").map { line in
+                        try connection.ask(line.split(separator: " ").map { Array($0.utf8) })
+                    }
+                    return if case .error(let text) = answers.last { text } else { nil }
+                }
+                let take = "EVAL redis.call('HSET','jobs',redis.call('LPOP',KEYS[1])or'none','active') 1"
+                #expect(try error(of: "RPUSH q a b c d e;SADD red 1;XADD s * f v;XGROUP CREATE s g 0;\(take) q") == nil)
+                var acknowledged = Acknowledged()
+                _ = try SmallDisk.fill(node.data)
+                try Self.writeUntilFull(&acknowledged, node.resp)
+                let adding = ["\(take) empty", "MULTI;DEL red;SET new 1;EXEC", "SUNIONSTORE copy red", "COPY q copy"]
+                for lines in adding { #expect(try error(of: lines)?.contains("DISKFULL") == true, "\(lines)") }
+                let draining = [
+                    "SINTER red blue", "LMOVE q active LEFT LEFT", "BRPOPLPUSH q active 1", "\(take) q",
+                    "EXPIRE red 99",
+                    "XREADGROUP GROUP g c STREAMS s >", "MULTI;ZADD done 1 b;LREM active 1 b;EXEC",
+                ]
+                for lines in draining { #expect(try error(of: lines) == nil, "\(lines)") }
+                #expect(try connection.ask("LPOP", "q") == .bulk(Array("d".utf8)))
+            }
+        }
+
         @Test(.thorough) func `is survived when the data alone fills it, and by a kill meanwhile`() throws {
             try TestCluster.run(nodes: 1, settings: Self.settings, diskBytes: Self.diskBytes) { cluster in
                 let node = cluster.nodes[0]

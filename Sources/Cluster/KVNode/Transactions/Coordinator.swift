@@ -64,9 +64,8 @@ final class Coordinator {
     /// The deadline of a job that begins to wait for a round now.
     private var nextDeadline: UInt64 { context.clock.monotonicNanoseconds + timeoutNanoseconds / 4 * 3 }
 
-    private var isLeading: Bool {
-        groups[cluster.shardMap.owner(of: .ofCoordinator).group]?.isLeader == true && !lifecycle.isStopping
-    }
+    private var ownGroup: GroupReplica? { groups[cluster.shardMap.owner(of: .ofCoordinator).group] }
+    private var isLeading: Bool { ownGroup?.isLeader == true && !lifecycle.isStopping }
 
     // MARK: Jobs
 
@@ -159,6 +158,7 @@ final class Coordinator {
             secret: host.randomness.next()
         )
         (inputs.hints, inputs.plantedBugs) = (hints, context.settings.plantedBugs)
+        inputs.shortage = ownGroup?.diskShortage
         let work = RoundWork(inputs)
         let canRun = { [finisher] (job: Job) in finisher.silentGroup(among: job.shards) == nil }
         let now = context.clock.monotonicNanoseconds

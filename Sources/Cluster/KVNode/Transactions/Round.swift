@@ -123,6 +123,9 @@ final class Round: @unchecked Sendable {
             let grant = try (reply.value ?? []).withUnsafeBytes { try Grant($0) }
             guard grant.isOf(participant.shard, in: ranges) else { return end(.givenUp(silent: [])) }
             participant.accept(grant, during: askedAt...max(askedAt, host.clock.wallMilliseconds))
+            participant.shortage = SpaceUse.Room(rawValue: reply.integer).map {
+                DiskShortage($0, problem: "the disks that hold shard \(participant.shard) are full")
+            }
             if let excess = work.excess { return end(isShared ? .isolated(count: jobs.count) : .failed(excess, nil)) }
             ask(participant)
             runPassIfReady()

@@ -31,11 +31,11 @@ package enum EtcdCommand: Equatable, Sendable {
         }
     }
 
-    /// Whether a write helps to free space, and so is accepted on a full disk.
-    var isRemoval: Bool {
+    /// Whether a write adds no data, and so is accepted on a full disk.
+    var needsNoRoom: Bool {
         switch self {
         case .step(let step): !step.hasPut
-        case .compact, .revoke, .expire, .collect, .importing(_, .cancel): true
+        case .compact, .renew, .revoke, .expire, .collect, .importing(_, .cancel): true
         default: false
         }
     }

@@ -15,7 +15,7 @@ extension EtcdCommand {
     /// Makes the request that runs this command in the keyspace of `slot`.
     package func request(in slot: Slot, _ consistency: Consistency = .linearizable) -> RequestBatch {
         var batch = RequestBatch()
-        batch.etcd(isWrite ? .etcdWrite : .etcdRead, slot, consistency, isRemoval: isRemoval, encode)
+        batch.etcd(isWrite ? .etcdWrite : .etcdRead, slot, consistency, needsNoRoom: needsNoRoom, encode)
         return batch
     }
 

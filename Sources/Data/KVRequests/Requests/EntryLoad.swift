@@ -79,13 +79,17 @@ extension RequestBatch {
         guard parts.count * Self.shortReplyBytesMax <= SessionLimits.transactionReplyBytesMax,
             !mayExceedLimitInPart(from: first)
         else { return false }
-        var load = EntryLoad()
-        return parts.allSatisfy { item in
+        var (load, space, firstSpace) = (EntryLoad(), SpaceUse(), SpaceUse?.none)
+        let fits = parts.allSatisfy { item in
             withRequest(item) { bytes in
                 guard let request = try? Request(bytes, from: .logged), request.hasShortReply else { return false }
+                if firstSpace == nil, item.slot != items[first].slot { firstSpace = space }
+                space.add(request, bytes: bytes.count)
                 return load.add(request, to: layout.locate(item.slot).shard)
             }
         }
+        // A leader with a full disk judges a chain by its first transaction.
+        return fits && space.fits(.bookkeeping) == (firstSpace ?? space).fits(.bookkeeping)
     }
 }
 

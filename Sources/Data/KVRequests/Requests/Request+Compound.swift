@@ -56,7 +56,7 @@ extension Request {
         case .coordinated: return try readCoordinated(&reader, slot, origin)
         case .round: return .round(try reader.readBytes(reader.remaining))
         case .etcdRead, .etcdWrite:
-            return try .etcd(isRemoval: reader.readByte() != 0, reader.readBytes(reader.remaining))
+            return try .etcd(needsNoRoom: reader.readByte() != 0, reader.readBytes(reader.remaining))
         case .rows: return .rows(try reader.readBytes(reader.remaining))
         case .runParts: return .runParts(try reader.readBytes(reader.remaining))
         case .allowance: return .allowance(bytes: try reader.readVarint(), readBytes: try reader.readVarint())
@@ -185,30 +185,6 @@ extension Request {
             else { return false }
         }
         return true
-    }
-
-    /// Whether an encoded write only removes data, and so is accepted on a full disk.
-    ///
-    /// Session management also counts, because clients may need a session to send removals.
-    package static func isRemoval(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        // Ignore decoding errors here; a malformed request is refused when it is applied.
-        guard let request = try? Request(bytes, from: .logged) else { return false }
-        switch request.body {
-        case .delete, .clear, .sweep, .evict, .sweepRecord, .openSession, .keepSession, .endSession, .clearDatabases,
-            .settle:
-            return true
-        case .etcd(let isRemoval, _): return isRemoval
-        case .collection(let collection): return collection.command.isRemoval || !collection.command.isWrite
-        case .inSession(_, let inner), .once(_, _, let inner), .claim(_, let inner), .across(let inner):
-            return isRemoval(inner)
-        case .transaction(let inner):
-            guard let requests = try? requests(ofTransaction: inner) else { return false }
-            return requests.allSatisfy {
-                if case .collection(let collection) = $0.body, collection.command.isRemoval { return true }
-                return !$0.operation.isWrite || $0.operation == .delete || $0.operation == .check
-            }
-        default: return false
-        }
     }
 
     /// Decodes the requests of a transaction; the results point into `bytes`.

@@ -40,7 +40,7 @@ package struct Request {
         /// An encoded `RoundCommand`.
         case round(UnsafeRawBufferPointer)
         /// An encoded `EtcdCommand`.
-        case etcd(isRemoval: Bool, UnsafeRawBufferPointer)
+        case etcd(needsNoRoom: Bool, UnsafeRawBufferPointer)
         /// Internal: advances the logged time.
         case advanceTime
         /// Internal: removes the key if it has expired and still has this version.

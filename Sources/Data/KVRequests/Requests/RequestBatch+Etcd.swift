@@ -6,11 +6,11 @@ extension RequestBatch {
         _ operation: Operation,
         _ slot: Slot,
         _ consistency: Consistency,
-        isRemoval: Bool,
+        needsNoRoom: Bool,
         _ command: (inout [UInt8]) -> Void
     ) {
         add(operation, [], .empty, slot, tag: 0) { bytes in
-            bytes.append(isRemoval ? 1 : 0)
+            bytes.append(needsNoRoom ? 1 : 0)
             command(&bytes)
         }
         items[items.count - 1].consistency = consistency

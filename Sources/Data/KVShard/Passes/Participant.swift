@@ -1,5 +1,6 @@
 package import KVBase
 import KVCollections
+package import KVRequests
 import KVStorage
 
 /// The coordinator's view of one shard during one round: what it has locked and fetched, and what it still needs.
@@ -27,6 +28,8 @@ package final class Participant {
     private(set) var stamp: Grant.Stamp?
     /// Whether a lock was sent, so that the shard needs a `finish`.
     package private(set) var wasAsked = false
+    /// Set if the shard's leader has reported a full disk.
+    package var shortage: DiskShortage?
     private(set) var fetchedBytes = 0
     private(set) var clock = ShardClock()
     /// The number of the last job that used this shard, counted over all passes.

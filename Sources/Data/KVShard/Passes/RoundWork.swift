@@ -14,6 +14,8 @@ package final class RoundWork: @unchecked Sendable {
         let time: UInt64
         let secret: UInt64
         package var hints = PageHints()
+        /// Set if the disks of shard 0 are full; that shard stores every decision's writes.
+        package var shortage: DiskShortage?
         package var plantedBugs: PlantedBugs = []
 
         package init(locate: @escaping ShardLocator, limits: AtomicLimits, time: UInt64, secret: UInt64) {
@@ -66,6 +68,8 @@ package final class RoundWork: @unchecked Sendable {
     private var lastMiss = -1
 
     package init(_ inputs: Inputs) { (self.inputs, time) = (inputs, inputs.time) }
+
+    var hasFullParticipant: Bool { participants.contains { $0.shortage != nil } }
 
     func participant(_ shard: ShardID) -> Participant {
         let number = Int(shard.rawValue)
@@ -159,7 +163,8 @@ package final class RoundWork: @unchecked Sendable {
         where elapsed < Self.nanosecondsMax && trial.writtenBytes < Self.writtenBytesMax {
             jobCount += 1
             pass.beginJob(seed: seed)
-            let (job, writeCount) = (ExecutorJob(trial, runner, millisecondsAhead: 0), trial.writes.count)
+            let job = ExecutorJob(trial, runner, millisecondsAhead: 0, shortage: inputs.shortage)
+            let writeCount = trial.writes.count
             let answer = request.withUnsafeBytes(job.run)
             let began = exchange(&elapsed, with: now() - start)
             result.outcomes.append(

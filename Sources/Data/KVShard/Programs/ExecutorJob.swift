@@ -11,16 +11,19 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     private let trial: GroupTrial<Store>
     private let runner: (any ProgramRunner)?
     private let millisecondsAhead: UInt64
-    private let growthRefusal: ServiceError?
+    private let shortage: DiskShortage?
+    /// The effect of the commands that changed something; nil unless a disk is full.
+    private var space: SpaceUse?
 
-    /// Creates a job; if `growthRefusal` is set, a program that does more than read and remove data fails with it.
+    /// Creates a job; `shortage` is that of the group that logs all its writes.
     package init(
         _ trial: GroupTrial<Store>,
         _ runner: (any ProgramRunner)?,
         millisecondsAhead: UInt64,
-        growthRefusal: ServiceError? = nil
+        shortage: DiskShortage? = nil
     ) {
-        self.growthRefusal = growthRefusal
+        self.shortage = shortage
+        if shortage != nil || trial.pass?.work.hasFullParticipant == true { space = SpaceUse() }
         (self.trial, self.runner, self.millisecondsAhead) = (trial, runner, millisecondsAhead)
     }
 
@@ -28,12 +31,21 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     package func run(_ bytes: UnsafeRawBufferPointer) -> Result<OwnedReply, ServiceError> {
         trial.beginJob()
         var answer = Result<OwnedReply, ServiceError>.failure(Self.undecodable)
+        let writeCount = trial.writes.count
         trial.attempt {
             if let request = try? Request(bytes, from: .logged) { perform(request, bytes) { answer = $0.owned } }
             guard case .success = answer else { return false }
+            if let space { requireRoom(for: space, trial.writes[writeCount...]) }
             return true
         }
         return trial.failure.map { .failure($0) } ?? answer
+    }
+
+    private func requireRoom(for space: SpaceUse, _ writes: ArraySlice<GroupTrial<Store>.Write>) {
+        for write in writes {
+            guard let shortage = trial.pass?.work.participant(write.shard).shortage ?? shortage else { continue }
+            if !space.fits(shortage.room) { return trial.fail(shortage.error) }
+        }
     }
 
     // MARK: ProgramKeys
@@ -76,6 +88,18 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     // MARK: Requests
 
     private func perform(_ request: Request, _ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
+        guard space != nil, !request.holdsCommands else { return dispatch(request, bytes, body) }
+        let bytesBefore = trial.writtenBytes
+        var replyBytes = 0
+        dispatch(request, bytes) { reply in
+            replyBytes = reply.value?.count ?? 0
+            body(reply)
+        }
+        let loggedBytes = trial.writtenBytes - bytesBefore
+        if loggedBytes > 0 { space?.add(bytes, replyBytes: replyBytes, loggedBytes: loggedBytes) }
+    }
+
+    private func dispatch(_ request: Request, _ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
         switch request.body {
         case .program(let code): runProgram(code, body)
         case .claim(let stamp, let inner): claim(stamp, in: request.slot, inner, body)
@@ -85,7 +109,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             // A single-key command needs no multi-slot handling. It was wrapped in an `.across` request only because it
             // is too long for one log entry. A repair is the exception, because only its rows may be logged.
             if case .collection(let long) = inner.body, long.command.keyLayout == .first, !long.isRepair {
-                return perform(inner, bytes, body)
+                return dispatch(inner, bytes, body)
             }
             guard let shift = shift(in: request.slot) else { return trial.runAcross(inner, body) }
             Self.inLoggedTime(bytes, shift).withUnsafeBytes { bytes in
@@ -126,13 +150,9 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         var answer: [UInt8] = []
         trial.pass?.beginProgram()
         trial.attempt {
-            let writeCount = trial.writes.count
+            let spaceBefore = space
             let outcome = runner.run(code, on: self)
-            if let growthRefusal, outcome.isCommitted,
-                !trial.writes[writeCount...].allSatisfy({ Request.isRemoval($0.request) })
-            {
-                trial.fail(growthRefusal)
-            }
+            if !outcome.isCommitted { space = spaceBefore }
             answer = outcome.answer
             if outcome.isCommitted, !outcome.afterCommit.isEmpty { afterCommit += outcome.afterCommit }
             return outcome.isCommitted
@@ -193,6 +213,17 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
                 if !reply.isEmptyHanded { _ = settle(as: reply) { _ in } }
                 body(reply)
             }
+        }
+    }
+}
+
+extension Request {
+    /// Whether the job runs the request by performing other requests.
+    fileprivate var holdsCommands: Bool {
+        switch body {
+        case .program, .claim: true
+        case .across(let inner): inner.first == Operation.transaction.rawValue
+        default: false
         }
     }
 }

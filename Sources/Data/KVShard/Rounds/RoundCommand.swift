@@ -21,6 +21,8 @@ package struct RoundCommand: Sendable, Equatable {
         /// To shard 0: closes all rounds. The reply's version is a new generation, higher than the command's.
         case begin
         /// Locks slots, and is answered with a `Grant`. The leader logs the command with an empty query.
+        ///
+        /// If the group's disks are full, the reply's integer is a `SpaceUse.Room`.
         case lock([Slot], RowQuery)
         /// Like `lock`, for slots that the round already holds; never logged.
         case fetch([Slot], RowQuery)
@@ -86,14 +88,6 @@ package struct RoundCommand: Sendable, Equatable {
             index: try reader.readVarint(),
             writes: try WriteSet.read(&reader)
         )
-    }
-
-    /// Whether the step is needed to free locks, and must therefore be accepted on a full disk.
-    package var unlocks: Bool {
-        switch step {
-        case .finish, .resolve: true
-        default: false
-        }
     }
 
     /// A batch with this command alone, for the shard that owns `slot`.

@@ -141,6 +141,11 @@ package final class Tablet: @unchecked Sendable {
     /// Thread-safe.
     package var isDiskFull: Bool { state == .diskFull }
 
+    /// Whether the disk's reserve has too little left for a compaction to write a table of the largest size.
+    package var isReserveLow: Bool {
+        (options.shared.reserve?.rules).map { $0.bytesForReclaiming < $0.leastBytes / 2 } ?? false
+    }
+
     /// Whether the disk is full because it has too few free inodes.
     ///
     /// Thread-safe.

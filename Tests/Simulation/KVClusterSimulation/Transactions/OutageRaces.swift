@@ -12,7 +12,7 @@ struct OutageRaces {
     private var clients: RaceClients { stage.clients }
     private var placed: PlacedCluster { stage.placed }
 
-    /// A participant's disks fill up after a decision; it finishes that round, and refuses later ones.
+    /// A participant's disks fill up after a decision; it finishes that round, and refuses later ones that add data.
     func fullDisk() throws {
         stage.holdOutcome()
         let decided = clients.send(clients.appending(to: stage.a, stage.b))
@@ -26,6 +26,7 @@ struct OutageRaces {
         try requireOnlyParticipantFails { $0.code == .diskFull }
         try stage.cluster.requireUnlocked(placed.wait)
         try clients.ask([.read(stage.a)])
+        try clients.ask([.read(stage.a), .read(stage.b)])
         for disk in disks { disk.faults.capacityBytes = nil }
         try stage.run(milliseconds: 3_000)
     }

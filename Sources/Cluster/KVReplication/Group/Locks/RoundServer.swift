@@ -87,8 +87,9 @@ struct RoundServer {
                 loggedTime: keeper.shards.loggedTime,
                 millisecondsAhead: group.millisecondsAhead
             )
+            let room = group.diskShortage?.room
             if let grant = rows.answerFromMemory() {
-                Self.send(.success(grant), to: fetch.origin)
+                Self.send(.success(grant), room, to: fetch.origin)
                 continue
             }
             rows.pin()
@@ -100,15 +101,16 @@ struct RoundServer {
                     guard group?.heldLocks.contains(where: { $0 == (fetch.shard, lock.round) }) == true else {
                         return fetch.origin.complete(Reply(.conditionFailed))
                     }
-                    Self.send(grant, to: fetch.origin)
+                    Self.send(grant, room, to: fetch.origin)
                 }
             }
         }
     }
 
-    private static func send(_ grant: Result<[UInt8], any Error>, to origin: Origin) {
+    private static func send(_ grant: Result<[UInt8], any Error>, _ room: SpaceUse.Room?, to origin: Origin) {
         switch grant {
-        case .success(let bytes): bytes.withUnsafeBytes { origin.complete(Reply(.done, value: $0)) }
+        case .success(let bytes):
+            bytes.withUnsafeBytes { origin.complete(Reply(.done, integer: room?.rawValue ?? 0, value: $0)) }
         case .failure(let error): origin.fail(ServiceError(.corruption, "a key cannot be read: \(error)"))
         }
     }

@@ -14,8 +14,13 @@ struct ExecutorOutcome {
     /// Whether the request needs a shard that is moving; if so, it had no effect and must be routed again.
     var isMoving: Bool { if case .failure(let error) = answer { error.code == .moving } else { false } }
 
+    /// The error of a request that needs more disk space; it is not logged, because that would take space too.
+    var lackOfRoom: ServiceError? {
+        if case .failure(let error) = answer, error.code == .diskFull { error } else { nil }
+    }
+
     /// Whether the round's entry answers the request.
-    var isLogged: Bool { obstacle == nil && !isMoving }
+    var isLogged: Bool { obstacle == nil && !isMoving && lackOfRoom == nil }
 
     /// Answers the caller, given the reply to the request's placeholder in the entry.
     fileprivate func deliver(after reply: borrowing Reply) {

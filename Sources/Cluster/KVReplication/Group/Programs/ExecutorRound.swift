@@ -34,16 +34,15 @@ final class ExecutorRound: @unchecked Sendable {
     /// Whether a decision has overtaken the round; nil once the worker has ended.
     private let isOvertaken = Mutex<Bool?>(false)
     private let millisecondsAhead: UInt64
-    /// The error for scripts that add data, while a disk is full.
-    private let growthRefusal: ServiceError?
+    private let shortage: DiskShortage?
 
     init(
         _ programs: [HeldRequest],
         _ trial: GroupTrial<Tablet>,
         millisecondsAhead: UInt64,
-        growthRefusal: ServiceError?
+        shortage: DiskShortage?
     ) {
-        self.growthRefusal = growthRefusal
+        self.shortage = shortage
         (self.programs, self.trial, self.millisecondsAhead) = (programs, trial, millisecondsAhead)
     }
 
@@ -83,7 +82,7 @@ final class ExecutorRound: @unchecked Sendable {
         defer { endRun() }
         outcomes.reserveCapacity(programs.count)
         for program in programs {
-            let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead, growthRefusal: growthRefusal)
+            let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead, shortage: shortage)
             let writeCount = trial.writes.count
             let answer = program.bytes.withUnsafeBytes { job.run($0) }
             if trial.needsAppliedState { return }

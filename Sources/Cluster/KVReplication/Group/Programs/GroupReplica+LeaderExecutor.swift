@@ -40,7 +40,7 @@ extension GroupReplica {
             programs,
             continued ?? GroupTrial(id, shards.seeds, locate, stamp, limits: settings.atomicLimits),
             millisecondsAhead: millisecondsAhead,
-            growthRefusal: pressure.isFull ? diskFullError : nil
+            shortage: diskShortage
         )
         round.trial.recordEvents(eventDemand)
         locks.bypass.note(round, beginningAt: host.clock.monotonicNanoseconds)
@@ -129,6 +129,7 @@ extension GroupReplica {
 
     /// If a program was blocked by a lock, queues it; if it needs another group, passes it to the coordinator.
     private func passOn(_ program: HeldRequest, after outcome: ExecutorOutcome) {
+        if let error = outcome.lackOfRoom { return program.origin.fail(error) }
         guard let obstacle = outcome.obstacle, case .failure(let error) = outcome.answer else { return }
         switch obstacle {
         case .lock(let shard, let slot):

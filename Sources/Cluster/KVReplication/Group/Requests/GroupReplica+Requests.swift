@@ -18,7 +18,8 @@ extension GroupReplica {
             // the next leader instead of failing.
             if isOwnDiskFull { leaveLeadershipToFitterNode(host.clock.monotonicNanoseconds) }
             let fits =
-                !hasNoRoom(for: request) && proposals.bytes + request.item.queuedBytes <= settings.uncommittedBytesMax
+                (!pressure.isFull || fitsFullDisk(request))
+                && proposals.bytes + request.item.queuedBytes <= settings.uncommittedBytesMax
             guard pressure.admitWrite(fits: fits, joinsPrevious: request.item.joinsPrevious) else {
                 return origin.fail(writeRefusal)
             }
@@ -72,36 +73,11 @@ extension GroupReplica {
         return true
     }
 
-    /// Whether a write must be refused because a disk is full.
-    ///
-    /// Removals are accepted because they free space, and a script is judged by its writes after it has run. During a
-    /// leadership transfer, writes wait for the new leader.
-    private func hasNoRoom(for request: RoutedRequest) -> Bool {
-        pressure.isFull && core.transferTarget == nil && request.item.operation != .program
-            && !Request.isRemoval(request.bytes)
-            && RoundCommand(request: request.bytes)?.unlocks != true
-    }
-
     private var writeRefusal: ServiceError {
-        if pressure.isFull { return diskFullError }
+        if let diskShortage { return diskShortage.error }
         let text =
             "\(proposals.bytes) bytes of writes are already waiting to be committed; try again, or reduce the load"
         return ServiceError(.overloaded, text)
-    }
-
-    var diskFullError: ServiceError {
-        if host.log.isOutOfInodes || tablets.contains(where: \.tablet.isOutOfInodes) {
-            let remedy = "delete keys, or remove files of other programs from that disk; writes resume automatically"
-            return ServiceError(.diskFull, "the leader's disk is out of inodes: \(remedy)")
-        }
-        let problem =
-            pressure.lacksQuorum(in: core.configuration)
-            ? "the disks of too many nodes are full or out of inodes (see their alarms)"
-            : "the disk of the leader is full"
-        return ServiceError(
-            .diskFull,
-            "\(problem): delete keys, or free or add disk space; writes resume automatically"
-        )
     }
 
     /// Whether the leader may log clients' writes now.

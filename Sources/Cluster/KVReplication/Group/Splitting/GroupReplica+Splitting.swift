@@ -46,7 +46,7 @@ extension GroupReplica {
     ///
     /// It is nil if flushes have merely fallen behind, in which case the default error applies.
     var unproposedError: ServiceError? {
-        if pressure.isFull { return diskFullError }
+        if let diskShortage { return diskShortage.error }
         guard isPausedForSplit else { return nil }
         let cause = hasAppliedItsTerm ? "is splitting a shard" : "has a new leader, which is still catching up"
         return ServiceError(.overloaded, "group \(id) \(cause), so nothing was done; try again")

@@ -1,0 +1,49 @@
+import KVBase
+import KVRequests
+import Testing
+
+struct SpaceUseTests {
+    private typealias Call = (command: CollectionCommand, line: String)
+
+    private func batch(_ calls: [Call]) -> RequestBatch {
+        var batch = RequestBatch()
+        for call in calls {
+            batch.collection(call.command, call.line.split(separator: " ").map { Array($0.utf8) }, tag: 0)
+        }
+        return batch
+    }
+
+    private func use(_ calls: Call...) -> SpaceUse {
+        var batch = batch(calls)
+        if calls.count > 1 { _ = batch.joinAsTransaction(from: 0, tag: 0) }
+        return batch.bytes.withUnsafeBytes { SpaceUse(of: $0) }
+    }
+
+    @Test func `reads, removals and moves need no room`() {
+        let calls: [Call] = [
+            (.sinter, "{a}1 {a}2"), (.sort, "a"), (.bitfield, "a GET u8 0"), (.ltrim, "a 0 1"), (.smove, "{a}1 {a}2 m"),
+            (.lmove, "{a}1 {a}2 LEFT LEFT"), (.xautoclaim, "a g c 0 0"), (.hexpire, "a 9 FIELDS 1 f"),
+        ]
+        for call in calls { #expect(use(call).fits(.exhausted), "\(call)") }
+    }
+
+    @Test func `taking a job allows a short record of it, until the reserve is low`() {
+        let taking = use((.lpop, "{a}q"), (.hset, "{a}job state active"))
+        #expect(taking.fits(.bookkeeping) && !taking.fits(.exhausted))
+        let long: [Call] = [
+            (.hset, "{a}job f " + String(repeating: "x", count: 5_000)), (.setbit, "{a}b 9999999 1"),
+            (.sunionstore, "{a}1 {a}2"), (.sort, "{a}1 STORE {a}2"),
+        ]
+        for call in long { #expect(!use((.lpop, "{a}q"), call).fits(.bookkeeping), "\(call.command)") }
+    }
+
+    @Test func `a producer is refused even if it trims its queue`() {
+        #expect(!use((.lpush, "q job"), (.ltrim, "q 0 99")).fits(.bookkeeping))
+    }
+
+    @Test func `no chain is formed if a full disk would misjudge it by its first part`() {
+        for calls: [Call] in [[(.hdel, "a f"), (.hset, "b f v")], [(.zadd, "a 1 job"), (.zrem, "b job")]] {
+            #expect(batch(calls).atomicRoute(from: 0, in: ShardLayout()) == .tried)
+        }
+    }
+}
