@@ -191,7 +191,7 @@ extension RequestBatch {
 
     /// Joins requests as EXEC does.
     fileprivate mutating func exec(from first: Int, at host: SimulatedCluster.Host) {
-        if let layout = host.node?.shardLayout, mayChain(from: first, in: layout) {
+        if let layout = host.node?.shardLayout, mayChain(from: first, in: layout, memberBytesMax: 4 << 20) {
             joinAsChain(from: first, tag: 0)
         } else {
             joinForExecutor(from: first, tag: 0)

@@ -17,7 +17,7 @@ struct AtomicRouteTests {
         var batch = RequestBatch()
         batch.collection(call.command, call.line.split(separator: " ").map { Array($0.utf8) }, tag: 0)
         Array(last.utf8).withUnsafeBytes { writes ? batch.increment($0, by: 1, tag: 0) : batch.get($0, tag: 0) }
-        return batch.atomicRoute(from: 0, in: layout)
+        return batch.atomicRoute(from: 0, in: layout, memberBytesMax: 4 << 20)
     }
 
     @Test func `a command whose cost depends on the stored data is tried before it is logged`() {

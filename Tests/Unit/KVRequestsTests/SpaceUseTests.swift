@@ -43,7 +43,7 @@ struct SpaceUseTests {
 
     @Test func `no chain is formed if a full disk would misjudge it by its first part`() {
         for calls: [Call] in [[(.hdel, "a f"), (.hset, "b f v")], [(.zadd, "a 1 job"), (.zrem, "b job")]] {
-            #expect(batch(calls).atomicRoute(from: 0, in: ShardLayout()) == .tried)
+            #expect(batch(calls).atomicRoute(from: 0, in: ShardLayout(), memberBytesMax: 4 << 20) == .tried)
         }
     }
 }

@@ -63,7 +63,7 @@ extension RequestBatch {
     ///
     /// A chain is atomic only if none of its transactions can fail while the others succeed. All writes must therefore
     /// fit into one empty entry, and all replies must fit within the reply limit.
-    package func mayChain(from first: Int, in layout: ShardLayout) -> Bool {
+    package func mayChain(from first: Int, in layout: ShardLayout, memberBytesMax: Int) -> Bool {
         let parts = items[first...]
         if layout.isDivided {
             // The leader refuses a chain that spans shards. Even slots that share a shard now could be separated by a
@@ -77,7 +77,7 @@ extension RequestBatch {
             return true
         }
         guard parts.count * Self.shortReplyBytesMax <= SessionLimits.transactionReplyBytesMax,
-            !mayExceedLimitInPart(from: first)
+            !mayExceedLimitInPart(from: first, memberBytesMax: memberBytesMax)
         else { return false }
         var (load, space, firstSpace) = (EntryLoad(), SpaceUse(), SpaceUse?.none)
         let fits = parts.allSatisfy { item in
