@@ -49,6 +49,17 @@ struct EtcdGatewayTests {
         #expect(bench.keyspace.commands == .init(repeating: .step(.range(.init(.init(prefix: bytes("a"))))), count: 2))
     }
 
+    @Test(arguments: [#"YWI+\nYQ==\n"#, #"YW\r\nI+YQ=\u000a="#, #"YWI\u002BYQ\u003d\u003d"#])
+    func `line breaks and escapes in Base64 are accepted`(text: String) throws {
+        _ = try Client(bench, post("/v3/kv/put", #"{"other":"\"\\","key":"\#(text)","value":"\#(text)"}"#))
+        #expect(bench.keyspace.commands == [.step(.put(EtcdPut(bytes("ab>a"), bytes("ab>a"))))])
+    }
+
+    @Test(arguments: [#""lease":"1\n2""#, #""value":"YQ\\n==""#, #""value":"\u0022""#, #""value":"\u4""#])
+    func `other escapes are refused`(field: String) throws {
+        #expect(try Client(bench, post("/v3/kv/put", #"{"key":"YQ==",\#(field)}"#)).read().hasPrefix("HTTP/1.1 400"))
+    }
+
     @Test func `a watch outlives its body, and sends one line in each chunk`() throws {
         let client = try Client(bench, "")
         let body = #"{"create_request":{"key":"YQ=="}} {"progress_request":{}}"#

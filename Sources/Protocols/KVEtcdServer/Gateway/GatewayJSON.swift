@@ -15,9 +15,10 @@ extension EtcdMethod {
         var options = JSONDecodingOptions()
         (options.ignoreUnknownFields, options.messageDepthLimit) = (true, Self.messageDepthMax)
         do {
-            return ByteBuffer(
-                bytes: try request.init(jsonUTF8Bytes: text, options: options).serializedBytes() as [UInt8]
-            )
+            let message =
+                try (try? request.init(jsonUTF8Bytes: text, options: options))
+                ?? request.init(jsonUTF8Bytes: Base64Escapes.removed(from: text), options: options)
+            return ByteBuffer(bytes: try message.serializedBytes() as [UInt8])
         } catch {
             throw EtcdError.invalidJSON("\(error)")
         }
