@@ -20,6 +20,8 @@ VALUES: dict[str, Object] = {
         "replicas": 6,
         "zones": ["a", "b", "c"],
         "replace": [2],
+        "etcd": {"enabled": True, "clientCASecret": "clients"},
+        "redisCluster": {"enabled": True},
         "settings": {"limits": {"script_steps": 200000000}, "resp": {"idle_timeout": "5m"}},
         "storage": {"size": "1Ti", "className": "fast"},
         "tls": {"extraHosts": ["KV.example.net.", "192.0.2.7", "2001:db8::7"]},
@@ -45,12 +47,16 @@ VALUES: dict[str, Object] = {
         "hostAntiAffinity": "preferred",
         "networkPolicy": {"enabled": False},
     },
+    "listeners-in-settings": {
+        "settings": {"etcd": {"listen": "0.0.0.0:2379", "tls": True}, "resp_cluster": {"listen": "0.0.0.0:6410"}},
+    },
     "cert-manager-and-a-name-that-is-as-long-as-helm-takes": {"replicas": 4, "tls": {"issuerRef": {"name": "ca"}}},
 }
 REFUSED = {
     "replicas=2": "schema",
     "replica=5": "schema",
     "settings.resp.tls=false": "the chart sets resp.tls itself",
+    "etcd.clientCASecret=a": "set etcd.enabled",
     "backups.destination=/backups": "existingClaim",
     "tls.existingSecret=a,tls.issuerRef.name=b": "remove one",
 }
@@ -93,6 +99,12 @@ def check_jobs(objects: dict[tuple[str, str], Object]) -> None:
                     raise CheckError(f"the chart's step {step['name']} uses {flag}, which kvctl does not have")
 
 
+def check_optional_ports(objects: dict[tuple[str, str], Object], name: str, wanted: set[int]) -> None:
+    """The Service and the NetworkPolicy open the ports for etcd and Redis Cluster only if those listeners are on."""
+    for rule in (objects["Service", name]["spec"], objects["NetworkPolicy", name]["spec"]["ingress"][1]):
+        expect(f"the optional ports of {name}", {one["port"] for one in rule["ports"]} & {2379, 6410}, wanted)
+
+
 def check_monitoring(objects: dict[tuple[str, str], Object]) -> None:
     (rules,) = parse((ROOT / "deploy/prometheus/rules.yml").read_text().replace('job="kv"', 'job="other"'))
     expect("the alert rules", objects["PrometheusRule", "everything-kv"]["spec"], rules)
@@ -110,6 +122,8 @@ def check_rendering() -> None:
         with tempfile.TemporaryDirectory() as folder:
             check_nodes(objects, values, Path(folder))
         check_jobs(objects)
+        if release in {"defaults", "everything", "listeners-in-settings"}:
+            check_optional_ports(objects, f"{release}-kv", {2379, 6410} if values else set())
         if release == "everything":
             check_monitoring(objects)
         if release == "existing-secrets":

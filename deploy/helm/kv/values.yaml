@@ -18,6 +18,16 @@ zones: []
 # The numbers of pods that lost their volume. They rejoin as new replicas.
 replace: []
 
+etcd:
+  # Serves etcd's API on port 2379, with TLS.
+  enabled: false
+  # A Secret whose key `ca.crt` verifies clients. Every client then needs a certificate. Do not use the nodes' CA.
+  clientCASecret: ""
+
+redisCluster:
+  # Serves clients of Redis Cluster on port 6410, with TLS. They must be able to reach each pod by its name.
+  enabled: false
+
 # Any further settings of kvnode, as in config/kvnode.yaml. A change restarts the pods one at a time.
 settings: {}
 

@@ -2,6 +2,7 @@
 {{- define "kv.nodePod" -}}
 {{- $name := include "kv.name" . -}}
 {{- $selector := dict "matchLabels" (include "kv.nodeLabels" . | fromYaml) | toJson -}}
+{{- $optionalPorts := include "kv.optionalPorts" . | fromYaml -}}
 {{- $backups := .Values.backups -}}
 {{- $backupSecrets := dict "key" $backups.keySecret "credentials" $backups.s3.credentialsSecret "ca.crt" $backups.s3.caSecret -}}
 metadata:
@@ -61,8 +62,11 @@ spec:
       env:
         - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         - {name: KVNODE_NODE_ID, valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}}
-        {{- range $listener, $port := dict "RESP" 6400 "RESP_SENTINEL" 6420 "HTTP" 8080 "GRPC" 9080 "PEER" 7400 }}
-        - {name: KVNODE_{{ $listener }}_ADVERTISE, value: "$(POD_NAME).{{ include "kv.podDomain" $ }}:{{ $port }}"}
+        {{- range $listener, $port := merge (dict "resp" 6400 "resp-sentinel" 6420 "http" 8080 "grpc" 9080 "peer" 7400) $optionalPorts }}
+        {{- $variable := printf "KVNODE_%s_ADVERTISE" (replace "-" "_" $listener | upper) }}
+        {{- if not (contains (quote $variable) (toJson $.Values.extraEnv)) }}
+        - {name: {{ $variable }}, value: "$(POD_NAME).{{ include "kv.podDomain" $ }}:{{ $port }}"}
+        {{- end }}
         {{- end }}
         {{- include "kv.kvctlEnv" . | nindent 8 }}
         {{- range .Values.extraEnv }}
@@ -75,6 +79,9 @@ spec:
         - {name: grpc, containerPort: 9080}
         - {name: peer, containerPort: 7400}
         - {name: metrics, containerPort: 9100}
+        {{- range $listener, $port := $optionalPorts }}
+        - {name: {{ $listener }}, containerPort: {{ $port }}}
+        {{- end }}
       # Allow up to ten minutes for replaying a large log.
       startupProbe:
         httpGet: {path: /livez, port: metrics, scheme: HTTPS}
@@ -102,6 +109,9 @@ spec:
         - {name: config, mountPath: /etc/kv, readOnly: true}
         - {name: tls, mountPath: /run/kv/tls, readOnly: true}
         - {name: auth, mountPath: /run/kv/auth, readOnly: true}
+        {{- if (.Values.etcd).clientCASecret }}
+        - {name: etcd-clients, mountPath: /run/kv/etcd-clients, readOnly: true}
+        {{- end }}
         {{- if .Values.zones }}
         - {name: zone, mountPath: /run/kv/zone, readOnly: true}
         {{- end }}
@@ -115,6 +125,9 @@ spec:
     - {name: config, configMap: {name: {{ $name }}}}
     - {name: tls, secret: {secretName: {{ include "kv.tlsSecret" . | quote }}, defaultMode: 0440}}
     - {name: auth, secret: {secretName: {{ include "kv.authSecret" . | quote }}, defaultMode: 0440}}
+    {{- with (.Values.etcd).clientCASecret }}
+    - {name: etcd-clients, secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}}
+    {{- end }}
     {{- if .Values.zones }}
     - {name: zone, emptyDir: {}}
     - name: token

@@ -9,6 +9,9 @@
 {{- if and (hasPrefix "/" .Values.backups.destination) (not .Values.backups.existingClaim) }}
   {{- fail "backups.destination is a folder, which all pods must share; set backups.existingClaim to a ReadWriteMany claim" }}
 {{- end }}
+{{- if and (.Values.etcd).clientCASecret (not (.Values.etcd).enabled) }}
+  {{- fail "etcd.clientCASecret has no effect on its own; set etcd.enabled=true" }}
+{{- end }}
 {{- range .Values.replace }}
   {{- if gt (int .) $replicas }}
     {{- fail (printf "replace names pod %v, but there are only %d replicas; remove that number" . $replicas) }}

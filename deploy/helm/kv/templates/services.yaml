@@ -1,3 +1,4 @@
+{{- $optionalPorts := include "kv.optionalPorts" . | fromYaml -}}
 # Gives each pod its name. It also publishes pods that are not ready, because the cluster could not form otherwise.
 apiVersion: v1
 kind: Service
@@ -28,6 +29,9 @@ spec:
     - {name: sentinel, port: 6420, targetPort: sentinel}
     - {name: http, port: 8080, targetPort: http}
     - {name: grpc, port: 9080, targetPort: grpc}
+    {{- range $listener, $port := $optionalPorts }}
+    - {name: {{ $listener }}, port: {{ $port }}, targetPort: {{ $listener }}}
+    {{- end }}
 {{- if .Values.networkPolicy.enabled }}
 ---
 apiVersion: networking.k8s.io/v1
@@ -45,7 +49,7 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "kv.nodeLabels" . | nindent 14 }}
-    - ports: [{port: 6400}, {port: 6420}, {port: 8080}, {port: 9080}]
+    - ports: [{port: 6400}, {port: 6420}, {port: 8080}, {port: 9080}{{ range $optionalPorts }}, {port: {{ . }}}{{ end }}]
       {{- with .Values.networkPolicy.clients }}
       from:
         # The chart's jobs, and kvctl in the nodes' pods.
