@@ -430,7 +430,8 @@ limits:
   # text.
   # Takes a size from 1KiB to 256MiB. Environment: KVNODE_LIMITS_LOADED_SCRIPT_BYTES. Live.
   loaded_script_bytes: 32MiB
-  # The maximum number of connections per listener. Further ones are refused, or wait (HTTP).
+  # The maximum number of connections per listener. Further ones are refused (Redis) or wait. Over HTTP,
+  # administrators and probes still get through.
   # Takes a number from 1 to 1000000. Environment: KVNODE_LIMITS_CONNECTIONS. Live.
   connections: 10000
   # The maximum number of keys that one connection can WATCH.

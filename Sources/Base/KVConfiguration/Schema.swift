@@ -405,7 +405,8 @@ enum Schema {
             \.limits.connections,
             "10000",
             1...1_000_000,
-            "The maximum number of connections per listener. Further ones are refused, or wait (HTTP)."
+            "The maximum number of connections per listener. Further ones are refused (Redis) or wait. Over HTTP, "
+                + "administrators and probes still get through."
         ),
         .count(
             "limits.watched_keys",

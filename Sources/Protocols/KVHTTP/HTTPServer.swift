@@ -9,7 +9,6 @@ package import KVTelemetry
 package import Logging
 package import NIOCore
 import ServiceLifecycle
-import Synchronization
 
 /// Serves the HTTP API on one address.
 ///
@@ -29,7 +28,7 @@ package struct HTTPServer: Service {
     private let port: Int
     private let logger: Logger
     private let onListening: @Sendable (SocketAddress) -> Void
-    private let connectionsMax: ConnectionBound.Maximum
+    private let bound: ConnectionBound
 
     /// `onListening` receives the bound address; if `port` is 0, the system picks the port.
     package init(
@@ -71,11 +70,11 @@ package struct HTTPServer: Service {
         self.port = port
         self.logger = logger
         self.onListening = onListening
-        connectionsMax = ConnectionBound.Maximum(settings.connectionsMax)
+        bound = ConnectionBound(limit: settings.connectionsMax)
     }
 
     /// Changes the connection limit without closing open connections.
-    package func limitConnections(to count: Int) { connectionsMax.count.store(count, ordering: .relaxed) }
+    package func limitConnections(to count: Int) { bound.limit(to: count) }
 
     /// Takes the timeouts and the slow log's threshold from `changed`.
     ///
@@ -105,12 +104,8 @@ package struct HTTPServer: Service {
     var application: Application<HTTPServerContext> {
         Application(
             responder: server,
-            server: HTTPServerBuilder { [server] responder in ClientChannel(server, responder) },
-            configuration: ApplicationConfiguration(
-                address: .hostname(host, port: port),
-                backlog: 1_024,
-                availableConnectionsDelegate: ConnectionBound(connectionsMax)
-            ),
+            server: HTTPServerBuilder { [server, bound] responder in ClientChannel(server, bound, responder) },
+            configuration: ApplicationConfiguration(address: .hostname(host, port: port), backlog: 1_024),
             onServerRunning: { [onListening, logger, server] channel in
                 let failures = server.registry.counter(.rejectedTotal, "http", "accept")
                 // This fails only if the listener has already closed.

@@ -110,6 +110,24 @@ extension EndToEnd {
             }
         }
 
+        @Test func `probes and administrators get past a stored limit on connections, while clients wait`() throws {
+            try TestCluster.run(nodes: 1) { cluster in
+                let node = cluster.nodes[0]
+                let stored = try cluster.kvctl("config", "set", "--persist", "limits.connections", "1")
+                #expect(stored.code == 0)
+                let silent = [ConnectionCrowd(2, port: node.resp), ConnectionCrowd(300, port: node.http)]
+                let clients = ConnectionCrowd(5, port: node.http) { _ in
+                    Array("GET /v1/kv/k HTTP/1.1\r\nHost: x\r\n\r\n".utf8)
+                }
+                for path in ["/livez", "/readyz", "/metrics", "/status"] {
+                    #expect(try HTTPExchange.send("GET", path, port: node.http).status == 200)
+                }
+                #expect(clients.answeredCount == 0)
+                #expect(try cluster.kvctl("config", "unset", "limits.connections").code == 0)
+                withExtendedLifetime(silent) { #expect(Poll.until(20) { clients.answeredCount == clients.count }) }
+            }
+        }
+
         @Test(.thorough) func `a byte now and then does not keep a connection, on any listener`() throws {
             try TestCluster.run(nodes: 1, settings: Self.quick + ["http.idle_timeout=2s"]) { cluster in
                 let node = cluster.nodes[0]

@@ -31,7 +31,7 @@ data:
     peer:
       listen: 0.0.0.0:7400
       tls: true
-    # A separate listener, so that probes get through even at the client connection limit.
+    # A separate listener, which serves only probes and metrics.
     metrics:
       listen: 0.0.0.0:9100
     # Files from the Secret kv-nodes. Environment variables select each pod's certificate and key.

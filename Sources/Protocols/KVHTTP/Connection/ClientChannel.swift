@@ -12,12 +12,13 @@ struct ClientChannel: ServerChildChannel {
     typealias Value = HTTP1Channel.Value
 
     private let server: HTTPServerContext
+    private let bound: ConnectionBound
     /// Serves the requests that `PlainRequestHandler` passes on.
     private let http: HTTP1Channel
     private let unexpectedTLS: UnexpectedTLS.Notice
 
-    init(_ server: HTTPServerContext, _ responder: @escaping HTTP1Channel.Responder) {
-        self.server = server
+    init(_ server: HTTPServerContext, _ bound: ConnectionBound, _ responder: @escaping HTTP1Channel.Responder) {
+        (self.server, self.bound) = (server, bound)
         http = HTTP1Channel(responder: responder)
         unexpectedTLS = UnexpectedTLS.Notice(server.logger, "http.tls")
     }
@@ -35,6 +36,7 @@ struct ClientChannel: ServerChildChannel {
                 try channel.pipeline.syncOperations.addHandler(UnexpectedTLS(unexpectedTLS))
             }
             try channel.pipeline.syncOperations.addHandlers(handlers(channel, logger))
+            try bound.add(channel, server.metrics)
             return try Value(
                 wrappingChannelSynchronously: channel,
                 configuration: .init(isOutboundHalfClosureEnabled: true)

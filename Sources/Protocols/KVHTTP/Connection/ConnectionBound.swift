@@ -1,25 +1,31 @@
-import HummingbirdCore
+import NIOCore
 import Synchronization
 
-/// Limits a listener's open connections; further ones wait in the listen queue.
-///
-/// Any thread may change the limit.
-struct ConnectionBound: AvailableConnectionsDelegate {
-    /// The limit, shared by all copies of this struct.
-    final class Maximum: Sendable {
-        let count: Atomic<Int>
+/// Limits a listener's connections, as `ConnectionPlaces` decides; thread-safe.
+final class ConnectionBound: Sendable {
+    private let places: Mutex<ConnectionPlaces<SpareConnection>>
 
-        init(_ count: Int) { self.count = Atomic(count) }
+    init(limit: Int) { places = Mutex(ConnectionPlaces(limit: limit)) }
+
+    /// Changes the limit without closing open connections.
+    func limit(to count: Int) { change { $0.limit = count } }
+
+    /// Counts a new connection whose pipeline is complete; call this on its event loop.
+    func add(_ channel: any Channel, _ metrics: HTTPMetrics) throws {
+        let connection = SpareConnection(on: channel.eventLoop, self, metrics)
+        let (isAdmitted, dropped) = places.withLock { $0.open(connection) }
+        channel.closeFuture.whenComplete { [self] _ in change { $0.close(connection) } }
+        dropped?.drop()
+        if !isAdmitted { try connection.install(on: channel) }
     }
 
-    let maximum: Maximum
-    private var open = 0
+    func noteOperator(_ connection: SpareConnection) { change { $0.noteOperator(connection) } }
 
-    init(_ maximum: Maximum) { self.maximum = maximum }
-
-    mutating func connectionOpened() { open += 1 }
-
-    mutating func connectionClosed() { open -= 1 }
-
-    func isAcceptingNewConnections() -> Bool { open < maximum.count.load(ordering: .relaxed) }
+    private func change(_ body: @Sendable (inout ConnectionPlaces<SpareConnection>) -> Void) {
+        let admitted = places.withLock { places in
+            body(&places)
+            return places.admitWaiting()
+        }
+        for connection in admitted { connection.admit() }
+    }
 }
