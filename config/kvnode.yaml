@@ -229,10 +229,9 @@ etcd:
   # The maximum number of comparisons, or of operations in one branch, like etcd's --max-txn-ops.
   # Takes a number from 2 to 16384. Environment: KVNODE_ETCD_TRANSACTION_OPERATIONS.
   transaction_operations: 128
-  # The maximum size of a range's response. If a sixth of memory.limit is less, that applies. The JSON gateway
-  # allows a quarter of the result.
-  # Takes a size from 16MiB to 256MiB. Environment: KVNODE_ETCD_RESPONSE_BYTES.
-  response_bytes: 256MiB
+  # The maximum size of a range's response. Long responses are sent in parts, so they need little memory.
+  # Takes a size from 16MiB to 2GiB. Environment: KVNODE_ETCD_RESPONSE_BYTES.
+  response_bytes: 2GiB
 
 # The listener for other nodes, and the connections to them.
 peer:

@@ -29,7 +29,7 @@ struct EtcdListenerService: Service {
         var settings = EtcdSettings(transport: configuration.grpcSettings(security, buffers))
         settings.keyspace = configuration.etcd.keyspace
         settings.requestBytesMax = configuration.etcd.requestBytes
-        settings.responseBytesMax = configuration.etcdResponseBytes
+        settings.responseBytesMax = min(configuration.etcd.responseBytes, configuration.memoryPlan.replyBytes)
         settings.operationsMax = configuration.etcd.transactionOperations
         settings.transport.replies = node.replyBudget
         settings.transport.secure = nil
@@ -59,8 +59,6 @@ struct EtcdListenerService: Service {
 }
 
 extension NodeConfiguration {
-    fileprivate var etcdResponseBytes: Int { min(etcd.responseBytes, memoryPlan.replyBytes) }
-
     /// Copies the etcd settings; nodes without an etcd listener need them too, because any node may lead a keyspace.
     func applyEtcd(to settings: inout NodeSettings) {
         settings.addresses[EtcdSettings.addressName(ofKeyspace: etcd.keyspace)] = etcd.address.listener.map {
@@ -68,7 +66,8 @@ extension NodeConfiguration {
         }
         settings.etcdLimits.operationsMax = etcd.transactionOperations
         settings.etcdLimits.fragmentBytes = etcd.requestBytes + EtcdSettings.overheadBytes
-        settings.etcdLimits.responseBytesMax = etcdResponseBytes
+        settings.etcdLimits.responseBytesMax = etcd.responseBytes
+        settings.etcdLimits.keptBytesMax = min(settings.etcdLimits.keptBytesMax, memoryPlan.replyBytes)
         settings.etcdRetentionNanoseconds = etcd.retention > .zero ? etcd.retention.wholeNanoseconds : nil
     }
 }

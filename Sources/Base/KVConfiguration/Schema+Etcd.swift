@@ -69,10 +69,9 @@ extension Schema {
         .bytes(
             "etcd.response_bytes",
             \.etcd.responseBytes,
-            "256MiB",
-            16 << 20...256 << 20,
-            "The maximum size of a range's response. If a sixth of memory.limit is less, that applies. "
-                + "The JSON gateway allows a quarter of the result."
+            "2GiB",
+            16 << 20...2 << 30,
+            "The maximum size of a range's response. Long responses are sent in parts, so they need little memory."
         ),
     ]
 }

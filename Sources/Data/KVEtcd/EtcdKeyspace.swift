@@ -31,6 +31,10 @@ package struct EtcdReply: Equatable, Sendable {
     /// The Raft term to report, adjusted so that it keeps growing when the keyspace moves to another group.
     package var term: UInt64
     package var message: [UInt8]
+    /// Replaces `message` if a range in key order, outside a transaction, has several parts.
+    package var longMessage: EtcdLongMessage?
+    /// Counts a large message against the node's reply budget, so that further large reads wait.
+    package var charge: ReplyCharge?
 
     package init(revision: Int64, term: UInt64, message: [UInt8]) {
         (self.revision, self.term, self.message) = (revision, term, message)

@@ -16,7 +16,7 @@ package struct EtcdSettings: Sendable {
     package var keyspace = 0
     /// The maximum size of a request that writes.
     package var requestBytesMax = 1_536 << 10
-    /// The keyspace's limit on responses, from which the gateway derives its own.
+    /// The memory for converting a response to JSON, unless it is sent in parts.
     package var responseBytesMax = 256 << 20
     /// The keyspace's limit on a transaction's operations.
     ///

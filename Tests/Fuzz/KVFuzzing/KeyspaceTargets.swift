@@ -53,7 +53,7 @@ enum KeyspaceTargets {
         consume((try? result.state(), try? result.lease()))
         var (counts, hub) = (PageCounts(), WatchHub(EtcdLimits()))
         var assembly = RangeAssembly(EtcdRange(.everything), counts)
-        for _ in 0..<2 { try? assembly.add(result, &counts) }
+        for _ in 0..<2 { try? assembly.add(result, &counts, roomBytes: 16) }
         guard let page = try? result.events() else { return }
         hub.open(1)
         hub.handle(.create(EtcdWatch(.everything)), on: 1, EtcdState())

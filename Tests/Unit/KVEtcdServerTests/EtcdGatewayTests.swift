@@ -60,6 +60,26 @@ struct EtcdGatewayTests {
         #expect(try Client(bench, post("/v3/kv/put", #"{"key":"YQ==",\#(field)}"#)).read().hasPrefix("HTTP/1.1 400"))
     }
 
+    @Test(arguments: [true, false]) func `a long range is one object, or else its connection breaks`(
+        isWhole: Bool
+    ) throws {
+        let client = try Client(bench, post("/v3/kv/range", #"{"key":"YQ==","range_end":"eg=="}"#))
+        bench.keyspace.answerInPieces()
+        try bench.keyspace.supply(
+            Etcdserverpb_RangeResponse(textFormatString: "kvs { key: 'a' } count: 3"),
+            bytesLeft: 7
+        )
+        #expect(try client.read().hasSuffix(#"{\#(header),"kvs":[{"key":"YQ=="}"# + "\r\n"))
+        if isWhole {
+            let last = try Etcdserverpb_RangeResponse(textFormatString: "kvs { key: 'b' } more: true")
+            try bench.keyspace.supply(last, bytesLeft: 0)
+            #expect(try client.read().hasSuffix(#",{"key":"Yg=="}],"more":true,"count":"3"}"# + "\r\n0\r\n\r\n"))
+        } else {
+            bench.keyspace.fetches.last?(.failure(.refused(.compacted)))
+            #expect(try client.read().isEmpty && !client.channel.isActive)
+        }
+    }
+
     @Test func `a watch outlives its body, and sends one line in each chunk`() throws {
         let client = try Client(bench, "")
         let body = #"{"create_request":{"key":"YQ=="}} {"progress_request":{}}"#

@@ -39,6 +39,18 @@ struct EtcdStreamTests {
         #expect(keyspace.sink == nil)
     }
 
+    @Test func `a long range is one message, whose pieces are fetched as the client reads`() throws {
+        let call = try bench.call("kv/range", "key: 'a' range_end: 'z'")
+        keyspace.answerInPieces()
+        try keyspace.supply(Etcdserverpb_RangeResponse(textFormatString: "kvs { key: 'a' } count: 2"), bytesLeft: 5)
+        #expect(keyspace.fetches.isEmpty)
+        call.channel.embeddedEventLoop.run()
+        try keyspace.supply(Etcdserverpb_RangeResponse(textFormatString: "kvs { key: 'b' }"), bytesLeft: 0)
+        let (messages, status) = try call.read()
+        #expect(try messages.map { try Etcdserverpb_RangeResponse($0).kvs.flatMap(\.key) } == [bytes("ab")])
+        #expect(status == "0" && keyspace.fetches.isEmpty && bench.server.limits.unread.bytes == 0)
+    }
+
     @Test func `renewals are answered in order, and their number is limited`() throws {
         let call = try bench.call("lease/keepalive", "ID: 1", "ID: 2")
         for id: Int64 in [2, 1] { try keyspace.answer(Etcdserverpb_LeaseKeepAliveResponse.with { $0.id = id }) }

@@ -11,6 +11,7 @@ final class ScriptedKeyspace: EtcdKeyspace, EtcdWatchStream, @unchecked Sendable
     private(set) var pending: [Completion] = []
     private(set) var sink: (any EtcdWatchSink)?
     private(set) var watchRequests: [EtcdWatchRequest] = []
+    private(set) var fetches: [EtcdLongMessage.Completion] = []
     private(set) var readBytes = 0
 
     func run(_ command: EtcdCommand, completion: @escaping Completion) {
@@ -37,6 +38,18 @@ final class ScriptedKeyspace: EtcdKeyspace, EtcdWatchStream, @unchecked Sendable
     func answer(_ response: some Message) throws { pending.popLast()?(.success(try reply(response))) }
     func fail(_ failure: EtcdFailure) { pending.popLast()?(.failure(failure)) }
     func deliver(_ response: some Message) throws { sink?.deliver([try reply(response)]) }
+
+    /// Answers the newest command with a long message, and reports one step of measuring it.
+    func answerInPieces() {
+        var reply = EtcdReply(revision: 7, term: 3, message: [])
+        reply.longMessage = EtcdLongMessage { [self] in fetches.append($0) }
+        pending.popLast()?(.success(reply))
+        fetches.popLast()?(.success(.measuring))
+    }
+
+    func supply(_ piece: some Message, bytesLeft: Int) throws {
+        fetches.popLast()?(.success(.piece(try reply(piece), bytesLeft: bytesLeft)))
+    }
 
     private func reply(_ response: some Message) throws -> EtcdReply {
         EtcdReply(revision: 7, term: 3, message: try response.serializedBytes())

@@ -175,6 +175,9 @@ class Cases:
             refusal(self.client.call("DeleteRange", {**EVERYTHING, "prev_kv": True}), RESOURCE_EXHAUSTED)
         listed = self.client.must("Range", **EVERYTHING, keys_only=True)
         expect("the number of listed keys", len(listed["kvs"]), int(listed["count"]))
+        page = {"key": b"large/", "range_end": b"large0", "limit": self.response_mib // 2}
+        for client in (self.client, self.gateway):
+            expect("the number of keys in a long page", len(client.call("Range", page)["kvs"]), page["limit"])
         return refusal(self.client.call("Range", EVERYTHING), RESOURCE_EXHAUSTED)
 
 

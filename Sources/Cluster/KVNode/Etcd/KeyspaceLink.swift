@@ -64,8 +64,8 @@ struct KeyspaceLink: Sendable {
         guard batch.bytes.count <= EtcdLimits.commandBytesMax else {
             return completion(.failure(.refused(.requestTooLarge)))
         }
-        let sink = CallbackSink { [home] reply in
-            let result = Self.result(of: reply)
+        let sink = CallbackSink { [home, budget = router.memory?.budget] reply in
+            let result = Self.result(of: reply, budget)
             // Defer the completion. The replica is in the middle of its work when it replies, and the completion may
             // submit the next command.
             home.execute { completion(result) }
@@ -77,10 +77,14 @@ struct KeyspaceLink: Sendable {
         _ = home.schedule(afterNanoseconds: nanoseconds, job)
     }
 
-    private static func result(of reply: borrowing Reply) -> Result<EtcdResult, EtcdFailure> {
+    private static func result(of reply: borrowing Reply, _ budget: ReplyBudget?) -> Result<EtcdResult, EtcdFailure> {
         if let error = reply.error { return .failure(.failed(error)) }
-        return Result.success(reply.value ?? .empty).decoding(EtcdResult.init).flatMap { result in
-            result.refusal.map { .failure(.refused($0)) } ?? .success(result)
+        return Result.success(reply.value ?? .empty).decoding(EtcdResult.init).flatMap { decoded in
+            var result = decoded
+            if let budget, result.message.count >= ReplyBudget.chargedBytesMin {
+                result.charge = ReplyCharge(result.message.count, to: budget)
+            }
+            return result.refusal.map { .failure(.refused($0)) } ?? .success(result)
         }
     }
 }

@@ -16,13 +16,14 @@ final class KeyspaceServer: EtcdKeyspace, @unchecked Sendable {
     private let cluster: ClusterID
     private let seen: SeenState
     private let watches: WatchServer
-    private var counts = PageCounts()
-    /// The size of the long answers that are being assembled.
-    private var assembledBytes = 0
+    private let sender: CommandSender
+    private let ranges: RangeServer
 
     init(_ link: KeyspaceLink, _ keepers: KeyspaceKeepers, cluster: ClusterID) {
         (self.link, self.keepers, self.cluster, seen) = (link, keepers, cluster, SeenState(link))
         watches = WatchServer(link, keepers, seen)
+        sender = CommandSender(link: link, seen: seen)
+        ranges = RangeServer(sender)
     }
 
     func openWatchStream(_ sink: any EtcdWatchSink) -> any EtcdWatchStream { watches.open(sink) }
@@ -33,7 +34,8 @@ final class KeyspaceServer: EtcdKeyspace, @unchecked Sendable {
         }
         link.home.perform { [self] in
             if case .failure(let refusal) = checked { return completion(.failure(.refused(refusal))) }
-            start(command) { [seen] in completion($0.map { seen.reply($0.message, at: $0.revision, $0.compacted) }) }
+            if case .step(.range(let range)) = command, !range.keys.isSingle { return ranges.run(range, completion) }
+            start(command) { [seen] in completion($0.map { seen.reply($0) }) }
         }
     }
 
@@ -57,78 +59,16 @@ final class KeyspaceServer: EtcdKeyspace, @unchecked Sendable {
 
     private func start(_ command: EtcdCommand, _ completion: @escaping KeyspaceLink.Completion) {
         switch command {
-        case .step(.range(let range)) where !range.keys.isSingle:
-            assemble(Listing(range, RangeAssembly(range, counts)), completion)
         case .grant(0, let seconds):
             let id = Int64(link.router.environment.randomness.next() >> 1 | 1)
-            submit(.grant(lease: id, seconds: seconds), completion)
+            sender.submit(.grant(lease: id, seconds: seconds), completion)
         case .compact(let revision, isPhysical: true):
-            submit(command) { [self] result in
+            sender.submit(command) { [self] result in
                 guard case .success = result else { return completion(result) }
                 awaitCollection(below: revision, from: EtcdPlace(0), since: link.now, completion)
             }
-        case .timeToLive(let id, _): submit(command) { [self] in addTimeLeft(of: id, to: $0, completion) }
-        default: submit(command, completion)
-        }
-    }
-
-    private func submit(_ command: EtcdCommand, _ completion: @escaping KeyspaceLink.Completion) {
-        let deadline = link.now + link.settings.group.requestTimeoutNanoseconds
-        guard command.isSerializable else { return submit(command, until: deadline, completion) }
-        // Unlike an etcd member, a follower here may acknowledge a write before applying it, so a local read could miss
-        // the client's own write. If the local replica is behind a revision that this node has already returned, read
-        // from the leader instead.
-        let (revision, compacted) = (seen.revision, seen.compacted)
-        link.submit(command, .stale) { [self] result in
-            guard case .success(let answer) = result,
-                (answer.revision >= revision && answer.compacted >= compacted)
-                    || link.settings.plantedBugs.contains(.staleReadMissesOwnWrite)
-            else { return submit(command, until: deadline, completion) }
-            completion(result)
-        }
-    }
-
-    /// Sends a command to the leader, and repeats it if that is harmless.
-    private func submit(_ command: EtcdCommand, until deadline: UInt64, _ completion: @escaping KeyspaceLink.Completion)
-    {
-        link.submit(command) { [self] result in
-            guard case .failure(.failed(let error)) = result, link.now < deadline else { return completion(result) }
-            let isRenewal = if case .renew = command { true } else { false }
-            guard error.isOfFullEntry || (isRenewal && error.code == .unknownOutcome) else { return completion(result) }
-            submit(command, until: deadline, completion)
-        }
-    }
-
-    // MARK: Long ranges
-
-    /// SENDABLE: touched on the home scheduler only.
-    private final class Listing: @unchecked Sendable {
-        let range: EtcdRange
-        var assembly: RangeAssembly
-        /// How many more times a read of the latest revision may restart because its revision was compacted meanwhile.
-        var restartsLeft = 3
-
-        init(_ range: EtcdRange, _ assembly: RangeAssembly) { (self.range, self.assembly) = (range, assembly) }
-    }
-
-    private func assemble(_ listing: Listing, _ completion: @escaping KeyspaceLink.Completion) {
-        guard let next = listing.assembly.next else { return completion(.success(listing.assembly.result)) }
-        let (bytes, bytesMax) = (listing.assembly.result.message.count, link.settings.etcdLimits.responseBytesMax)
-        guard assembledBytes + bytes <= bytesMax else {
-            let busy = ServiceError(.overloaded, "too many long ranges are being read; set a limit, or try again")
-            return completion(.failure(bytes > bytesMax ? .refused(.responseTooLarge) : .failed(busy)))
-        }
-        assembledBytes += bytes
-        submit(.step(.range(next))) { [self] part in
-            assembledBytes -= bytes
-            switch part.decoding({ try listing.assembly.add($0, &counts) }) {
-            case .success: break
-            case .failure(.refused(.compacted)) where listing.range.revision <= 0 && listing.restartsLeft > 0:
-                listing.restartsLeft -= 1
-                listing.assembly = RangeAssembly(listing.range, counts)
-            case .failure(let failure): return completion(.failure(failure))
-            }
-            assemble(listing, completion)
+        case .timeToLive(let id, _): sender.submit(command) { [self] in addTimeLeft(of: id, to: $0, completion) }
+        default: sender.submit(command, completion)
         }
     }
 
@@ -189,6 +129,12 @@ final class SeenState: @unchecked Sendable {
     func term() -> UInt64 {
         highestTerm = max(highestTerm, link.term)
         return highestTerm
+    }
+
+    func reply(_ result: EtcdResult) -> EtcdReply {
+        var reply = reply(result.message, at: result.revision, result.compacted)
+        reply.charge = result.charge
+        return reply
     }
 
     func reply(_ message: [UInt8], at revision: Int64, _ compacted: Int64 = -1) -> EtcdReply {

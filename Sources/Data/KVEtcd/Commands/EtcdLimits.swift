@@ -20,8 +20,10 @@ package struct EtcdLimits: Sendable {
     package var operationsMax = 128
     /// The size at which events are divided for a watch that accepts fragments.
     package var fragmentBytes = 2 << 20
-    /// The maximum total size of the long `Range` responses that a node assembles concurrently.
-    package var responseBytesMax = 256 << 20
+    /// The maximum size of a `Range` response.
+    package var responseBytesMax = 2 << 30
+    /// The memory for the parts of all long `Range` responses; further parts are read twice.
+    package var keptBytesMax = 64 << 20
     /// The number of unread bytes at which a watch stream's events pause.
     ///
     /// All streams together may have 64 times as many.

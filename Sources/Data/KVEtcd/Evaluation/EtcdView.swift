@@ -32,7 +32,8 @@ package final class EtcdView {
             case .state: result.details = state.encoded
             case _ where state.isImporting: throw EtcdRefusal.importRunning
             case .step(.range(let range)):
-                try RangeRead(range, self).run(mayCut: true, into: &result.message)?.encode(into: &result.details)
+                let read = try RangeRead(range, self, isLaterPart: range.knownCount == 0)
+                try read.run(mayCut: true, into: &result.message)?.encode(into: &result.details)
             case .step(let step): result.message = try StepRun(view: self, editor: nil).run(step)
             case .events(let first, let keys): try EtcdEventPage(from: first, keys, self).encode(into: &result.details)
             case .timeToLive(let id, let withKeys):

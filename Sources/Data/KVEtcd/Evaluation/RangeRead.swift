@@ -10,10 +10,12 @@ struct RangeRead {
     private let revision: Int64
     private let limit: Int
 
-    init(_ range: EtcdRange, _ view: EtcdView) throws(EtcdRefusal) {
+    init(_ range: EtcdRange, _ view: EtcdView, isLaterPart: Bool = false) throws(EtcdRefusal) {
         (self.range, self.view) = (range, view)
         revision = range.revision > 0 ? range.revision : view.state.revision
         limit = range.limit > 0 ? Int(range.limit) : .max
+        // A response that has begun survives a compaction, as long as its versions are stored.
+        if isLaterPart, revision >= view.state.oldestEvents, revision <= view.state.revision { return }
         try view.state.checkIsReadable(revision)
     }
 

@@ -1,4 +1,5 @@
 import KVBase
+package import KVRequests
 
 /// A replica's answer to a command. docs/formats/etcd.md
 package struct EtcdResult: Equatable, Sendable {
@@ -10,6 +11,8 @@ package struct EtcdResult: Equatable, Sendable {
     package var message: [UInt8] = []
     /// Extra data for the requesting node, in a form that depends on the command.
     var details: [UInt8] = []
+    /// Counts a large result against the requesting node's reply budget; it is not encoded.
+    package var charge: ReplyCharge?
 
     /// Encodes the result with `message` first, so that the message need not be copied.
     package consuming func encoded() -> [UInt8] {

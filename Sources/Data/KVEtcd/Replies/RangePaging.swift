@@ -19,15 +19,23 @@ struct RangeStop {
     }
 }
 
-/// Joins the parts of one answer to `Range`.
+/// Plans the reads of one answer to `Range`, and yields its message in pieces.
+///
+/// gRPC sends a message's length first, so a first pass reads all parts to measure them. A second pass reads the parts
+/// again for which there was no memory. Concatenating the parts concatenates their repeated fields.
 ///
 /// Later parts are reads at the first part's revision, so no replica holds a cursor, and the leader may change.
 package struct RangeAssembly: Sendable {
-    private static let reservedPartsMax: Int64 = 32
-
-    /// The request for the next part; nil once `result` is complete.
+    /// The request for the next part; nil once all parts are read.
     package private(set) var next: EtcdRange?
-    package private(set) var result = EtcdResult()
+    /// The keyspace's revision when the first part was read.
+    package private(set) var revision: Int64 = 0
+    package private(set) var isMeasured = false
+    /// The measured bytes that have not been taken.
+    package private(set) var bytesLeft = 0
+    private var kept: [[UInt8]] = []
+    /// The request for the first part that was not kept.
+    private var firstDropped: EtcdRange?
     private var remainingCount: Int64?
 
     package init(_ range: EtcdRange, _ counts: PageCounts) {
@@ -35,31 +43,50 @@ package struct RangeAssembly: Sendable {
         next?.knownCount = counts[range]
     }
 
-    package mutating func add(_ part: EtcdResult, _ counts: inout PageCounts) throws {
+    package var keptBytes: Int { kept.reduce(0) { $0 + $1.count } }
+
+    /// Takes the answer to `next`; the first pass keeps it only if it fits into `roomBytes`.
+    package mutating func add(_ part: EtcdResult, _ counts: inout PageCounts, roomBytes: Int) throws {
         guard var range = next.take() else { return }
-        let isFirst = remainingCount == nil
-        // Concatenating two protobuf messages concatenates their repeated fields.
-        if isFirst { result = part } else { result.message += part.message }
-        guard !part.details.isEmpty else { return }
-        let stop = try part.details.decoded(RangeStop.read)
-        let remaining = (remainingCount ?? stop.totalCount) - stop.returnedCount
-        remainingCount = remaining
-        range.keys.key = stop.lastKey + [0]
+        let stop = part.details.isEmpty ? nil : try part.details.decoded(RangeStop.read)
         if range.revision <= 0 { range.revision = part.revision }
-        guard stop.isCut else { return counts.note(remaining, for: range) }
-        if range.limit > 0 { range.limit -= stop.returnedCount }
-        if isFirst { reserveRoom(for: range.limit > 0 ? min(range.limit, remaining) : remaining, after: stop) }
         // Protobuf omits a count of 0, so later parts do not overwrite the first part's count.
         range.knownCount = 0
-        next = range
+        if isMeasured { kept.append(part.message) } else { measure(part, of: range, stop, roomBytes) }
+        if let stop {
+            range.keys.key = stop.lastKey + [0]
+            if range.limit > 0 { range.limit -= stop.returnedCount }
+            if stop.isCut {
+                next = range
+            } else if !isMeasured, let remainingCount {
+                counts.note(remainingCount, for: range)
+            }
+        }
+        if next == nil { (isMeasured, next) = (true, firstDropped.take()) }
+        guard !isMeasured || (next == nil ? keptBytes == bytesLeft : keptBytes < bytesLeft) else {
+            throw DecodingError.invalid(offset: 0, what: "a range whose size differs between two reads")
+        }
     }
 
-    /// Reserves memory for the expected size of the whole message.
-    ///
-    /// Growing the message step by step would touch over twice as much new memory, which costs more than the reads.
-    private mutating func reserveRoom(for keyCount: Int64, after first: RangeStop) {
-        let parts = min(keyCount / max(1, first.returnedCount) + 2, Self.reservedPartsMax)
-        result.message.reserveCapacity(Int(max(0, parts)) * result.message.count)
+    /// Takes the next piece of the message; nil if another part must be read first.
+    package mutating func takePiece() -> [UInt8]? {
+        guard isMeasured, !kept.isEmpty else { return nil }
+        bytesLeft -= kept[0].count
+        return kept.removeFirst()
+    }
+
+    private mutating func measure(_ part: EtcdResult, of range: EtcdRange, _ stop: RangeStop?, _ roomBytes: Int) {
+        let isFirst = remainingCount == nil
+        if isFirst { revision = part.revision }
+        if let stop { remainingCount = (remainingCount ?? stop.totalCount) - stop.returnedCount }
+        bytesLeft += part.message.count
+        guard firstDropped == nil else { return }
+        if part.message.count <= roomBytes || (isFirst && stop?.isCut != true) { return kept.append(part.message) }
+        firstDropped = range
+        guard isFirst, let stop else { return }
+        // Keep the count, which the second pass does not repeat.
+        kept = [[]]
+        kept[0].append(field: 4, stop.totalCount)
     }
 }
 

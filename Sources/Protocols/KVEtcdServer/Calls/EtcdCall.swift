@@ -44,6 +44,7 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
     private(set) var hasEnded = false
     private let method: EtcdMethod
     private let line: any CallLine
+    private var longResponse: LongResponse?
     private var wantsInput = true
     private var isServerStopping = false
     private var chargedBytes = 0
@@ -109,7 +110,10 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
         }
     }
 
-    func outputDrained() { lasting?.outputDrained() }
+    func outputDrained() {
+        lasting?.outputDrained()
+        longResponse?.advance(self)
+    }
 
     func serverIsStopping() {
         isServerStopping = true
@@ -170,7 +174,11 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
     // MARK: Answering
 
     /// Sends a response; that ends a unary call.
-    func send(_ reply: EtcdReply) { send(head: server.member.header(of: reply), reply.message) }
+    func send(_ reply: EtcdReply) {
+        guard let message = reply.longMessage else { return send(head: server.member.header(of: reply), reply.message) }
+        longResponse = LongResponse(message, on: line)
+        longResponse?.advance(self)
+    }
 
     /// Sends a response whose header has the revision and the term of `reply`.
     func send(_ response: some Message, at reply: EtcdReply) throws {
@@ -189,7 +197,7 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
     }
 
     private func close(_ code: Status.Code) {
-        hasEnded = true
+        (hasEnded, longResponse) = (true, nil)
         let nanoseconds = UInt64(max(0, (NIODeadline.now() - line.startedAt).nanoseconds))
         server.metrics.record(method, code, nanoseconds: nanoseconds)
         if let lasting = lasting.take() { return lasting.callEnded() }

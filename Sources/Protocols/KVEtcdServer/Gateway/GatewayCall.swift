@@ -8,10 +8,12 @@ import NIOHTTP1
 
 /// One call through the JSON gateway.
 ///
-/// A stream's response has one chunk for each message.
+/// A stream's response has one chunk for each message, and a long range has one for each part.
 ///
 /// SENDABLE: used only on the connection's event loop.
 final class GatewayCall: CallLine, @unchecked Sendable {
+    private typealias Converted = (body: ByteBuffer?, range: RangeJSON?)
+
     /// The largest response that is converted to JSON on the event loop; longer ones would stall the loop.
     ///
     /// Longer responses are converted on a serial queue, which bounds the memory for their copies.
@@ -32,6 +34,9 @@ final class GatewayCall: CallLine, @unchecked Sendable {
     /// The responses that are not converted yet.
     private var output: Deque<[UInt8]> = []
     private var outputBytes = 0
+    /// Set if the response is sent in parts, of which `output` holds one at a time.
+    private var range: RangeJSON?
+    private var hasLastPart = false
     private var isConverting = false
     private var error: EtcdError?
     private var hasEnded = false
@@ -99,6 +104,16 @@ final class GatewayCall: CallLine, @unchecked Sendable {
         return !hasEnded
     }
 
+    func send(head: [UInt8]?, part: [UInt8], bytesLeft: Int) {
+        guard !hasEnded else { return }
+        (range, hasLastPart) = (range ?? RangeJSON(), bytesLeft == 0)
+        let bytes = head.map { $0 + part } ?? part
+        _ = server.limits.unread.add(bytes.count)
+        outputBytes += bytes.count
+        output.append(bytes)
+        advance()
+    }
+
     func end(_ error: EtcdError?) {
         guard !exchange(&hasEnded, with: true) else { return }
         (self.error, handler, awaitedSince) = (error, nil, nil)
@@ -119,34 +134,42 @@ final class GatewayCall: CallLine, @unchecked Sendable {
 
     private func advance() {
         while !isConverting, let message = output.popFirst() {
+            let convert: @Sendable () -> Converted = { [method, range, hasLastPart] in
+                var range = range
+                let body = try? range?.text(of: message, isLast: hasLastPart) ?? method.json(fromResponse: message)
+                return (body, range)
+            }
             guard message.count > Self.inlineBytesMax else {
-                write(try? method.json(fromResponse: message), replacing: message.count)
+                write(convert(), replacing: message.count)
                 continue
             }
             isConverting = true
             Self.converter.async { [self, loop = connection.client.loop] in
-                let (body, size) = (try? method.json(fromResponse: message), message.count)
+                let (converted, size) = (convert(), message.count)
                 loop.execute { [self] in
                     isConverting = false
-                    write(body, replacing: size)
+                    write(converted, replacing: size)
                     advance()
                 }
             }
         }
         guard hasEnded, !isConverting, !exchange(&isClosed, with: true) else { return }
         if let error {
+            // The status has been sent, so only a broken response can tell the client.
+            guard range == nil else { return connection.channel.close(promise: nil) }
             connection.write(error.json(isInStream: !method.isUnary), error.httpStatus, isWhole: method.isUnary)
         }
         connection.endResponse()
     }
 
-    private func write(_ body: ByteBuffer?, replacing size: Int) {
+    private func write(_ converted: Converted, replacing size: Int) {
+        range = converted.range
         outputBytes -= size
         server.limits.unread.remove(size)
-        guard let body else {
+        guard let body = converted.body else {
             server.logger.error("an etcd response could not be converted to JSON, so its connection is closed")
             return connection.channel.close(promise: nil)
         }
-        if !isClosed { connection.write(body, .ok, isWhole: method.isUnary) }
+        if !isClosed { connection.write(body, .ok, isWhole: method.isUnary && range == nil) }
     }
 }

@@ -219,6 +219,29 @@ package final class CallStream {
         bytes.writeMultipleIntegers(UInt8(0), UInt32(size - Self.prefixBytes))
         if !head.isEmpty { bytes.writeBytes(head) }
         bytes.writeBytes(message)
+        write(&bytes, size: size)
+        return true
+    }
+
+    /// Sends a part of one message; the first part has a `head`, and `bytesLeft` is the size of all later parts.
+    ///
+    /// A part is never refused. The handler must bound its memory by waiting for `outputDrained` after each part.
+    package func send(head: [UInt8]?, part: [UInt8], bytesLeft: Int) {
+        guard !hasEnded else { return }
+        let size = (head.map { Self.prefixBytes + $0.count } ?? 0) + part.count
+        var bytes = ByteBufferAllocator().buffer(capacity: size)
+        if let head {
+            send(headers: .answered)
+            bytes.writeMultipleIntegers(UInt8(0), UInt32(head.count + part.count + bytesLeft))
+            bytes.writeBytes(head)
+        }
+        bytes.writeBytes(part)
+        _ = limits.unread.add(size)
+        write(&bytes, size: size)
+    }
+
+    @inline(__always)
+    private func write(_ bytes: inout ByteBuffer, size: Int) {
         if unreadBytes == 0 { outputMovedAt = .now() }
         unreadBytes += size
         while let piece = bytes.readSlice(length: min(bytes.readableBytes, Self.pieceBytes)), piece.readableBytes > 0 {
@@ -228,7 +251,6 @@ package final class CallStream {
             written.futureResult.assumeIsolated().whenComplete { [self] _ in pieceLeft(freeing: freed) }
             connection.write(.data(.init(data: .byteBuffer(piece))), to: id, promise: written)
         }
-        return true
     }
 
     private func pieceLeft(freeing count: Int) {

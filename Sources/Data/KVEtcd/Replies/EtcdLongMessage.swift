@@ -1,0 +1,20 @@
+/// A response message that its receiver fetches in pieces, as fast as the client reads.
+///
+/// Releasing this object abandons the response. Thread-safe.
+package final class EtcdLongMessage: Sendable, Equatable {
+    package enum Step: Sendable {
+        /// The message's size is not known yet, so fetch again.
+        case measuring
+        /// Some whole fields of the message, and the size of all later pieces.
+        case piece(EtcdReply, bytesLeft: Int)
+    }
+
+    package typealias Completion = @Sendable (Result<Step, EtcdFailure>) -> Void
+
+    /// Takes the next step, and calls the completion on the home scheduler; only one step may run at a time.
+    package let fetch: @Sendable (@escaping Completion) -> Void
+
+    package init(fetch: @escaping @Sendable (@escaping Completion) -> Void) { self.fetch = fetch }
+
+    package static func == (one: EtcdLongMessage, other: EtcdLongMessage) -> Bool { one === other }
+}
