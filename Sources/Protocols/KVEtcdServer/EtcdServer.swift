@@ -44,6 +44,7 @@ final class EtcdServer: DualServer {
             unread: transport.makeUnreadBudget(),
             unfinished: ByteBudget(bytesMax: transport.unfinishedBytesMax, partOf: transport.buffers),
             messageBytesMax: settings.requestBytesMax + EtcdSettings.overheadBytes,
+            hasResumableStreams: true,
             describeExcess: { EtcdError.messageTooLarge($0, bytesMax: $1).message }
         )
     }

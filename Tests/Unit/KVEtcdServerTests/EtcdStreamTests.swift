@@ -1,6 +1,9 @@
 import Foundation
 import KVEtcd
+import KVRequests
 import NIOCore
+import NIOEmbedded
+import NIOHTTP2
 import SwiftProtobuf
 import Testing
 
@@ -39,6 +42,26 @@ struct EtcdStreamTests {
         #expect(keyspace.sink == nil)
     }
 
+    @Test func `a watcher that does not read is reset with a code after which clients resume`() throws {
+        let call = try bench.call("watch")
+        try keyspace.deliver(Etcdserverpb_WatchResponse())
+        call.table.look(.now() + .seconds(61))
+        call.channel.embeddedEventLoop.run()
+        var codes: [HTTP2ErrorCode] = []
+        while let frame = try call.channel.readOutbound(as: HTTP2Frame.self) {
+            if case .rstStream(let code) = frame.payload { codes.append(code) }
+        }
+        #expect(codes == [.internalError])
+    }
+
+    @Test(arguments: [true, false]) func `a watch without memory ends as UNAVAILABLE`(isInNode: Bool) throws {
+        let bench = EtcdBench { $0.transport.unreadBytesMax = 1 }
+        let call = try bench.call("watch")
+        if isInNode { bench.keyspace.sink?.streamFailed(ServiceError(.overloaded, "")) }
+        try bench.keyspace.deliver(Etcdserverpb_WatchResponse())
+        #expect(try call.status?.hasPrefix("14 ") == true)
+    }
+
     @Test func `a long range is one message, whose pieces are fetched as the client reads`() throws {
         let call = try bench.call("kv/range", "key: 'a' range_end: 'z'")
         keyspace.answerInPieces()
@@ -62,7 +85,7 @@ struct EtcdStreamTests {
             "/etcdserverpb.Lease/LeaseKeepAlive",
             .init(repeating: [], count: 1_000)
         )
-        #expect(try flood.status == "8 etcdserver: too many requests")
+        #expect(try flood.status?.hasPrefix("14 kv: the node has no memory") == true)
         #expect(keyspace.pending.count == 256)
     }
 

@@ -12,8 +12,6 @@ import KVStorage
 /// SENDABLE: touched on the home scheduler only.
 final class KeyspaceKeeper: @unchecked Sendable {
     private static let expiriesMax = 512
-    /// Compacted versions stay this long, so that a watch that is only slightly behind still gets its events.
-    private static let collectionDelayNanoseconds: UInt64 = 250_000_000
     private static let collectionPauseNanoseconds: UInt64 = 4_000_000
     /// The range for the number of versions that one command deletes.
     ///
@@ -27,9 +25,9 @@ final class KeyspaceKeeper: @unchecked Sendable {
     private var loadedState: EtcdState?
     /// The term in which this replica leads and accepts lease renewals, and the time at which it began to accept them.
     private var serving: (term: Term, since: UInt64)?
-    /// The next garbage collection: it deletes versions below the compacted `revision`, and starts no earlier than
-    /// `due`.
-    private var collection: (revision: Int64, due: UInt64)?
+    private var hold = CollectionHold()
+    /// The revision below which old versions may be deleted.
+    private var collectable: Int64 = 0
     private var isReading = false
     private var pendingCommands = 0
 
@@ -44,9 +42,10 @@ final class KeyspaceKeeper: @unchecked Sendable {
         return (link.machine?.mark.loggedTime ?? 0) * 1_000_000
     }
 
-    func tick() {
+    func tick(_ keepers: KeyspaceKeepers) {
         guard let state else { return load() }
         startTimers()
+        hold.note(compacted: state.compacted, at: link.now)
         let aged = link.settings.etcdRetentionNanoseconds.flatMap {
             ages.note(state.revision, at: link.now, period: $0)
         }
@@ -59,8 +58,13 @@ final class KeyspaceKeeper: @unchecked Sendable {
             timers.expiries(at: now, servingSince: serving.since, countMax: Self.expiriesMax).forEach(submit)
             if let aged, aged > state.compacted { submit(.compact(revision: aged, isPhysical: false)) }
         }
+        guard state.hasGarbage else { return }
+        if replica.refusesWrites { hurry(below: state.compacted) }
+        findCollectable(upTo: state.compacted, keepers)
         collect(writtenSince: state.revision)
     }
+
+    func hurry(below revision: Int64) { hold.hurry(below: revision) }
 
     func secondsLeft(of id: Int64, renewal: Int64) -> Int64? {
         guard loadedState != nil else { return nil }
@@ -91,16 +95,23 @@ final class KeyspaceKeeper: @unchecked Sendable {
         }
     }
 
-    private func collect(writtenSince revision: Int64) {
-        guard !isReading, let state, state.hasGarbage, link.replica?.isLeader == true else { return }
-        guard let collection, state.collected.revision < collection.revision else {
-            collection = (state.compacted, link.now + Self.collectionDelayNanoseconds)
-            return
+    private func findCollectable(upTo compacted: Int64, _ keepers: KeyspaceKeepers) {
+        let members = link.router.cluster.members.keys.ordered()
+        let reachable = members.filter(link.router.cluster.isReachable)
+        for node in reachable where hold.startAsking(node) {
+            keepers.askToRelease(compacted, on: node, link) { [weak self] in self?.hold.finishAsking(node, released: $0)
+            }
         }
-        guard link.now >= collection.due else { return }
+        collectable = hold.limit(members: members, reachable: reachable)
+    }
+
+    private func collect(writtenSince revision: Int64) {
+        guard !isReading, let state, state.hasGarbage, state.collected.revision < collectable,
+            link.replica?.isLeader == true
+        else { return }
         let count = min(Self.pieceCounts.lowerBound + 2 * (state.revision - revision), Self.pieceCounts.upperBound)
-        read { view in
-            try EtcdGarbage(in: view, below: collection.revision, count: Int(count))
+        read { [collectable] view in
+            try EtcdGarbage(in: view, below: collectable, count: Int(count))
         } then: { [link] keeper, garbage in
             link.submit(.collect(garbage)) { [weak keeper] result in
                 link.after(nanoseconds: Self.collectionPauseNanoseconds) { [weak keeper] in

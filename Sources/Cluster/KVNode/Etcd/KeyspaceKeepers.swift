@@ -9,7 +9,7 @@ import KVStorage
 
 /// Maintains this node's replicas of etcd keyspaces, and answers the queries that need more than the stored rows.
 ///
-/// Those queries ask for a lease's remaining time, or wait for a new revision.
+/// Those queries ask for a lease's remaining time, wait for a new revision, or time the deletion of old versions.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class KeyspaceKeepers: @unchecked Sendable {
@@ -18,8 +18,12 @@ final class KeyspaceKeepers: @unchecked Sendable {
     /// The questions and answers of these services are varints; see docs/formats/etcd.md.
     private static let revisionService = "etcd.revision"
     private static let leaseService = "etcd.lease"
+    private static let releaseService = "etcd.release"
+    private static let hurryService = "etcd.hurry"
     private static let waitNanosecondsMax: UInt64 = 1_000_000_000
 
+    /// Returns the oldest revision of a keyspace that this node's clients are still reading.
+    var oldestNeeded: (_ keyspace: Int) -> Int64? = { _ in nil }
     private let router: Router
     private let services: ClusterServices
     private var keepers: [Int: KeyspaceKeeper] = [:]
@@ -32,6 +36,13 @@ final class KeyspaceKeepers: @unchecked Sendable {
             let left = keepers.keepers[link.number]?.secondsLeft(of: numbers[0], renewal: numbers[1])
             // A timer that has not started yet has all its time left.
             answer(.success(left ?? max(numbers[2], 1) - 1))
+        }
+        serve(Self.releaseService, count: 1) { keepers, link, numbers, answer in
+            answer(.success(min(numbers[0], keepers.oldestNeeded(link.number) ?? .max)))
+        }
+        serve(Self.hurryService, count: 1) { keepers, link, numbers, answer in
+            keepers.keepers[link.number]?.hurry(below: numbers[0])
+            answer(.success(0))
         }
     }
 
@@ -53,7 +64,7 @@ final class KeyspaceKeepers: @unchecked Sendable {
                 keepers[number]?.stop()
                 keepers[number] = part.map { KeyspaceKeeper(link, $0) }
             }
-            keepers[number]?.tick()
+            keepers[number]?.tick(self)
         }
         wakeWaiters()
     }
@@ -64,6 +75,25 @@ final class KeyspaceKeepers: @unchecked Sendable {
         _ link: KeyspaceLink,
         completion: @escaping @Sendable (Result<Int64, ServiceError>) -> Void
     ) { askLeader(Self.leaseService, link, [id, lease.renewal, lease.seconds], completion) }
+
+    // MARK: Deleting old versions
+
+    /// Asks a node below which revision, up to `compacted`, its clients need nothing; reports nil after a failure.
+    func askToRelease(
+        _ compacted: Int64,
+        on node: NodeID,
+        _ link: KeyspaceLink,
+        completion: @escaping @Sendable (Int64?) -> Void
+    ) {
+        // Nodes that support no later level lack the service.
+        if let peer = router.cluster.connected[node], peer.featureLevel <= FeatureLevel.etcd {
+            return completion(compacted)
+        }
+        ask(Self.releaseService, on: node, link, [compacted]) { completion(try? $0.get()) }
+    }
+
+    /// Tells the leader that a client waits for the deletion; the caller repeats this, so a failure is ignored.
+    func hurry(below revision: Int64, _ link: KeyspaceLink) { askLeader(Self.hurryService, link, [revision]) { _ in } }
 
     // MARK: Waiting for events
 
@@ -97,7 +127,17 @@ final class KeyspaceKeepers: @unchecked Sendable {
 
     private func askLeader(_ service: String, _ link: KeyspaceLink, _ numbers: [Int64], _ answer: @escaping Answer) {
         guard let leader = link.leader else { return answer(.failure(router.leaders.noLeaderError)) }
-        services.call(service, on: leader, Self.encode([Int64(link.number)] + numbers)) { result in
+        ask(service, on: leader, link, numbers, answer)
+    }
+
+    private func ask(
+        _ service: String,
+        on node: NodeID,
+        _ link: KeyspaceLink,
+        _ numbers: [Int64],
+        _ answer: @escaping Answer
+    ) {
+        services.call(service, on: node, Self.encode([Int64(link.number)] + numbers)) { result in
             answer(result.flatMap { Self.decode($0, count: 1) }.map { $0[0] })
         }
     }

@@ -26,6 +26,9 @@ final class KeyspaceServer: EtcdKeyspace, @unchecked Sendable {
         ranges = RangeServer(sender)
     }
 
+    /// The oldest revision that this node's clients are still reading.
+    var oldestNeeded: Int64 { min(watches.oldestNeeded ?? .max, ranges.oldestNeeded ?? .max) }
+
     func openWatchStream(_ sink: any EtcdWatchSink) -> any EtcdWatchStream { watches.open(sink) }
 
     func run(_ command: EtcdCommand, completion: @escaping Completion) {
@@ -83,6 +86,7 @@ final class KeyspaceServer: EtcdKeyspace, @unchecked Sendable {
         link.submit(.state) { [self] result in
             let reached = (try? result.get().state())?.collected ?? place
             if reached.revision >= revision, case .success = result { return completion(result) }
+            if reached == place { keepers.hurry(below: revision, link) }
             let since = reached == place ? since : link.now
             guard link.now < since + Self.collectionPatienceNanoseconds, link.router.lifecycle.retirement == nil else {
                 let text = "the keyspace is compacted, but its old versions are not deleted yet; see 'kvctl status'"

@@ -11,6 +11,7 @@ final class Keyspaces: Sendable {
 
     init(_ context: NodeContext, _ router: Router, _ services: ClusterServices) {
         (self.router, cluster, keepers) = (router, context.identity.cluster, KeyspaceKeepers(router, services))
+        keepers.oldestNeeded = { [weak self] number in self?.servers.withLock { $0[number] }?.oldestNeeded }
     }
 
     deinit { keepers.stop() }

@@ -58,6 +58,9 @@ final class WatchServer: @unchecked Sendable {
 
     var counts: (watches: Int, laggards: Int) { (hub.watchCount, hub.laggardCount) }
 
+    /// The first revision whose events are still needed, also by watches that are being created.
+    var oldestNeeded: Int64? { hub.oldestNeeded ?? (requests.isEmpty || sinks.isEmpty ? nil : committed + 1) }
+
     // MARK: Streams
 
     func open(_ sink: any EtcdWatchSink) -> any EtcdWatchStream {

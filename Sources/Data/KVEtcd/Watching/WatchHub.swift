@@ -66,6 +66,11 @@ package struct WatchHub {
     package var watchCount: Int { watches.count }
     package var laggardCount: Int { laggards.values.reduce(0) { $0 + $1.count } }
 
+    /// The first revision whose events a watch has yet to get; nil without watches.
+    package var oldestNeeded: Int64? {
+        watches.isEmpty ? nil : laggards.values.joined().reduce(revision + 1) { min($0, watches[$1]?.next ?? $0) }
+    }
+
     /// Takes the messages to send, in order.
     package mutating func takeMessages() -> [Message] {
         for stream in awaitedProgress.keys.ordered() { answerProgress(stream) }

@@ -42,8 +42,12 @@ final class EtcdMethod: Sendable {
 
     /// Converts an error to the call's status.
     ///
-    /// As in etcd, the Lock and Election services keep a refusal's text, but report its code as `unknown`.
+    /// As in etcd, the Lock and Election services keep a refusal's text, but report its code as `unknown`. An overloaded
+    /// node ends a duplex call as `unavailable`, because etcd's Go client would otherwise give up its watches.
     func status(for error: any Error) -> EtcdError {
+        if isDuplex, EtcdError(error) == .tooManyRequests {
+            return EtcdError(.unavailable, "kv: the node has no memory left for this stream; open it again")
+        }
         guard case EtcdFailure.refused(let refusal) = error, path.hasPrefix("/v3") else { return EtcdError(error) }
         return EtcdError(.unknown, refusal.message)
     }

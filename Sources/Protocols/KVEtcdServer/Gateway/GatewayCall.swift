@@ -128,7 +128,7 @@ final class GatewayCall: CallLine, @unchecked Sendable {
 
     private func refuse(_ error: EtcdError) {
         let handler = handler
-        end(error)
+        end(method.status(for: error))
         handler?.callWasCut()
     }
 

@@ -72,7 +72,7 @@ final class WatchCall: LastingCall, EtcdWatchSink, @unchecked Sendable {
 
     func leaderIsMissing() { if call.metadata.needsLeader { call.onLoop { [call] in call.finish(.noLeader) } } }
 
-    func streamFailed(_ error: ServiceError) { call.onLoop { [call] in call.finish(EtcdError(error)) } }
+    func streamFailed(_ error: ServiceError) { call.onLoop { [call] in call.attempt { throw error } } }
 
     /// Ends the stream if the user has lost the right to read any of its ranges.
     private func checkRights() throws {

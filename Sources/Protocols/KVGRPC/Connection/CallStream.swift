@@ -27,6 +27,8 @@ package final class CallLimits: Sendable {
     /// The budget for partly received messages.
     package let unfinished: ByteBudget
     package let messageBytesMax: Int
+    /// Whether clients resume a duplex call that the server drops, provided that it ends as UNAVAILABLE or INTERNAL.
+    let hasResumableStreams: Bool
     /// Builds the error text for a message that is too long.
     let describeExcess: @Sendable (_ bytes: Int, _ bytesMax: Int) -> String
 
@@ -35,12 +37,14 @@ package final class CallLimits: Sendable {
         unread: ByteBudget,
         unfinished: ByteBudget,
         messageBytesMax: Int,
+        hasResumableStreams: Bool = false,
         describeExcess: @escaping @Sendable (Int, Int) -> String = {
             "a message of \($0) bytes is over the limit of \($1); see limits.value_bytes"
         }
     ) {
         (self.settings, self.unread, self.unfinished) = (settings, unread, unfinished)
         (self.messageBytesMax, self.describeExcess) = (messageBytesMax, describeExcess)
+        self.hasResumableStreams = hasResumableStreams
     }
 
     /// How long a client may leave output unread.
@@ -106,6 +110,8 @@ package final class CallStream {
     }
 
     private var limits: CallLimits { connection.limits }
+    private var isResumable: Bool { mayBeSilent && limits.hasResumableStreams }
+    private var fullBufferCode: Status.Code { isResumable ? .unavailable : .resourceExhausted }
 
     // MARK: Input
 
@@ -126,7 +132,7 @@ package final class CallStream {
             unfinishedBytes += bytes.readableBytes
             guard limits.unfinished.add(bytes.readableBytes) else {
                 let text = "the server's buffer for incomplete messages (\(limits.unfinished.bytesMax) bytes) is full"
-                return refuse(.resourceExhausted, "\(text); try again later")
+                return refuse(fullBufferCode, "\(text); try again later")
             }
         }
         if received == nil {
@@ -211,7 +217,7 @@ package final class CallStream {
         guard limits.unread.add(size) else {
             limits.unread.remove(size)
             let text = "the server's buffer for unread responses (\(limits.unread.bytesMax) bytes) is full"
-            refuse(.resourceExhausted, text)
+            refuse(fullBufferCode, text)
             return false
         }
         send(headers: .answered)
@@ -296,7 +302,7 @@ package final class CallStream {
         let owesInput = !isInputOver && !hasEnded && (!mayBeSilent || progress.isInside)
         let isInputLate = owesInput && awaitedSince.map { $0 + settings.messageTimeout.amount <= now } == true
         let isOutputLate = (hasEnded || unreadBytes > 0) && outputMovedAt + limits.outputPatience <= now
-        if isInputLate || isOutputLate { connection.reset(id, .cancel) }
+        if isInputLate || isOutputLate { connection.reset(id, isResumable ? .internalError : .cancel) }
     }
 
     /// Releases the call's memory, because the stream is gone.

@@ -8,6 +8,7 @@ package enum EtcdScenario: String, CaseIterable, Sendable {
     case recoveryBeforeUse = "recovery-before-use"
     case laggingReplica = "lagging-replica"
     case stalledClients = "stalled-clients"
+    case stalledNode = "stalled-node"
 
     func run(seed: UInt64, _ options: SimulationOptions) throws -> SimulationTotals {
         let stage = try EtcdStage(self, seed: seed, options)
@@ -26,6 +27,7 @@ package enum EtcdScenario: String, CaseIterable, Sendable {
         case .retention: try stage.retention()
         case .laggingReplica: try stage.laggingReplica()
         case .stalledClients: try stage.stalledClients()
+        case .stalledNode: try stage.stalledNode()
         }
         var totals = SimulationTotals()
         (totals.runs, totals.etcd) = (1, stage.ledger.counts)

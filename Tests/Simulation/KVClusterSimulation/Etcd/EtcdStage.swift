@@ -287,6 +287,26 @@ struct EtcdStage {
         try catchUp(watcher, within: 2_000)
     }
 
+    /// A follower and then the leader stall with a watch that is up to date, while a client writes and compacts.
+    func stalledNode() throws {
+        for stalled in [edge, leader] {
+            let watcher = watch(from: try call(.step(.set("a"))).revision, at: stalled)
+            try catchUp(watcher, within: 2_000)
+            placed.pause(stalled)
+            try placed.run(for: .seconds(4))
+            for _ in 0..<3 { try call(.step(.set("a")), at: survivor) }
+            try call(.compact(revision: ledger.model.revision, isPhysical: false), at: survivor)
+            try placed.run(for: .seconds(4))
+            placed.resume(stalled)
+            try catchUp(watcher, within: 3_000)
+            try EtcdInvariant.exactEvents.require(ledger.counts[.compacted] == nil, "the watch lost its events")
+            try expect(.rows, "old versions are deleted", within: 6_000) {
+                ledger.faultsInRows(of: placed.cluster).isEmpty
+            }
+            watcher.disconnect()
+        }
+    }
+
     /// Clients that never read use up the memory for events, and must be disconnected so that another client is served.
     func stalledClients() throws {
         let stalled = (0..<2).map { _ in watch(from: 1) }
