@@ -44,12 +44,6 @@ struct AttemptLimiter {
         failures[key] = Failures(count: count(key, now) + 1, since: now)
     }
 
-    /// Undoes `fail` for an attempt that turned out to succeed.
-    mutating func forgive(_ key: String, now: UInt64) {
-        let rest = max(0, count(key, now) - 1)
-        failures[key]?.count = rest
-    }
-
     /// How many addresses and names are remembered.
     var entryCount: Int { failures.count }
 

@@ -18,15 +18,20 @@ package protocol PasswordHashing: Sendable {
 /// Verified passwords are cached until they change, so that HTTP requests avoid the slow hash. The cache holds only
 /// digests, keyed with a random secret of this process.
 ///
-/// Uncached passwords are hashed on a thread pool with a bounded queue, unless the address or name has failed too
-/// often. An unknown name takes as long to check as a real one. While an attacker guesses a user's password, the user
-/// can still log in from an address without failures.
+/// Uncached passwords wait in a bounded queue, and are checked one at a time. The rate limits apply again when an
+/// attempt's turn comes, so parallel guesses get no more checks than sequential ones. An unknown name takes as long to
+/// check as a real one. While an attacker guesses a user's password, the user can still log in from an address without
+/// failures.
 ///
 /// Tokens are long and random, so comparing their digests in constant time suffices. Thread-safe.
 package final class Authenticator: Sendable {
     package struct Settings: Sendable {
-        /// The maximum number of password hash computations that may be queued or running.
+        /// The maximum number of new passwords that may wait to be hashed.
         package var pendingMax = 64
+        /// The maximum number of different login attempts that may wait.
+        package var waitingMax = 8 * AccessLimits.usersMax
+        /// The part of `waitingMax` that one address may use; all users may be behind one load balancer.
+        package var waitingPerAddressMax = AccessLimits.usersMax
         /// The capacity of the cache of verified credentials.
         package var provenMax = 4_096
         /// The failures allowed for an address or a name before the rate limit applies.
@@ -54,8 +59,8 @@ package final class Authenticator: Sendable {
         ///
         /// Clients retry the same credentials automatically, and such a retry does not count as a new guess.
         var refused: Set<[UInt8]> = []
-        /// Maps the digest of each running verification to the other callers that are waiting for its result.
-        var underWay: [[UInt8]: [Completion]] = [:]
+        /// While this queue is not empty, exactly one job on the pool works on it.
+        var queue: LoginQueue<Completion>
 
         /// Whether the rate limits allow this address to try this name.
         func mayTry(_ keys: AttemptKeys, now: UInt64) -> Bool {
@@ -72,12 +77,17 @@ package final class Authenticator: Sendable {
             limiter.fail(keys.address, now: now)
         }
 
-        /// Undoes `fail` for an attempt that turned out to succeed.
-        mutating func forgive(_ keys: AttemptKeys, now: UInt64) {
-            limiter.forgive(keys.address, now: now)
-            guard let name = keys.name else { return }
-            limiter.forgive(name, now: now)
-            if limiter.isClean(keys.address, now: now) { newcomers.forgive(name, now: now) }
+        mutating func remember(_ digest: [UInt8], isRight: Bool, countMax: Int) {
+            guard isRight else {
+                if refused.count >= countMax { refused = [] }
+                refused.insert(digest)
+                return
+            }
+            guard proven.insert(digest).inserted else { return }
+            order.append(digest)
+            guard order.count > countMax else { return }
+            for old in order.prefix(countMax / 2) { proven.remove(old) }
+            order.removeFirst(countMax / 2)
         }
     }
 
@@ -128,11 +138,13 @@ package final class Authenticator: Sendable {
             burst: settings.failuresMax * factor,
             interval: settings.failureInterval / UInt64(factor)
         )
-        state = Mutex(State(limiter: AttemptLimiter(limits), newcomers: AttemptLimiter(newcomers)))
+        let queue = LoginQueue<Completion>(attemptsMax: settings.waitingMax, attemptsPerOriginMax: settings.waitingPerAddressMax)
+        state = Mutex(State(limiter: AttemptLimiter(limits), newcomers: AttemptLimiter(newcomers), queue: queue))
     }
 
     /// The error does not reveal whether the name or the password was wrong.
     static let refusal = ServiceError(.unauthenticated, "the user name or the password is wrong")
+    private static let throttled = ServiceError(.overloaded, "too many attempts to authenticate; wait a few seconds")
 
     /// The login error to return while this node has not received the user table; nil once it has.
     ///
@@ -168,32 +180,11 @@ package final class Authenticator: Sendable {
             }
             return completion(result)
         }
-        let user = control.user(name)
-        if let user, acceptsAnyPassword(name, user) { return completion(.success(Principal(name, user))) }
-        let digest = digest(name, password, user?.credentials ?? [])
-        let keys = AttemptKeys(address: AttemptLimiter.origin(of: address), name: name)
-        let isProven = state.withLock { user != nil && $0.proven.contains(digest) }
-        if isProven, let user { return completion(.success(Principal(name, user))) }
-        if state.withLock({ $0.refused.contains(digest) }) { return completion(.failure(Self.refusal)) }
-        switch reserve(keys, digest, completion) {
-        case .joined: return
-        case .refused:
-            return completion(
-                .failure(ServiceError(.overloaded, "too many attempts to authenticate; wait a few seconds"))
-            )
-        case .reserved: break
-        }
-        pool { [self] in
-            let isRight = check(password, user)
-            // The user may have changed meanwhile.
-            let after = control.user(name)
-            let isGood = isRight && after != nil && after?.credentials == user?.credentials
-            let others = settle(keys, digest, isProven: isGood)
-            let result: Result<Principal, ServiceError> =
-                if isGood, let after { .success(Principal(name, after)) } else { .failure(Self.refusal) }
-            completion(result)
-            for other in others { other(result) }
-        }
+        let attempt = LoginAttempt(origin: AttemptLimiter.origin(of: address), name: name, password: password)
+        if let result = resultWithoutCheck(attempt) { return completion(result) }
+        let (wasIdle, isQueued) = state.withLock { ($0.queue.first == nil, $0.queue.add(attempt, completion)) }
+        guard isQueued else { return completion(.failure(Self.throttled)) }
+        if wasIdle { pool { [self] in answerFirstAttempt() } }
     }
 
     /// The token's owner; nil if the token is invalid.
@@ -224,7 +215,7 @@ package final class Authenticator: Sendable {
         let keys = AttemptKeys(address: AttemptLimiter.origin(of: address), name: nil)
         return state.withLock { state in
             guard state.mayTry(keys, now: now()) else {
-                return .failure(ServiceError(.overloaded, "too many attempts to authenticate; wait a few seconds"))
+                return .failure(Self.throttled)
             }
             state.fail(keys, now: now())
             return .failure(ServiceError(.unauthenticated, "the token is invalid"))
@@ -236,7 +227,12 @@ package final class Authenticator: Sendable {
         if let fault = AccessLimits.fault(ofPassword: password) {
             return completion(.failure(ServiceError(.badRequest, fault)))
         }
-        guard case .reserved = reserve(nil) else {
+        let hasRoom = state.withLock { state in
+            guard state.pending < settings.pendingMax else { return false }
+            state.pending += 1
+            return true
+        }
+        guard hasRoom else {
             return completion(.failure(ServiceError(.overloaded, "too many passwords are being hashed; try again")))
         }
         pool { [self] in
@@ -247,49 +243,42 @@ package final class Authenticator: Sendable {
         }
     }
 
-    private enum Reservation {
-        case reserved
-        case joined
-        case refused
-    }
-
-    /// Reserves a place in the hashing queue, or joins a running verification of the same credentials.
-    ///
-    /// If a client opens many connections at the same time, they therefore count as one login attempt.
-    private func reserve(_ keys: AttemptKeys?, _ digest: [UInt8]? = nil, _ completion: Completion? = nil) -> Reservation
-    {
-        state.withLock { state in
-            if let digest, let completion, state.underWay[digest]?.append(completion) != nil { return .joined }
-            let now = now()
-            guard state.pending < settings.pendingMax, keys.map({ state.mayTry($0, now: now) }) ?? true else {
-                return .refused
-            }
-            state.pending += 1
-            // Count the attempt as failed in advance. Otherwise, concurrent attempts would all get past the rate limit.
-            if let keys { state.fail(keys, now: now) }
-            if let digest { state.underWay[digest] = [] }
-            return .reserved
+    /// The result of an attempt that is cached or throttled; nil if its password must be checked.
+    private func resultWithoutCheck(_ attempt: LoginAttempt) -> Result<Principal, ServiceError>? {
+        let (name, user) = (attempt.name, control.user(attempt.name))
+        if let user, acceptsAnyPassword(name, user) { return .success(Principal(name, user)) }
+        let digest = digest(name, attempt.password, user?.credentials ?? [])
+        return state.withLock { state -> Result<Principal, ServiceError>? in
+            if let user, state.proven.contains(digest) { return .success(Principal(name, user)) }
+            if state.refused.contains(digest) { return .failure(Self.refusal) }
+            let keys = AttemptKeys(address: attempt.origin, name: name)
+            return state.mayTry(keys, now: now()) ? nil : .failure(Self.throttled)
         }
     }
 
-    /// Records the outcome of a login attempt, and returns the callbacks of other callers waiting for the same attempt.
-    private func settle(_ keys: AttemptKeys, _ digest: [UInt8], isProven: Bool) -> [Completion] {
+    /// Runs on the pool; each attempt is a job of its own, so that the pool's other jobs need not wait for a crowd.
+    private func answerFirstAttempt() {
+        guard let attempt = state.withLock({ $0.queue.first }) else { return }
+        let known = resultWithoutCheck(attempt)
+        guard let result = known ?? checkedResult(attempt) else { return pool { [self] in answerFirstAttempt() } }
+        let (waiters, hasMore) = state.withLock { ($0.queue.removeFirst(endsTurn: known == nil), $0.queue.first != nil) }
+        for waiter in waiters { waiter(result) }
+        if hasMore { pool { [self] in answerFirstAttempt() } }
+    }
+
+    /// Checks a password and records the outcome; nil if the user's credentials changed during the check.
+    private func checkedResult(_ attempt: LoginAttempt) -> Result<Principal, ServiceError>? {
+        let (name, user) = (attempt.name, control.user(attempt.name))
+        let isRight = check(attempt.password, user)
+        let after = control.user(name)
+        guard after?.credentials == user?.credentials else { return nil }
+        let digest = digest(name, attempt.password, user?.credentials ?? [])
         state.withLock { state in
-            state.pending -= 1
-            let others = state.underWay.removeValue(forKey: digest) ?? []
-            guard isProven else {
-                if state.refused.count >= settings.provenMax { state.refused = [] }
-                state.refused.insert(digest)
-                return others
-            }
-            state.forgive(keys, now: now())
-            guard state.proven.insert(digest).inserted else { return others }
-            state.order.append(digest)
-            guard state.order.count > settings.provenMax else { return others }
-            for old in state.order.prefix(settings.provenMax / 2) { state.proven.remove(old) }
-            state.order.removeFirst(settings.provenMax / 2)
-            return others
+            state.remember(digest, isRight: isRight, countMax: settings.provenMax)
+            if !isRight { state.fail(AttemptKeys(address: attempt.origin, name: name), now: now()) }
         }
+        guard isRight, let after else { return .failure(Self.refusal) }
+        return .success(Principal(name, after))
     }
 
     /// Whether the user has the rule `nopass`.

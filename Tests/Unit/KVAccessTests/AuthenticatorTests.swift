@@ -22,16 +22,10 @@ private final class CountingHasher: PasswordHashing {
 private final class HeldJobs: Sendable {
     private let waiting = Mutex<[@Sendable () -> Void]>([])
 
-    var count: Int { waiting.withLock { $0.count } }
-
     func add(_ job: @escaping @Sendable () -> Void) { waiting.withLock { $0.append(job) } }
 
     func run() {
-        let jobs = waiting.withLock { jobs in
-            defer { jobs = [] }
-            return jobs
-        }
-        for job in jobs { job() }
+        while let job = waiting.withLock({ $0.isEmpty ? nil : $0.removeFirst() }) { job() }
     }
 }
 
@@ -196,44 +190,52 @@ private final class HeldJobs: Sendable {
         _ = try await authenticator.prove("root", password: Array("rootroot".utf8), from: "::1")
     }
 
-    @Test func `no more slow hashes than the bound wait at once`() async {
+    /// Starts all logins before any is checked, and returns the user names or error codes in the order of the answers.
+    private func logInTogether(
+        _ logins: [(name: String, password: String, address: String)],
+        _ settings: Authenticator.Settings = Authenticator.Settings()
+    ) -> [String] {
         let jobs = HeldJobs()
-        var settings = Authenticator.Settings()
-        settings.pendingMax = 3
-        settings.failuresMax = 1000
         let lagging = authenticator(jobs, settings)
-        let refused = Mutex(0)
-        for number in UInt8(0)..<10 {
-            lagging.prove("app", password: [number], from: "a") { result in
-                if case .failure(let error) = result, error.code == .overloaded { refused.withLock { $0 += 1 } }
+        let outcomes = Mutex<[String]>([])
+        for (name, password, address) in logins {
+            lagging.prove(name, password: Array(password.utf8), from: address) { result in
+                let text = if case .failure(let error) = result { error.code.rawValue } else { name }
+                outcomes.withLock { $0.append(text) }
             }
         }
-        #expect(refused.withLock { $0 } == 7)
-        #expect(jobs.count == 3)
         jobs.run()
+        return outcomes.withLock { $0 }
     }
 
-    @Test func `many connections that come at once with one password are one attempt`() async {
-        let jobs = HeldJobs()
-        let lagging = authenticator(jobs)
-        let outcomes = Mutex<[String]>([])
-        for (password, count) in [("appappapp", 50), ("wrong", 20)] {
-            for _ in 0..<count {
-                lagging.prove("app", password: Array(password.utf8), from: "a") { result in
-                    let text =
-                        switch result {
-                        case .success(let principal): principal.name
-                        case .failure(let error): error.code.rawValue
-                        }
-                    outcomes.withLock { $0.append(text) }
-                }
-            }
-        }
-        #expect(outcomes.withLock { $0 } == [])
-        #expect(jobs.count == 2)
-        jobs.run()
-        let expected = Array(repeating: "app", count: 50) + Array(repeating: "unauthenticated", count: 20)
-        #expect(outcomes.withLock { $0 } == expected)
+    @Test(arguments: [true, false]) func `right passwords wait their turn and succeed`(shareAddress: Bool) {
+        let names = (0..<200).map { "u\($0)" }
+        for name in names { change(.addUser(name, isAdministrator: false, passwordHash: "h:\(name)", grants: [])) }
+        #expect(logInTogether(names.map { ($0, $0, shareAddress ? "a" : $0) }) == names)
+    }
+
+    @Test func `parallel guesses get ten checks, and delay another address by one`() {
+        let guesses = (0..<100).map { ("app", $0 == 10 ? "appappapp" : "guess\($0)", "a") }
+        let outcomes = logInTogether(guesses + [("root", "rootroot", "b")])
+        #expect(outcomes.prefix(2) == ["unauthenticated", "root"])
+        #expect(outcomes.count { $0 == "overloaded" } == 90 && !outcomes.contains("app"))
+        #expect(hasher.count.withLock { $0 } == 11)
+    }
+
+    @Test func `the queue of logins is bounded, and one address cannot fill it`() {
+        var settings = Authenticator.Settings()
+        (settings.waitingMax, settings.waitingPerAddressMax) = (3, 2)
+        let logins = [("x", "1", "a"), ("x", "2", "a"), ("x", "3", "a"), ("root", "rootroot", "b"), ("x", "4", "c")]
+        #expect(
+            logInTogether(logins, settings) == [
+                "overloaded", "overloaded", "unauthenticated", "root", "unauthenticated",
+            ]
+        )
+    }
+
+    @Test func `many connections that come at once with one password are one attempt`() {
+        let logins = (0..<70).map { ("app", $0 < 50 ? "appappapp" : "wrong", "a") }
+        #expect(logInTogether(logins) == (0..<70).map { $0 < 50 ? "app" : "unauthenticated" })
         #expect(hasher.count.withLock { $0 } == 2)
     }
 
