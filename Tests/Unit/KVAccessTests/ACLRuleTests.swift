@@ -65,7 +65,7 @@ extension AccessState.Outcome {
         ("+nope", "Unknown command"), ("+@nope", "Unknown command"), ("+config|nope", "Unknown command"),
         ("(+nope)", "Unknown command"), ("+", "Unknown command"), ("#abc", "exactly 64 characters"),
         ("(+get", "Unmatched parenthesis"), ("+select|0", "first argument"), ("db=1", "databases"),
-        ("resetdbs", "databases"), (">kv1.secret", "like a token"),
+        ("resetdbs", "databases"), (">kv1.secret", "like a token"), ("-select|0", "first argument"), ("-@dangerus", "Unknown command"),
         ("~" + String(repeating: "a", count: 1_025), "at most 1024 bytes"),
     ])
     func `a rule that is malformed or cannot be enforced is refused`(_ rule: String, _ reason: String) {
@@ -80,6 +80,13 @@ extension AccessState.Outcome {
         let before = state
         let refusal = try state.set("a +set \(rules)").refusal
         #expect(!refusal.isEmpty && !refusal.contains("absent") && state == before)
+    }
+
+    @Test(arguments: ["-hotkeys", "-config|newer", "-debug|sleep", "-json.set", "-@search"])
+    func `a rule that forbids what kv lacks is kept and reported`(_ rule: String) throws {
+        var state = AccessState()
+        #expect(try state.set("a +@all -del \(rule) (+get \(rule))") == .applied)
+        #expect(sampleCatalog.unknownRules(of: try #require(state.users["a"])) == [rule, rule])
     }
 
     @Test func `only an unrestricted selector makes an administrator`() throws {

@@ -76,6 +76,9 @@ import Testing
         ("OBJECT ENCODING x", false), ("BLPOP w1 1", false), ("XREAD STREAMS r1 w1 0 0", false),
         ("SET w1 v IFEQ v", false), ("SET w1 v IFDNE 0", false), ("SET b1 v IFNE v", true), ("DELIFEQ w1 v", false),
         ("MSETEX 2 w1 v b1 v EX 9", true), ("MSETEX 2 w1 v r1 v", false), ("HGETDEL w1 FIELDS 1 f", false),
+        ("BITFIELD r1 GET u8 0", true), ("BITFIELD r1 OVERFLOW SAT GET u8 0", true), ("BITFIELD w1 GET u8 0", false),
+        ("BITFIELD r1 GET u8 0 SET u8 0 1", false), ("BITFIELD r1 incrby u8 0 1", false), ("SORT r1", true),
+        ("GEORADIUS r1 0 0 1 km", true), ("GETEX r1 PERSIST", false), ("HGETEX r1 PERSIST FIELDS 1 f", false),
     ])
     func `key patterns apply to each key as the command uses it`(_ line: String, _ isAllowed: Bool) throws {
         let client = try user("+@all %R~r* %W~w* ~b?")
@@ -85,6 +88,10 @@ import Testing
             let reply = try client.ask(line)
             #expect(isAllowed ? !reply.hasPrefix("-") : reply == Self.keyDenied, "\(reply)")
         }
+    }
+
+    @Test func `GETEX and HGETEX without options need only read permission`() throws {
+        #expect(try user("+@all %R~r*").ask("GETEX r1;HGETEX r1 FIELDS 1 f") == "$-1 *1 $-1")
     }
 
     @Test func `one selector must allow the command and all its keys`() throws {

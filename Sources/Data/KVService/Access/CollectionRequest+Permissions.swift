@@ -1,4 +1,13 @@
-import KVRequests
+package import KVRequests
+
+extension CollectionCommand {
+    /// Whether a write command with one key only reads that key, as BITFIELD does with nothing but GET.
+    package func onlyReadsKey(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> Bool {
+        guard self == .hgetex else { return changesNothing(count: count, argument) }
+        // Options stand before FIELDS, or after the counted fields.
+        return count > 2 && isWord(argument(1), "FIELDS") && decimal(argument(2)) == Int64(count - 3)
+    }
+}
 
 extension CollectionRequest {
     /// Whether the principal may run the command on all its keys.
@@ -17,7 +26,7 @@ extension CollectionRequest {
     }
 
     private func permissions(forKey position: Int, _ arguments: [UnsafeRawBufferPointer]) -> Permissions {
-        guard command.isWrite else { return .read }
+        guard command.isWrite, !command.onlyReadsKey(count: arguments.count, { arguments[$0] }) else { return .read }
         if command.storesInFirstKey { return position == 0 ? .write : .read }
         if command.keyLayout == .sort || command.keyLayout == .radius { return position == 0 ? .read : .write }
         if command.mergesIntoFirstKey { return position == 0 ? .all : .read }

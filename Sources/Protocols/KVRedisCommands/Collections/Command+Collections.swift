@@ -43,7 +43,7 @@ extension CommandKeys {
                 command.isWrite && command.keyLayout == .firstTwo ? [.readAndDelete, .insert] : [use]
             }
         switch command.keyLayout {
-        case .first: self = .first(use)
+        case .first: self = .first(use, onlyReads: .ofCollection(command))
         case .firstTwo: self.init(first: 1, last: 2, step: 1, uses: uses)
         case .all: self.init(first: 1, last: -1, step: 1, uses: uses)
         case .allButFirst: self.init(first: 2, last: -1, step: 1, uses: uses)

@@ -1,4 +1,5 @@
 import KVRequests
+import KVService
 
 /// Which arguments of a command are keys, and what the command does with them.
 struct CommandKeys: Sendable {
@@ -17,6 +18,19 @@ struct CommandKeys: Sendable {
         var flags: [String] { rawValue.split(separator: " ").map(String.init) }
     }
 
+    /// The form in which a write command only reads its key.
+    enum ReadOnlyForm {
+        case withoutOptions
+        case ofCollection(CollectionCommand)
+
+        fileprivate func matches(_ arguments: Arguments) -> Bool {
+            switch self {
+            case .withoutOptions: arguments.count == 2
+            case .ofCollection(let command): command.onlyReadsKey(count: arguments.count - 1) { arguments[$0 + 1] }
+            }
+        }
+    }
+
     /// The argument index of the first key, or 0 if there are no keys.
     let first: Int
     /// The argument index of the last key; −1 is the last argument.
@@ -29,6 +43,7 @@ struct CommandKeys: Sendable {
     var readingOptions: [StaticString] = []
     /// The command whose syntax locates the keys; set only if the key positions depend on the arguments.
     var movable: CollectionCommand?
+    var readOnlyForm: ReadOnlyForm?
     /// The number of leading arguments to skip before locating the keys, such as 1 for the timeout of BLMPOP.
     var movableOffset = 0
     /// If the first argument is the number of keys that follow it, the distance between two of those keys.
@@ -41,6 +56,10 @@ struct CommandKeys: Sendable {
 
     static func first(_ use: Use, readsWith options: [StaticString] = []) -> CommandKeys {
         CommandKeys(first: 1, last: 1, step: 1, uses: [use], readingOptions: options)
+    }
+
+    static func first(_ use: Use, onlyReads form: ReadOnlyForm) -> CommandKeys {
+        CommandKeys(first: 1, last: 1, step: 1, uses: [use], readOnlyForm: form)
     }
 
     static func second(_ use: Use) -> CommandKeys {
@@ -61,7 +80,7 @@ struct CommandKeys: Sendable {
 
     /// How one call uses its keys, which can depend on its options.
     func uses(in arguments: Arguments) -> [Use] {
-        guard !readingOptions.isEmpty else { return uses }
+        guard !readingOptions.isEmpty else { return readOnlyForm?.matches(arguments) == true ? [.read] : uses }
         let options = (0..<arguments.count).dropFirst(last + 2)
         let reads = options.contains { index in readingOptions.contains { arguments.matches(index, $0) } }
         return reads ? [.readAndUpdate] : uses

@@ -45,7 +45,7 @@ private let entries: [Command] = [
         "getex",
         -2,
         [.write, .fast],
-        keys: .first(.readAndUpdate),
+        keys: .first(.readAndUpdate, onlyReads: .withoutOptions),
         "Reads a value and changes its expiry."
     ) { (session, arguments) throws(RESPError) in
         try StringCommands(session: session).getAndExpire(arguments)

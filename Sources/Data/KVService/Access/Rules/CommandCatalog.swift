@@ -19,6 +19,10 @@ package struct CommandCatalog: Sendable {
     }
 
     static let unknownName = "Unknown command or category name in ACL"
+    /// The categories of Redis's and Valkey's modules, none of whose commands kv has.
+    private static let moduleCategories: Set = [
+        "@bloom", "@cms", "@cuckoo", "@json", "@search", "@tdigest", "@timeseries", "@topk", "@vectorset",
+    ]
 
     let entries: [Entry]
     private let numbers: [String: Int]
@@ -35,7 +39,15 @@ package struct CommandCatalog: Sendable {
 
     func number(of name: String) -> Int? { numbers[name] }
 
-    /// Throws if a rule names a command or category that does not exist, because such a rule would have no effect.
+    /// The user's rules that name nothing in the catalog: commands of a newer Redis, or typing errors.
+    package func unknownRules(of user: AccessUser) -> [String] {
+        (user.rules?.selectors ?? []).flatMap(\.commands).filter { !ruleNames.contains($0.name) }
+            .map { String(decoding: PermissionRule.command($0).word, as: UTF8.self) }
+    }
+
+    /// Throws if kv could not do what a rule asks for.
+    ///
+    /// A rule may forbid a command that kv lacks. The rule is stored, so it applies if a later release adds the command.
     package func check(_ rule: ACLRule) throws(ServiceError) {
         switch rule {
         case .permission(let inner): try check(inner)
@@ -48,6 +60,8 @@ package struct CommandCatalog: Sendable {
         guard case .command(let command) = rule, !ruleNames.contains(command.name) else { return }
         let parent = String(command.name.prefix { $0 != "|" })
         let namesArgument = numbers[parent] != nil && !entries.contains { $0.name.hasPrefix(parent + "|") }
+        let isUnknownCategory = command.name.hasPrefix("@") && !Self.moduleCategories.contains(command.name)
+        guard command.isAllowed || namesArgument || isUnknownCategory else { return }
         throw .badRule(
             rule.word,
             namesArgument
