@@ -21,4 +21,6 @@ package enum FeatureLevel {
     package static let etcd: UInt8 = 12
     /// A node that supports this feature level accepts forwarded writes that name their connection.
     package static let orderedWrites: UInt8 = 13
+    /// The feature level that introduces user names such as `system:etcd-client`.
+    package static let colonsInUserNames: UInt8 = 13
 }

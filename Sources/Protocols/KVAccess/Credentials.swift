@@ -26,13 +26,19 @@ package enum Credentials: Sendable, Equatable {
     }
 
     /// Decodes Basic credentials (RFC 7617), which are the base64 encoding of `name:password`.
+    ///
+    /// The first colon ends the name, so a colon within the name is written as `%3A`.
     package static func basic(_ text: some StringProtocol) -> (name: String, password: [UInt8])? {
         var urlSafe = String(text.map { $0 == "+" ? "-" : $0 == "/" ? "_" : $0 })
         while urlSafe.last == "=" { urlSafe.removeLast() }
         guard let bytes = Base64.decodeURLSafe(urlSafe), let colon = bytes.firstIndex(of: UInt8(ascii: ":")) else {
             return nil
         }
-        return (String(decoding: bytes[..<colon], as: UTF8.self), [UInt8](bytes[(colon + 1)...]))
+        return (userName(escaped: String(decoding: bytes[..<colon], as: UTF8.self)), [UInt8](bytes[(colon + 1)...]))
+    }
+
+    private static func userName(escaped name: String) -> String {
+        name.utf8.contains(UInt8(ascii: "%")) ? name.replacing("%3A", with: ":").replacing("%3a", with: ":") : name
     }
 }
 

@@ -106,7 +106,11 @@ extension HTTPServerContext {
     ///
     /// Users may change their own password, unless they have ACL rules, which never grant that right.
     func denial(of method: HTTPRequest.Method, _ path: String, to name: String, mayBackUp: Bool?) -> ServiceError? {
-        if path == "\(Endpoint.users.rawValue)/\(name)/password", authenticator?.control.user(name)?.rules == nil {
+        // Clients may escape the name's `:` and `@`. Decoding only that part of the path keeps an escaped `/` harmless.
+        let parts = path.split(separator: "/", omittingEmptySubsequences: false)
+        if let named = parts.dropLast().last, path == "\(Endpoint.users.rawValue)/\(named)/password",
+            percentDecoded(named.utf8) == Array(name.utf8), authenticator?.control.user(name)?.rules == nil
+        {
             return nil
         }
         guard BackupRight.allows(method, path[...]) else {

@@ -65,7 +65,8 @@ extension AccessState.Outcome {
         ("+nope", "Unknown command"), ("+@nope", "Unknown command"), ("+config|nope", "Unknown command"),
         ("(+nope)", "Unknown command"), ("+", "Unknown command"), ("#abc", "exactly 64 characters"),
         ("(+get", "Unmatched parenthesis"), ("+select|0", "first argument"), ("db=1", "databases"),
-        ("resetdbs", "databases"), (">kv1.secret", "like a token"), ("-select|0", "first argument"), ("-@dangerus", "Unknown command"),
+        ("resetdbs", "databases"), (">kv1.secret", "like a token"), ("-select|0", "first argument"),
+        ("-@dangerus", "Unknown command"),
         ("~" + String(repeating: "a", count: 1_025), "at most 1024 bytes"),
     ])
     func `a rule that is malformed or cannot be enforced is refused`(_ rule: String, _ reason: String) {
@@ -200,7 +201,7 @@ extension AccessState.Outcome {
     @Test(arguments: [
         ("user a\n\nuser b +nope", "line 3: Error in ACL SETUSER modifier '+nope'"),
         ("user a\nuser a", "line 2: the user 'a' appears twice"), ("requirepass x", "line 1: expected 'user NAME"),
-        ("user a:b", "line 1: a user name must"), ("# nothing", "the file has no line"),
+        ("user a%b", "line 1: a user name must"), ("# nothing", "the file has no line"),
     ])
     func `a bad file is refused with its line`(_ file: String, _ start: String) {
         #expect(message { _ = try UserEdit.parse(file: Array(file.utf8), sampleCatalog) }.hasPrefix(start))

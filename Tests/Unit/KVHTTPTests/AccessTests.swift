@@ -61,6 +61,18 @@ final class Users: AccessAdministration {
         }
     }
 
+    @Test func `a colon in a name is escaped, so that the first colon still starts the password`() async throws {
+        try await run { http async throws in
+            let path = "/admin/v1/users/app%3Aapp"
+            #expect(try await http.send(.put, path, Self.root, body: "pass:word").status == 201)
+            #expect(try await http.send(.get, "/v1/kv/app/1", Self.app).status == 404)
+            #expect(try await http.send(.get, "/status", Self.basic("app:app:pass:word")).status == 401)
+            #expect(try await http.send(.put, path + "/password", Self.app, body: "longenough").status == 403)
+            let own = Self.basic("app%3Aapp:pass:word")
+            #expect(try await http.send(.put, path + "/password", own, body: "longenough").status == 204)
+        }
+    }
+
     @Test func `every route but health asks who one is`() async throws {
         try await run { http async throws in
             for path in [

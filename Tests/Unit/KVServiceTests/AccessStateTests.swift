@@ -55,12 +55,20 @@ import Testing
         #expect(state.users["a"]?.credentialVersion != before)
     }
 
-    @Test(arguments: ["", "a b", "a:b", "ü", String(repeating: "a", count: 65)])
+    @Test(arguments: ["", "a b", "a%3Ab", "ü", String(repeating: "a", count: 65)])
     func `a name that could not be sent is refused`(name: String) {
         var state = AccessState()
         let command = AccessCommand.addUser(name, isAdministrator: false, passwordHash: "", grants: [])
         guard case .refused(let error) = state.apply(command) else { return #expect(Bool(false)) }
         #expect(error.code == .badRequest)
+    }
+
+    @Test func `a name with a colon needs a feature level, because older replicas would refuse it`() {
+        let name = "system:etcd-client"
+        let add = AccessCommand.addUser(name, isAdministrator: false, passwordHash: "", grants: [])
+        for command in [add, .setUsers([UserEdit("a", []), UserEdit(name, [])], isLoginDemanded: false)] {
+            #expect(command.requiredFeature?.level == 13 && state(command).users[name] != nil)
+        }
     }
 
     private static let commands: [AccessCommand] = [

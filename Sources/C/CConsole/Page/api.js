@@ -19,7 +19,7 @@ export class Failure extends Error {
 
 /** Exchanges a name and a password for the cookie; without a name, the secret is a token. */
 export async function logIn(name, secret) {
-  const field = name ? `Basic ${base64(bytesOf(`${name}:${secret}`))}` : `Bearer ${encodeURIComponent(secret)}`;
+  const field = name ? `Basic ${base64(bytesOf(`${name.replaceAll(":", "%3A")}:${secret}`))}` : `Bearer ${encodeURIComponent(secret)}`;
   // An older node behind the same load balancer accepts the credentials, but does not know the route.
   await send("v1/login", { method: "POST" }, field).catch(unlessStatus(404));
   authorization = await send("v1/overview", {}).then(() => null, (error) => (error.status === 401 ? field : null));

@@ -22,7 +22,8 @@ public enum Credentials: Sendable, Equatable {
     var httpAuthorization: String {
         switch self {
         case .password(let user, let password):
-            "Basic " + Data("\(user):\(password)".utf8).base64EncodedString()
+            // The first colon ends the name.
+            "Basic " + Data("\(user.replacing(":", with: "%3A")):\(password)".utf8).base64EncodedString()
         case .token(let token): "Bearer \(token)"
         }
     }

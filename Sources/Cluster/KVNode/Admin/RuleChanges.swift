@@ -59,7 +59,7 @@ package final class RuleChanges: @unchecked Sendable {
             if let refusal = users.lockOut(by: command) { return completion(.failure(refusal)) }
             // Check here that all members support the command. A leader of an older release could not decode the
             // command, so its error would not explain the problem.
-            if let feature = command.requiredFeature, feature.level == FeatureLevel.operations,
+            if let feature = command.requiredFeature, feature.level >= FeatureLevel.operations,
                 controller.state.featureLevel < feature.level
             {
                 do throws(ServiceError) { _ = try cluster.rise(to: UInt32(feature.level), for: feature.name) } catch {

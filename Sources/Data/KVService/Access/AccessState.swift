@@ -261,12 +261,24 @@ package enum AccessCommand: Sendable, Equatable {
     /// Atomically removes the named users, and ignores names that do not exist.
     case removeUsers([String])
 
-    /// The feature that nodes need to decode the command; nil if all nodes can.
+    /// The feature that nodes need to decode and accept the command; nil if all nodes do.
     package var requiredFeature: (level: UInt8, name: String)? {
-        switch self {
+        if createdNames.contains(where: { $0.contains(":") }) {
+            return (FeatureLevel.colonsInUserNames, "user names with a colon")
+        }
+        return switch self {
         case .setUsers, .removeUsers: (FeatureLevel.installations, "ACL rules")
         case .allowBackups: (FeatureLevel.operations, "the right to back up")
         default: nil
+        }
+    }
+
+    /// The users that the command creates if they do not exist.
+    private var createdNames: [String] {
+        switch self {
+        case .addUser(let name, _, _, _), .bootstrap(let name, _, _): [name]
+        case .setUsers(let edits, _): edits.map(\.name)
+        default: []
         }
     }
 

@@ -100,10 +100,10 @@ package enum AccessLimits {
     package static func fault(ofName name: String) -> String? {
         let isPlain = name.utf8.allSatisfy { byte in
             (0x30...0x39).contains(byte) || (0x41...0x5a).contains(byte) || (0x61...0x7a).contains(byte)
-                || byte == 0x2d || byte == 0x2e || byte == 0x5f || byte == 0x40
+                || byte == 0x2d || byte == 0x2e || byte == 0x5f || byte == 0x40 || byte == 0x3a
         }
         guard isPlain, (1...nameBytesMax).contains(name.utf8.count) else {
-            return "a user name must have 1 to \(nameBytesMax) characters: letters, digits, '-', '.', '_' or '@'"
+            return "a user name must have 1 to \(nameBytesMax) characters: letters, digits, '-', '.', '_', '@' or ':'"
         }
         return nil
     }
