@@ -138,7 +138,10 @@ package final class Authenticator: Sendable {
             burst: settings.failuresMax * factor,
             interval: settings.failureInterval / UInt64(factor)
         )
-        let queue = LoginQueue<Completion>(attemptsMax: settings.waitingMax, attemptsPerOriginMax: settings.waitingPerAddressMax)
+        let queue = LoginQueue<Completion>(
+            attemptsMax: settings.waitingMax,
+            attemptsPerOriginMax: settings.waitingPerAddressMax
+        )
         state = Mutex(State(limiter: AttemptLimiter(limits), newcomers: AttemptLimiter(newcomers), queue: queue))
     }
 
@@ -207,6 +210,21 @@ package final class Authenticator: Sendable {
         return state.withLock { $0.proven.contains(digest) } ? Principal(name, user) : nil
     }
 
+    /// Identifies the password in credentials that have just been verified.
+    /// - Throws: `unauthenticated` if the password has been removed since.
+    package func loginPassword(in credentials: Credentials) throws(ServiceError) -> LoginPassword {
+        guard case .password(let name, let password) = credentials, !password.starts(with: AccessToken.beginning) else {
+            return .versioned
+        }
+        guard let user = control.user(name) else { throw Self.refusal }
+        if acceptsAnyPassword(name, user) { return .unchecked }
+        let ruleDigest = Digest.sha256(password)
+        if user.rules?.passwords.contains(ruleDigest) == true { return LoginPassword(digest: ruleDigest) }
+        let digest = digest(name, password, user.credentials)
+        guard state.withLock({ $0.proven.contains(digest) }) else { throw Self.refusal }
+        return .versioned
+    }
+
     /// Verifies a token and returns its owner.
     package func prove(token text: String, from address: String) -> Result<Principal, ServiceError> {
         // Valid tokens bypass the rate limit, because 256 bits cannot be guessed and clients may share an address.
@@ -261,7 +279,9 @@ package final class Authenticator: Sendable {
         guard let attempt = state.withLock({ $0.queue.first }) else { return }
         let known = resultWithoutCheck(attempt)
         guard let result = known ?? checkedResult(attempt) else { return pool { [self] in answerFirstAttempt() } }
-        let (waiters, hasMore) = state.withLock { ($0.queue.removeFirst(endsTurn: known == nil), $0.queue.first != nil) }
+        let (waiters, hasMore) = state.withLock {
+            ($0.queue.removeFirst(endsTurn: known == nil), $0.queue.first != nil)
+        }
         for waiter in waiters { waiter(result) }
         if hasMore { pool { [self] in answerFirstAttempt() } }
     }

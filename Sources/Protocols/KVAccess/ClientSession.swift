@@ -20,6 +20,7 @@ package final class ClientSession: KeyValueService {
         var isRevoked = false
         /// The generation of the user table from which `principal` and `standing` were derived.
         var generation: UInt64 = 0
+        var password = LoginPassword.versioned
         var standing = Standing.locked
         /// Whether this login was ever limited by grants instead of ACL selectors.
         ///
@@ -61,6 +62,11 @@ package final class ClientSession: KeyValueService {
         state.withLock { $0 = State(principal: principal, generation: 0) }
     }
 
+    /// Sets the user of a cookie or an etcd token; the login also ends if the user loses `password`.
+    package func begin(as principal: Principal, with password: LoginPassword) {
+        state.withLock { $0 = State(principal: principal, generation: 0, password: password) }
+    }
+
     /// The client's level of access.
     package enum Standing: Sendable {
         case free
@@ -90,7 +96,9 @@ package final class ClientSession: KeyValueService {
         state.generation = generation
         if case .limited(let before) = state.standing, before.permit == nil { state.hadGrants = true }
         if let known = state.principal {
-            state.principal = control.renewed(known)
+            let hasPassword =
+                state.password == .versioned || control.loginPasswords(of: known.name).contains(state.password)
+            state.principal = hasPassword ? control.renewed(known) : nil
             state.isRevoked = state.principal == nil && control.isChecking && known.name != AccessUser.defaultName
         }
         if state.isRevoked {

@@ -51,9 +51,9 @@ extension HTTPServerContext {
             if let credentials = request.headers[.authorization] {
                 proven = try await principal(credentials, authenticator, request, context)
                 session.begin(as: proven)
-            } else if let user = try await loggedInUser(request, authenticator.control) {
+            } else if let (user, password) = try await loggedInUser(request, authenticator.control) {
                 proven = user
-                session.begin(as: user)
+                session.begin(as: user, with: password)
             }
             if session.isLocked {
                 guard Self.openPaths.contains(path) else {

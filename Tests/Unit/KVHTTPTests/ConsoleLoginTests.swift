@@ -113,6 +113,7 @@ struct ConsoleLoginTests {
 
     /// Logs in as `app`, and passes the console's headers and a function that changes the users.
     private func loggedIn(
+        after preparation: AccessCommand? = nil,
         _ body: @escaping @Sendable (HTTPHarness, HTTPFields, @Sendable (AccessCommand) -> Void) async throws -> Void
     ) async throws {
         let control = AccessControl(isDemanded: true)
@@ -123,6 +124,7 @@ struct ConsoleLoginTests {
         }
         change(.bootstrap("root", hash: "rootroot", isRecovery: false))
         change(.addUser("app", isAdministrator: false, passwordHash: "password", grants: []))
+        if let preparation { change(preparation) }
         let authenticator = Authenticator(control, hasher: PlainHasher(), key: [1], now: { 0 }, pool: { $0() })
         try await HTTPHarness.run(authenticator: authenticator) { http async throws in
             let basic = "Basic " + Base64.encode(Array("app:password".utf8))
@@ -153,6 +155,26 @@ struct ConsoleLoginTests {
             change(command)
             change(.addUser("app", isAdministrator: false, passwordHash: "password", grants: []))
             #expect(try await http.send(.get, "/v1/browse", headers).status == 401)
+        }
+    }
+
+    @Test(arguments: [
+        (">password", "resetpass >other", false), (">password >other", "<password", false), ("nopass", ">other", false),
+        (">password >other", "<other >third", true), (">password", "reset on >password", true),
+    ])
+    func `a cookie lasts as long as ACL rules keep its password`(
+        _ first: String,
+        _ second: String,
+        _ lasts: Bool
+    ) async throws {
+        let commands = try ["resetpass \(first)", second].map { rules in
+            let edit = try UserEdit.parse("app", text: Array(rules.utf8), CommandCatalog())
+            return AccessCommand.setUsers([edit], isLoginDemanded: true)
+        }
+        try await loggedIn(after: commands[0]) { http, headers, change async throws in
+            #expect(try await http.send(.get, "/status", headers).status == 200)
+            change(commands[1])
+            #expect(try await http.send(.get, "/status", headers).status == (lasts ? 200 : 401))
         }
     }
 

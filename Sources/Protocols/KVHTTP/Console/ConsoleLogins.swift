@@ -1,4 +1,5 @@
 import FoundationEssentials
+import KVAccess
 import KVBase
 import KVDigest
 import KVRequests
@@ -24,6 +25,10 @@ final class ConsoleLogins: Sendable {
     private static let lookupMilliseconds: UInt64 = 1_000
     /// How long a request waits for an exchange; without this limit, a frozen node would delay it for much longer.
     private static let patience = Duration.milliseconds(500)
+    /// Ends the secret of a login that depends on a password from ACL rules.
+    ///
+    /// Such a login has a second row in the table, whose key covers the password. Older nodes pass that row on.
+    private static let passwordMark = ".p"
 
     private let cluster: (any ClusterService)?
     private let now: @Sendable () -> UInt64
@@ -40,14 +45,19 @@ final class ConsoleLogins: Sendable {
     }
 
     /// Starts a login, and returns the secret for its cookie.
-    func begin(as user: Principal) async -> String {
-        let (secret, now) = (Base64.encodeURLSafe((0..<32).map { _ in UInt8.random(in: 0...255) }), now())
-        let login = LoginTable.Login(
+    func begin(as user: Principal, with password: LoginPassword = .versioned) async -> String {
+        let random = Base64.encodeURLSafe((0..<32).map { _ in UInt8.random(in: 0...255) })
+        let (secret, now) = (password == .versioned ? random : random + Self.passwordMark, now())
+        var login = LoginTable.Login(
             user: user.name,
             credentialVersion: user.credentialVersion,
             expiresAt: now + Self.lifeMilliseconds
         )
-        state.withLock { $0.table.merge(LoginTable([Self.digest(secret): login]), now: now) }
+        var rows = [Self.digest(secret): login]
+        // No user has this name, so the second row logs nobody in, and does not count toward the user's limit.
+        login.user += " password"
+        if password != .versioned { rows[Self.digest(secret, password)] = login }
+        state.withLock { $0.table.merge(LoginTable(rows), now: now) }
         await comparison(notOlderThan: 0).task.value
         return secret
     }
@@ -69,6 +79,13 @@ final class ConsoleLogins: Sendable {
         if !isKnown || pause > 2 * Self.refreshMilliseconds { await task.value }
         let login = state.withLock { $0.table.login(digest, now: now()) }
         return login.map { Principal($0.user, credentialVersion: $0.credentialVersion) }
+    }
+
+    /// The password that was exchanged for a valid secret; nil if it is not among the user's `current` ones.
+    func password(of secret: String, among current: [LoginPassword]) -> LoginPassword? {
+        guard secret.hasSuffix(Self.passwordMark) else { return .versioned }
+        let table = state.withLock { $0.table }
+        return current.first { table.logins[Self.digest(secret, $0)] != nil }
     }
 
     /// Returns a recent exchange of login tables, or starts a new one.
@@ -107,7 +124,9 @@ final class ConsoleLogins: Sendable {
         state.withLock { if $0.table != table { $0.table.merge(table, now: now()) } }
     }
 
-    private static func digest(_ secret: String) -> [UInt8] { Digest.sha256(Array(secret.utf8)) }
+    private static func digest(_ secret: String, _ password: LoginPassword? = nil) -> [UInt8] {
+        Digest.sha256(Array(secret.utf8) + (password?.secretBytes ?? []))
+    }
 }
 
 /// The time in milliseconds since 1970.

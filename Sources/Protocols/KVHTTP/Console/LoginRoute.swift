@@ -12,16 +12,23 @@ import KVService
 extension HTTPServerContext {
     func logIn(_ request: Request, _ target: Target) async throws(HTTPFailure) -> Response {
         let logins = try loginsIfServed(target)
-        guard let user = (service as? ClientSession)?.principal else {
+        guard let authenticator, let user = (service as? ClientSession)?.principal else {
             throw HTTPFailure(
                 ServiceError(.accessConflict, "this cluster needs no login, because authentication is off")
             )
         }
         // A cookie must not be exchanged for a new cookie, or a login would never expire.
-        guard request.headers[.authorization] != nil else {
+        guard let field = request.headers[.authorization] else {
             throw HTTPFailure(ServiceError(.unauthenticated, "a new login needs Basic or Bearer credentials"))
         }
-        return settingCookie(await logins.begin(as: user), seconds: ConsoleLogins.lifeMilliseconds / 1_000, request)
+        let password: LoginPassword
+        do throws(ServiceError) {
+            password = try authenticator.loginPassword(in: Credentials(authorization: field))
+        } catch {
+            throw HTTPFailure(error)
+        }
+        let secret = await logins.begin(as: user, with: password)
+        return settingCookie(secret, seconds: ConsoleLogins.lifeMilliseconds / 1_000, request)
     }
 
     func logOut(_ request: Request, _ target: Target) async throws(HTTPFailure) -> Response {
@@ -33,12 +40,16 @@ extension HTTPServerContext {
     /// The user of the request's cookie, with that user's current permissions; nil if the request has no valid cookie.
     ///
     /// - Throws: 503 if this node has just started and cannot check the cookie yet.
-    func loggedInUser(_ request: Request, _ control: AccessControl) async throws(HTTPFailure) -> Principal? {
+    func loggedInUser(
+        _ request: Request,
+        _ control: AccessControl
+    ) async throws(HTTPFailure) -> (Principal, LoginPassword)? {
         guard let secret = loginSecret(in: request), let logins else { return nil }
         guard control.hasUsers else {
             throw HTTPFailure(ServiceError(.unavailable, "this node does not know any users yet; try again"))
         }
-        return await logins.user(of: secret).flatMap(control.renewed)
+        guard let user = await logins.user(of: secret).flatMap(control.renewed) else { return nil }
+        return logins.password(of: secret, among: control.loginPasswords(of: user.name)).map { (user, $0) }
     }
 
     private func loginsIfServed(_ target: Target) throws(HTTPFailure) -> ConsoleLogins {
