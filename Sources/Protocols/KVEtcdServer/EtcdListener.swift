@@ -47,6 +47,7 @@ package final class EtcdListener: Sendable {
     package func run(host: String, port: Int, onListening: (SocketAddress) -> Void = { _ in }) async throws {
         let server = await makeServer()
         let measuring = loop.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { _ in
+            server.tokens.lifetimes.tick()
             server.keyspace.status { if case .success(let status) = $0 { server.metrics.update(status) } }
         }
         defer { measuring.cancel() }

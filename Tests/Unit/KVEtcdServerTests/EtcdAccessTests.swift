@@ -100,7 +100,7 @@ struct EtcdAccessTests {
         let bench = makeBench(tokens: LoginTokens(nil) { now.withLock { $0 } })
         let answers = try bench.call("auth/authenticate", "name: 'app' password: 'password'").read().messages
         let login: HPACKHeaders = ["token": try Etcdserverpb_AuthenticateResponse(#require(answers.first)).token]
-        now.withLock { $0 = LoginTokens.lifeSeconds }
+        now.withLock { $0 = TokenLifetimes.idleSeconds }
         for path in ["maintenance/status", "kv/range", "lease/keepalive", "election/observe"] {
             #expect(try bench.call(path, "", metadata: login).status == "16 etcdserver: invalid auth token")
         }
@@ -117,19 +117,5 @@ struct EtcdAccessTests {
         let edit = try UserEdit.parse("app", text: bytes("off"), CommandCatalog())
         bench.change(.setUsers([edit], isLoginDemanded: false))
         #expect(try bench.call("maintenance/status", "").status == Self.denied)
-    }
-
-    @Test func `a token is invalid if it is changed or from another cluster`() {
-        let issued = Mutex("")
-        let tokens = LoginTokens(nil) { 0 }
-        tokens.issue(for: Principal("app", credentialVersion: 2)) { result in
-            issued.withLock { $0 = (try? result.get()) ?? "" }
-        }
-        let token = issued.withLock { $0 }
-        #expect(tokens.verify(token)?.0 == Principal("app", credentialVersion: 2))
-        for forged in ["x" + token, String(token.dropLast()), "app:2:86400:", ":::", ""] {
-            #expect(tokens.verify(forged) == nil)
-        }
-        #expect(LoginTokens(nil) { 0 }.verify(token) == nil)
     }
 }

@@ -14,7 +14,7 @@ final class EtcdClient {
     /// The caller for calls without a token: the user that the client's certificate names, or else the anonymous user.
     let withoutToken: Caller
     /// The last verified token, cached so that later calls need not check its signature again.
-    private var lastLogin: (token: String, endSeconds: UInt64, caller: Caller)?
+    private var lastLogin: (token: String, lifetime: TokenLifetimes.Token, caller: Caller)?
     private var hasLoggedDenial = false
 
     init(_ channel: any Channel, _ server: EtcdServer) {
@@ -30,18 +30,17 @@ final class EtcdClient {
         guard control.isChecking, !token.isEmpty else { return withoutToken }
         // A proxy may send the calls of several users through one connection.
         if let lastLogin, isEqualInConstantTime(Array(lastLogin.token.utf8), Array(token.utf8)),
-            server.tokens.now() < lastLogin.endSeconds, lastLogin.caller.session.principal != nil
+            lastLogin.caller.session.principal != nil, server.tokens.lifetimes.use(lastLogin.lifetime)
         {
             return lastLogin.caller
         }
         let text = String(token.trimmingPrefix("Bearer "))
-        let login = server.tokens.verify(text) ?? server.authenticator.proven("Bearer \(text)").map { ($0, .max) }
-        guard let (principal, endSeconds) = login, control.renewed(principal) != nil else {
-            throw EtcdError.invalidToken
-        }
-        guard server.tokens.now() < endSeconds else { return Caller(.expiredToken, server) }
-        let caller = Caller(.token(principal), server)
-        lastLogin = (token, endSeconds, caller)
+        let login = server.tokens.verify(text, passwords: control.loginPasswords)
+            ?? server.authenticator.proven("Bearer \(text)").map { LoginTokens.Login(user: $0) }
+        guard let login, control.renewed(login.user) != nil else { throw EtcdError.invalidToken }
+        guard server.tokens.lifetimes.use(login.lifetime) else { return Caller(.expiredToken, server) }
+        let caller = Caller(.token(login), server)
+        lastLogin = (token, login.lifetime, caller)
         return caller
     }
 
@@ -63,7 +62,7 @@ final class Caller {
     enum Proof {
         case nothing
         case certificate(String)
-        case token(Principal)
+        case token(LoginTokens.Login)
         case expiredToken
     }
 
@@ -76,7 +75,12 @@ final class Caller {
     init(_ proof: Proof, _ server: EtcdServer) {
         (self.proof, control) = (proof, server.authenticator.control)
         (session, scope) = (ClientSession(server.service, control), Array("etcd:\(server.settings.keyspace):".utf8))
-        if case .token(let principal) = proof { session.begin(as: principal) }
+        if case .token(let login) = proof { session.begin(as: login.user, with: login.password) }
+    }
+
+    /// Keeps the caller's token from expiring; nil if the caller has none.
+    func holdToken(in lifetimes: TokenLifetimes) -> TokenLifetimes.Hold? {
+        if case .token(let login) = proof { TokenLifetimes.Hold(login.lifetime, lifetimes) } else { nil }
     }
 
     var hasExpiredToken: Bool { if case .expiredToken = proof { true } else { false } }

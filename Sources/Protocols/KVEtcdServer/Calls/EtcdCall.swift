@@ -45,6 +45,8 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
     private let method: EtcdMethod
     private let line: any CallLine
     private var longResponse: LongResponse?
+    /// An open stream counts as a use of its token.
+    private var tokenHold: TokenLifetimes.Hold?
     private var wantsInput = true
     private var isServerStopping = false
     private var chargedBytes = 0
@@ -67,6 +69,7 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
         attempt {
             if method.needsLogin {
                 if let token = metadata.token { caller = try client.caller(with: token) }
+                if !method.isUnary { tokenHold = caller.holdToken(in: server.tokens.lifetimes) }
                 // With an expired token, a duplex stream stays open and refuses each request instead. The Java client
                 // jetcd logs in again only if the creation of a watch is refused.
                 if !(caller.hasExpiredToken && method.isDuplex) { _ = try caller.restriction() }
@@ -197,7 +200,7 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
     }
 
     private func close(_ code: Status.Code) {
-        (hasEnded, longResponse) = (true, nil)
+        (hasEnded, longResponse, tokenHold) = (true, nil, nil)
         let nanoseconds = UInt64(max(0, (NIODeadline.now() - line.startedAt).nanoseconds))
         server.metrics.record(method, code, nanoseconds: nanoseconds)
         if let lasting = lasting.take() { return lasting.callEnded() }

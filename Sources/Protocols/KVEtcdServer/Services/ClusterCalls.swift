@@ -86,8 +86,10 @@ enum ClusterCalls {
                     let name = server.authenticator.knownName(request.name)
                     server.logger.notice("authentication failed", metadata: .keys([.address: host, .user: name]))
                 }
+                let credentials = Credentials.password(name: request.name, Array(request.password.utf8))
                 server.tokens.issue(
                     for: try result.get(),
+                    with: try server.authenticator.loginPassword(in: credentials),
                     completion: call.resuming { result in
                         let token = try result.get()
                         answer(call) { _ in Etcdserverpb_AuthenticateResponse.with { $0.token = token } }
