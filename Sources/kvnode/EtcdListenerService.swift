@@ -4,6 +4,7 @@ import KVEtcdServer
 import KVGRPC
 import KVNode
 import KVRequests
+import KVService
 import KVTLS
 import KVTelemetry
 import Logging
@@ -27,7 +28,7 @@ struct EtcdListenerService: Service {
     ) {
         guard let address = configuration.etcd.address.listen else { return nil }
         var settings = EtcdSettings(transport: configuration.grpcSettings(security, buffers))
-        settings.keyspace = configuration.etcd.keyspace
+        settings.access = configuration.keyspaceAccess
         settings.requestBytesMax = configuration.etcd.requestBytes
         settings.responseBytesMax = min(configuration.etcd.responseBytes, configuration.memoryPlan.replyBytes)
         settings.operationsMax = configuration.etcd.transactionOperations
@@ -39,7 +40,7 @@ struct EtcdListenerService: Service {
         }
         (self.address, stopDeadline) = (address, settings.transport.stopDeadline)
         listener = EtcdListener(
-            keyspace: node.etcdKeyspace(settings.keyspace),
+            keyspace: node.etcdKeyspace(settings.access.keyspace),
             service: node,
             authenticator: security.authenticator,
             settings: settings,
@@ -59,11 +60,16 @@ struct EtcdListenerService: Service {
 }
 
 extension NodeConfiguration {
+    var keyspaceAccess: KeyspaceAccess {
+        var access = KeyspaceAccess(keyspace: etcd.keyspace)
+        (access.needsCertificate, access.needsExplicitGrant) = (etcd.clientAuthority != nil, etcd.needsExplicitGrants)
+        return access
+    }
+
     /// Copies the etcd settings; nodes without an etcd listener need them too, because any node may lead a keyspace.
     func applyEtcd(to settings: inout NodeSettings) {
-        settings.addresses[EtcdSettings.addressName(ofKeyspace: etcd.keyspace)] = etcd.address.listener.map {
-            "\(tls.isOnEtcd ? "https" : "http")://\($0.advertised)"
-        }
+        let url = etcd.address.listener.map { "\(tls.isOnEtcd ? "https" : "http")://\($0.advertised)" }
+        for name in keyspaceAccess.addressNames { settings.addresses[name] = url }
         settings.etcdLimits.operationsMax = etcd.transactionOperations
         settings.etcdLimits.fragmentBytes = etcd.requestBytes + EtcdSettings.overheadBytes
         settings.etcdLimits.responseBytesMax = etcd.responseBytes

@@ -166,6 +166,7 @@ extension NodeConfiguration {
         settings.connectionsMax = limits.connections
         settings.queryRoutes = httpLimits.queryRoutes
         settings.crossOrigins = (httpLimits.corsOrigins ?? "").split(separator: " ").map(String.init)
+        settings.keyspaceAccess = keyspaceAccess
         settings.servesConsole = httpLimits.servesConsole
         settings.hostNames =
             [http.advertised.host] + (httpLimits.hostNames ?? "").split(separator: " ").map(String.init)

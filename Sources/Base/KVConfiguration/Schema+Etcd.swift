@@ -6,6 +6,7 @@ extension NodeConfiguration {
         package var keyspace = 0
         /// The value of `etcd.client_ca`.
         package var clientAuthority: String?
+        package var needsExplicitGrants = false
         /// How long old versions stay readable before automatic compaction; zero if only clients compact.
         package var retention = Duration.zero
         package var requestBytes = 0
@@ -43,6 +44,13 @@ extension Schema {
             bytesMax: 4096,
             "The PEM file with the CA certificates that verify clients. Every client then needs a certificate, whose "
                 + "common name selects a user. Do not use the CA of tls.ca."
+        ),
+        .flag(
+            "etcd.explicit_grants",
+            \.etcd.needsExplicitGrants,
+            "false",
+            "Admits only administrators, and users whose grant or key pattern starts with etcd:. Otherwise, a right to "
+                + "all keys, such as ~*, also covers the keyspaces. Use the same value on all nodes."
         ),
         .duration(
             "etcd.retention",

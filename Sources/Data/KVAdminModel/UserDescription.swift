@@ -34,6 +34,10 @@ public struct UserDescription: Codable, Sendable, Equatable {
     public let rules: String?
     /// True if the user was given the right to back up; else nil.
     public let backup: Bool?
+    /// The served etcd keyspaces in which the user may read or write keys; nil if there are none.
+    public let etcdKeyspaces: [Int]?
+    /// The user's rules that forbid a command which kv lacks; nil if there are none.
+    public let unknownRules: [String]?
 
     package init(
         name: String,
@@ -42,8 +46,12 @@ public struct UserDescription: Codable, Sendable, Equatable {
         grants: [Grant],
         tokens: [String],
         rules: String? = nil,
-        backup: Bool = false
+        backup: Bool = false,
+        etcdKeyspaces: [Int] = [],
+        unknownRules: [String] = []
     ) {
+        self.etcdKeyspaces = etcdKeyspaces.isEmpty ? nil : etcdKeyspaces
+        self.unknownRules = unknownRules.isEmpty ? nil : unknownRules
         self.backup = backup ? true : nil
         self.rules = rules
         self.name = name

@@ -28,7 +28,7 @@ package final class EtcdListener: Sendable {
         transport = DualListener("etcd", settings.transport, metrics, on: loops, logger)
         (self.settings, loop) = (settings, loops[0])
         makeServer = {
-            let member = MemberIdentity(await service.status(), keyspace: settings.keyspace)
+            let member = MemberIdentity(await service.status(), keyspace: settings.access.keyspace)
             return EtcdServer(
                 keyspace,
                 service,

@@ -1,5 +1,6 @@
 import KVEtcd
 package import KVGRPC
+package import KVService
 package import NIOCore
 
 /// The limits of an etcd listener.
@@ -13,7 +14,7 @@ package struct EtcdSettings: Sendable {
 
     /// The timeouts, budgets and TLS, which also apply to the JSON gateway.
     package var transport: GRPCSettings
-    package var keyspace = 0
+    package var access = KeyspaceAccess()
     /// The maximum size of a request that writes.
     package var requestBytesMax = 1_536 << 10
     /// The memory for converting a response to JSON, unless it is sent in parts.
@@ -32,7 +33,4 @@ package struct EtcdSettings: Sendable {
         // The limit is high because Kubernetes sends all calls for a resource through one connection.
         self.transport.streamsMax = 10_000
     }
-
-    /// The name under which a node announces its listener's URL to the cluster.
-    package static func addressName(ofKeyspace number: Int) -> String { "etcd.\(number)" }
 }

@@ -1,5 +1,6 @@
 import KVListening
 package import KVRequests
+package import KVService
 package import NIOCore
 
 /// The limits, timeouts and options of an HTTP listener.
@@ -38,6 +39,8 @@ package struct HTTPSettings: Sendable {
     package var hostNames: [String] = []
     /// Whether the console and `POST /v1/commands` are served.
     package var servesConsole = true
+    /// This node's conditions for etcd clients, which the console applies to every keyspace.
+    package var keyspaceAccess = KeyspaceAccess()
     /// Enables `GET /put`, `/get` and `/delete`, for load tools that can send only GET.
     package var queryRoutes = false
     /// The URL scheme for redirects to other nodes: `http` or `https`.

@@ -41,7 +41,7 @@ extension EndToEnd {
                     ["user", "import", "-"],
                     input: file.replacing("default on", with: "two on")
                 )
-                #expect(imported.text == "imported 2 users: one two\n", "\(imported.everything)")
+                #expect(imported.text == "imported 2 users: one two\ntwo  administrator\n", "\(imported.everything)")
                 #expect(try admin(3, "ACL DELUSER one two three") == "2")
                 #expect(try cluster.kvctl(["user", "set", "app", "on -set"]).code == 0)
 

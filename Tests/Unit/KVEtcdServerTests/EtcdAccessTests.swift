@@ -32,6 +32,21 @@ struct EtcdAccessTests {
         #expect(bench.keyspace.commands.count == (isAllowed ? 1 : 0))
     }
 
+    @Test(arguments: [true, false]) func `a grant for all keys counts unless grants must be explicit`(
+        isExplicit: Bool
+    ) throws {
+        let bench = EtcdBench(needsLogin: true) {
+            $0.certifiedName = { _ in "app" }
+            $0.access.needsExplicitGrant = isExplicit
+        }
+        let grants = [AccessGrant(.all, prefix: []), AccessGrant(.read, prefix: bytes("etcd:0:a"))]
+        bench.change(.addUser("app", isAdministrator: false, passwordHash: "", grants: grants))
+        #expect(try bench.call("kv/range", "key: 'a'").status == nil)
+        for (path, request) in [("kv/range", "key: 'b'"), ("kv/put", "key: 'a'"), ("lease/revoke", "ID: 4")] {
+            #expect(try bench.call(path, request).status == (isExplicit ? Self.denied : nil))
+        }
+    }
+
     @Test func `the prefix of a range is a prefix of all its keys`() {
         let letters: [[UInt8]] = [[0], [1], [254], [255]]
         let keys = letters + letters.flatMap { first in letters.map { first + $0 } }

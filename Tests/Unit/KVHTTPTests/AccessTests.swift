@@ -48,7 +48,10 @@ final class Users: AccessAdministration {
     private static let root = basic("root:rootroot")
     private static let app = basic("app:app:pass?>~")
 
-    private func run(_ body: @escaping @Sendable (HTTPHarness) async throws -> Void) async throws {
+    private func run(
+        _ settings: HTTPSettings = HTTPSettings(),
+        _ body: @escaping @Sendable (HTTPHarness) async throws -> Void
+    ) async throws {
         let control = AccessControl()
         let users = Users(control)
         try await users.change(.bootstrap("root", hash: "rootroot", isRecovery: false))
@@ -56,7 +59,7 @@ final class Users: AccessAdministration {
         try await users.change(.addUser("app", isAdministrator: false, passwordHash: "app:pass?>~", grants: grants))
         try await users.change(.enable(true))
         let authenticator = Authenticator(control, hasher: PlainHasher(), key: [1], now: { 0 }, pool: { $0() })
-        try await HTTPHarness.run(authenticator: authenticator, users: users) { http async throws in
+        try await HTTPHarness.run(settings: settings, authenticator: authenticator, users: users) { http async throws in
             try await body(http)
         }
     }
@@ -70,6 +73,29 @@ final class Users: AccessAdministration {
             #expect(try await http.send(.put, path + "/password", Self.app, body: "longenough").status == 403)
             let own = Self.basic("app%3Aapp:pass:word")
             #expect(try await http.send(.put, path + "/password", own, body: "longenough").status == 204)
+        }
+    }
+
+    @Test func `the console shows nobody a keyspace that needs a client certificate`() async throws {
+        var settings = HTTPSettings()
+        settings.keyspaceAccess.needsCertificate = true
+        try await run(settings) { http async throws in
+            for path in ["/v1/browse?keyspace=0", "/v1/browse/value?keyspace=0&key=a"] {
+                let answer = try await http.send(.get, path, Self.root)
+                #expect(answer.status == 403 && answer.body.contains("etcd.client_ca"))
+            }
+        }
+    }
+
+    @Test func `the console obeys explicit grants`() async throws {
+        var settings = HTTPSettings()
+        settings.keyspaceAccess.needsExplicitGrant = true
+        try await run(settings) { http async throws in
+            for prefix in ["", "etcd:0:"] {
+                _ = try await http.send(.put, "/admin/v1/users/app/grants?permissions=r&prefix=" + prefix, Self.root)
+                let answer = try await http.send(.get, "/v1/browse/value?keyspace=0&key=a", Self.app)
+                #expect(answer.status == (prefix.isEmpty ? 403 : 404))
+            }
         }
     }
 

@@ -65,11 +65,17 @@ extension KVClient {
     ///
     /// Other users stay as they are.
     public func importUsers(_ file: [UInt8]) async throws(ClientError) -> [String] {
-        struct Body: Decodable, Sendable {
-            let users: [String]
-        }
-        let body: Body = try await administer("POST", "users", file)
-        return body.users
+        try await importAndDescribeUsers(file).users
+    }
+
+    package struct ImportedUsers: Codable, Sendable {
+        package let users: [String]
+        /// Nil if an older node answered.
+        package let details: [UserDescription]?
+    }
+
+    package func importAndDescribeUsers(_ file: [UInt8]) async throws(ClientError) -> ImportedUsers {
+        try await administer("POST", "users", file)
     }
 
     /// Creates a token, whose secret cannot be retrieved again.

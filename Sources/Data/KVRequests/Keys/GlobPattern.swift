@@ -87,6 +87,13 @@ package struct GlobPattern: Sendable {
         return true
     }
 
+    /// Whether the pattern matches a longer text that begins with `start`.
+    package func matchesSome(under start: [UInt8]) -> Bool {
+        guard !stars.isEmpty || elements.count > start.count else { return false }
+        let count = min(start.count, stars.first.map { Int($0) } ?? elements.count)
+        return agreement(of: 0..<count, start, at: 0) == count
+    }
+
     private func accepts(_ byte: UInt8, at index: Int) -> Bool {
         switch elements[index] {
         case .byte(let wanted): byte == wanted

@@ -8,7 +8,7 @@ package struct Principal: Sendable, Equatable {
     /// Whether the user may take backups without being an administrator.
     package let mayBackUp: Bool
     /// The principal's grants, sorted by key prefix.
-    package let grants: [AccessGrant]
+    package private(set) var grants: [AccessGrant]
     /// The version of the credentials that the user logged in with.
     package let credentialVersion: UInt64
     /// The user's selectors, which replace grants; nil for administrators and for users without selectors.
@@ -40,6 +40,14 @@ package struct Principal: Sendable, Equatable {
     func limited(to part: Permit) -> Principal {
         var principal = self
         principal.permit = part
+        return principal
+    }
+
+    /// This user with only the grants and key patterns whose literal prefix passes a test.
+    func keepingKeys(where isKept: (_ prefix: [UInt8]) -> Bool) -> Principal {
+        var principal = self
+        principal.grants = grants.filter { isKept($0.prefix) }
+        principal.permit = permit?.keepingKeys(where: isKept)
         return principal
     }
 

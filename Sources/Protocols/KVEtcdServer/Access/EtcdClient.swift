@@ -35,7 +35,8 @@ final class EtcdClient {
             return lastLogin.caller
         }
         let text = String(token.trimmingPrefix("Bearer "))
-        let login = server.tokens.verify(text, passwords: control.loginPasswords)
+        let login =
+            server.tokens.verify(text, passwords: control.loginPasswords)
             ?? server.authenticator.proven("Bearer \(text)").map { LoginTokens.Login(user: $0) }
         guard let login, control.renewed(login.user) != nil else { throw EtcdError.invalidToken }
         guard server.tokens.lifetimes.use(login.lifetime) else { return Caller(.expiredToken, server) }
@@ -49,7 +50,8 @@ final class EtcdClient {
     /// The error itself cannot carry the explanation, because clients expect etcd's exact text.
     func noteDenial(of caller: Caller) {
         guard !exchange(&hasLoggedDenial, with: true) else { return }
-        let advice = "the user must exist, and have a grant for 'etcd:\(server.settings.keyspace):' followed by the key"
+        let advice =
+            "the user must exist, and have a grant for 'etcd:\(server.settings.access.keyspace):' followed by the key"
         server.logger.notice(
             "an etcd call was denied: \(advice)",
             metadata: .keys([.address: host, .user: caller.name])
@@ -69,12 +71,14 @@ final class Caller {
     let session: ClientSession
     private let proof: Proof
     private let control: AccessControl
+    private let access: KeyspaceAccess
     private let scope: [UInt8]
     private var generation: UInt64 = 0
 
     init(_ proof: Proof, _ server: EtcdServer) {
         (self.proof, control) = (proof, server.authenticator.control)
-        (session, scope) = (ClientSession(server.service, control), Array("etcd:\(server.settings.keyspace):".utf8))
+        access = server.settings.access
+        (session, scope) = (ClientSession(server.service, control), access.scope)
         if case .token(let login) = proof { session.begin(as: login.user, with: login.password) }
     }
 
@@ -99,7 +103,7 @@ final class Caller {
         switch (session.standing, proof) {
         case (_, .expiredToken), (.locked, .token): throw EtcdError.invalidToken
         case (.free, _): return nil
-        case (.limited(let principal), _): return KeyRights(principal: principal, scope: scope)
+        case (.limited(let principal), _): return KeyRights(principal: access.rights(of: principal), scope: scope)
         case (.locked, .nothing): throw EtcdError.userEmpty
         case (.locked, .certificate) where control.hasUsers: throw EtcdError.denied
         case (.locked, .certificate): throw EtcdError(.unavailable, "kv: this node knows no users yet; try again")

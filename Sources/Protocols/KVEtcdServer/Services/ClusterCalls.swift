@@ -13,7 +13,7 @@ import SwiftProtobuf
 enum ClusterCalls {
     /// Lists the nodes that serve this keyspace.
     static func members(_ call: EtcdCall, _ request: ByteBuffer) {
-        let name = EtcdSettings.addressName(ofKeyspace: call.server.settings.keyspace)
+        let name = call.server.settings.access.addressName
         call.server.service.status(
             completion: call.resuming { status in
                 let nodes = [(status.node, status.addresses)] + status.peers.map { ($0.id, $0.addresses) }

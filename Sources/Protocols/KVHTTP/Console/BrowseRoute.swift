@@ -16,7 +16,7 @@ extension HTTPServerContext {
         }
         var listing = try Self.listing(target)
         if let number = try target.keyspace() {
-            let browser = try KeyspaceBrowser(number, as: "scan", self)
+            let browser = try await browser(ofKeyspace: number, as: "scan")
             while let request = listing.request { listing.take(try await browser.scan(request)) }
         } else {
             while let request = listing.request {

@@ -16,11 +16,12 @@ struct KeyspaceBrowser {
     private let scope: [UInt8]
 
     /// Creates a browser for a keyspace; a user with ACL rules must also be allowed to run the Redis command `command`.
-    init(_ number: Int, as command: String, _ server: HTTPServerContext) throws(HTTPFailure) {
-        (keyspace, scope) = (server.usedEtcd?.etcdKeyspace(number), Array("etcd:\(number):".utf8))
+    fileprivate init(_ access: KeyspaceAccess, as command: String, _ server: HTTPServerContext) throws(HTTPFailure) {
+        (keyspace, scope) = (server.usedEtcd?.etcdKeyspace(access.keyspace), access.scope)
         switch (server.service as? ClientSession)?.standing {
         case .free: principal = nil
-        case .limited(let user): do { principal = try user.running([command]) } catch { throw HTTPFailure(error) }
+        case .limited(let user):
+            do { principal = try access.rights(of: user).running([command]) } catch { throw HTTPFailure(error) }
         case .locked, nil: throw HTTPFailure(ServiceError(.unauthenticated, "authentication required: log in again"))
         }
     }
@@ -121,10 +122,24 @@ private struct KeyValue {
 }
 
 extension HTTPServerContext {
+    /// - Throws: 403 if the keyspace's listeners require a client certificate, which HTTP clients cannot present.
+    func browser(ofKeyspace number: Int, as command: String) async throws(HTTPFailure) -> KeyspaceBrowser {
+        let access = settings.keyspaceAccess.tightened(by: await service.status().etcdListeners, of: number)
+        guard !access.needsCertificate else {
+            let text =
+                "etcd keyspace \(number) needs a client certificate from etcd.client_ca, which only the etcd listener"
+                + " accepts; read the keys with 'etcdctl --cert FILE --key FILE'"
+            throw HTTPFailure(ServiceError(.permissionDenied, text))
+        }
+        return try KeyspaceBrowser(access, as: command, self)
+    }
+
     func browseKeyspaces(_ target: Target) async throws(HTTPFailure) -> Response {
         try target.check([])
+        let listeners = await service.status().etcdListeners
         let numbers = try await usedKeyspaces().map(\.keyspace).filter {
-            (try? KeyspaceBrowser($0, as: "scan", self))?.readableRanges.isEmpty == false
+            let access = settings.keyspaceAccess.tightened(by: listeners, of: $0)
+            return (try? KeyspaceBrowser(access, as: "scan", self))?.readableRanges.isEmpty == false
         }
         return json(.ok, fields: ["keyspaces": numbers])
     }
@@ -134,7 +149,7 @@ extension HTTPServerContext {
         guard let number = try target.keyspace(), let key = target.bytes("key") else {
             throw .badRequest("the parameters 'keyspace' and 'key' are required")
         }
-        guard let found = try await KeyspaceBrowser(number, as: "get", self).get(key) else {
+        guard let found = try await browser(ofKeyspace: number, as: "get").get(key) else {
             throw HTTPFailure(.notFound, "not_found", "etcd keyspace \(number) has no such key")
         }
         var text = JSONText()

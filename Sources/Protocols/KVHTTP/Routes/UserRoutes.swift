@@ -53,10 +53,13 @@ extension HTTPServerContext {
                 let edits = try await setUsers(request, context, users, authenticator.control) {
                     (body, catalog) throws(ServiceError) in try UserEdit.parse(file: body, catalog)
                 }
-                return json(.ok, fields: ["users": edits.map(\.name)])
+                let names = edits.map(\.name)
+                let details = await descriptions(of: names, authenticator.control)
+                return json(.ok, fields: ["users": names, "details": details])
             }
             let state = authenticator.control.current
-            return json(.ok, fields: ["enabled": state.requiresLogin, "users": state.userDescriptions])
+            let all = await descriptions(of: state.users.keys.ordered(), authenticator.control)
+            return json(.ok, fields: ["enabled": state.requiresLogin, "users": all])
         case ("users", 2...4):
             endpoint = .user
             guard let name = percentDecoded(parts[1].utf8) else {
@@ -245,18 +248,23 @@ private struct UserChange {
     }
 }
 
-extension AccessState {
+extension HTTPServerContext {
     /// The users as administrators see them: no hash, no secret.
-    fileprivate var userDescriptions: [UserDescription] {
-        users.ordered { $0.key < $1.key }.map { name, user in
-            UserDescription(
+    private func descriptions(of names: [String], _ control: AccessControl) async -> [UserDescription] {
+        let (listeners, catalog) = (await service.status().etcdListeners, control.catalog)
+        return names.compactMap { name in
+            guard let user = control.user(name), let principal = control.principal(name) else { return nil }
+            let keyspaces = listeners.filter { user.isOn && $0.admits(principal) }.map(\.keyspace)
+            return UserDescription(
                 name: name,
                 admin: user.isAdministrator,
                 hasPassword: user.hasPassword,
                 grants: user.grants.map { .init(permissions: $0.permissions.text, prefix: $0.prefix) },
                 tokens: user.tokens.keys.ordered().map(hexadecimal),
                 rules: user.rules.map { _ in String(decoding: user.ruleText(withPasswords: false), as: UTF8.self) },
-                backup: user.mayBackUp
+                backup: user.mayBackUp,
+                etcdKeyspaces: Set(keyspaces).ordered(),
+                unknownRules: catalog.unknownRules(of: user)
             )
         }
     }

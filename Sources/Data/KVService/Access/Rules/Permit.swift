@@ -68,6 +68,19 @@ package final class Permit: Sendable {
         return part.count == selectors.count ? self : Permit(selectors: part, catalog, widened: nil)
     }
 
+    /// This permit with only the key patterns whose literal prefix passes a test.
+    func keepingKeys(where isKept: (_ prefix: [UInt8]) -> Bool) -> Permit {
+        var kept = selectors
+        for index in kept.indices { kept[index].keys.removeAll { !isKept($0.pattern.prefix) } }
+        return Permit(selectors: kept, catalog, widened: nil)
+    }
+
+    func allowsSomeKey(_ permissions: Permissions, under prefix: [UInt8]) -> Bool {
+        selectors.flatMap(\.keys).contains {
+            $0.permissions.isSuperset(of: permissions) && $0.pattern.matchesSome(under: prefix)
+        }
+    }
+
     package func allows(_ name: String) -> Bool { part(allowing: [name]) != nil }
 
     package func allows(_ permissions: Permissions, name: some Collection<UInt8>) -> Bool {

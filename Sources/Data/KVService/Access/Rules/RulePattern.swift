@@ -25,6 +25,11 @@ struct RulePattern: Sendable {
         name.starts(with: prefix) && glob?.matches(Array(name)) != false
     }
 
+    /// Whether the pattern matches a longer name that begins with `start`.
+    func matchesSome(under start: [UInt8]) -> Bool {
+        glob?.matchesSome(under: start) ?? zip(prefix, start).allSatisfy(==)
+    }
+
     /// The pattern that matches the names with a prefix.
     static func text(forPrefix prefix: [UInt8]) -> [UInt8] {
         prefix.flatMap { "*?[]\\".utf8.contains($0) ? [UInt8(ascii: "\\"), $0] : [$0] } + everything
