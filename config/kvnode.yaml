@@ -219,6 +219,10 @@ etcd:
   # Takes text of 1 to 4096 bytes. Environment: KVNODE_ETCD_CLIENT_CA.
   # Default: Clients need no certificate.
   # client_ca: "/etc/kv/etcd-clients.pem"
+  # Admits only administrators, and users whose grant or key pattern starts with etcd:. Otherwise, a right to
+  # all keys, such as ~*, also covers the keyspaces. Use the same value on all nodes.
+  # Takes true or false. Environment: KVNODE_ETCD_EXPLICIT_GRANTS.
+  explicit_grants: false
   # How long old versions are kept. With 0ms, they stay until a client compacts them, as Kubernetes does. Use
   # the same value on all nodes.
   # Takes a duration from 0ms to 8760h. Environment: KVNODE_ETCD_RETENTION.
