@@ -66,6 +66,14 @@ struct Rig {
         services = hosts.map { ArchiveService($0, on: nil) }
     }
 
+    /// A cluster that was started from a copy of this cluster's data, and sees the same destination.
+    func copy(cluster: UInt64) -> Rig {
+        let (other, state) = (Rig(cluster: cluster, store: store), model.state.withLock { $0 })
+        other.model.state.withLock { ($0.records, $0.logs, $0.nowMs) = (state.records, state.logs, state.nowMs) }
+        other.model.elect(1)
+        return other
+    }
+
     var record: ScheduleRecord {
         get throws { try ScheduleRecord(decoding: model.state.withLock { $0.record }, "the schedule") }
     }

@@ -116,4 +116,31 @@ struct ScheduleTests {
         #expect(try await rig.services[0].setSchedule(nil) == BackupScheduleStatus())
         await #expect(throws: ServiceError.self) { try await rig.services[0].requestBackup(isFull: false) }
     }
+
+    @Test func `a recovered copy never touches the destination that it has inherited`() async throws {
+        let real = Rig()
+        _ = try await real.start(every: 10, keep: 10)
+        let copy = real.copy(cluster: 8)
+        let callCount = real.store.calls.count
+        var steps = try copy.direct()
+        await copy.run(&steps, 3, secondsApart: 60)
+        let job = ArchiveJob.ship(
+            claim: try copy.record.claim,
+            round: Stamp(term: 2, nowMs: 0),
+            reads: [LogRead(group: 1, after: 0)]
+        )
+        let shipment: Shipment? = try? await steps.director.order(job, on: "2")
+        #expect(shipment == nil && real.store.calls.count == callCount)
+        #expect(try copy.status(steps).alarm?.contains("belongs to cluster \(real.model.id)") == true)
+    }
+
+    @Test func `the alarm is raised if a copy with the same id writes to the destination`() async throws {
+        let real = Rig()
+        var steps = try await real.start()
+        let copy = real.copy(cluster: 7)
+        var stepsOfCopy = try copy.direct()
+        await copy.run(&stepsOfCopy, 1)
+        await real.run(&steps, 1, secondsApart: 31)
+        #expect(try real.status(steps).alarm?.hasPrefix("a copy of this cluster has written") == true)
+    }
 }

@@ -63,7 +63,9 @@ struct BackupKeeper {
         let head = director.ledger.withLock { $0.beginAudit() }
         var survey: Survey?
         do {
-            let found = try await Survey(try await director.store(), through: head)
+            let store = try await director.store()
+            try await lookForCopy(in: store)
+            let found = try await Survey(store, through: head)
             let delay = UInt64(found.objectCount) * Self.auditMsPerObject
             auditDueMs = host.steadyMs + min(max(delay, Self.auditDelaysMs.lowerBound), Self.auditDelaysMs.upperBound)
             survey = found
@@ -85,6 +87,17 @@ struct BackupKeeper {
             host.log.warning("the destination of backups has lost an object", metadata: ["problem": "\(problem)"])
         }
         return survey
+    }
+
+    /// Notices a cluster that was started from copies of this cluster's data directories.
+    ///
+    /// If this node still leads after it has listed a round of a later term, the round is not from this cluster.
+    private func lookForCopy(in store: any ObjectStore) async throws {
+        let nextTerm = Stamp(term: director.term + 1, nowMs: 0).roundPrefix
+        let page = try await store.list(prefix: ArchiveFormat.logPrefix, after: nextTerm, countMax: 1)
+        guard let name = page.objects.first.flatMap({ ArchiveName($0.name) }) else { return }
+        try await director.confirm()
+        director.ledger.withLock { $0.report.objectOfCopy = name }
     }
 
     private mutating func backUp(because cause: BackupRecord.Cause, _ survey: Survey) async {

@@ -29,7 +29,7 @@ struct Owner: Document, Equatable {
         if try await Self.read(from: store) == nil {
             // The owner object may have been deleted while another cluster's backups remain.
             if let other = try await Self.clusterOfBackups(in: store), other != cluster || owned.tokens.isEmpty {
-                throw taken(store, by: other)
+                throw taken(store.location, by: other)
             }
             do { try await store.putIfAbsent(ArchiveFormat.ownerName, encoded()) } catch let error as ObjectStoreError
                 where error.kind == .exists
@@ -38,19 +38,19 @@ struct Owner: Document, Equatable {
             }
         }
         guard let owner = try await Self.read(from: store) else { throw absence(store) }
-        guard owner.cluster == cluster else { throw taken(store, by: owner.cluster) }
+        guard owner.cluster == cluster else { throw taken(store.location, by: owner.cluster) }
         if owner == self || owned.tokens.contains(owner.token) { return owner }
         // The token is unknown. If no round was ever stored, the owner object is left over from a failed attempt, and
         // can be used.
         let log = try await store.list(prefix: ArchiveFormat.logPrefix, after: nil, countMax: 1)
-        guard log.objects.isEmpty else { throw taken(store, by: owner.cluster) }
+        guard log.objects.isEmpty else { throw taken(store.location, by: owner.cluster) }
         return owner
     }
 
     /// - Throws: unless this is the destination's owner.
     func check(_ store: any ObjectStore) async throws {
         let found = try await Self.read(from: store)
-        if let found, found.cluster != cluster { throw taken(store, by: found.cluster) }
+        if let found, found.cluster != cluster { throw taken(store.location, by: found.cluster) }
         guard found == self else { throw absence(store) }
     }
 
@@ -71,14 +71,14 @@ struct Owner: Document, Equatable {
         return nil
     }
 
-    func taken(_ store: any ObjectStore, by other: String) -> BackupError {
+    func taken(_ location: String, by other: String) -> BackupError {
         let fact =
             other == cluster
             ? "another cluster that was founded with the same name and members, and so has the same id"
             : "cluster \(other), and this is cluster \(cluster)"
         return BackupError(
             .usage,
-            "\(store.location) belongs to \(fact): run 'kvctl snapshot schedule' with another folder or prefix."
+            "\(location) belongs to \(fact): run 'kvctl snapshot schedule' with another folder or prefix."
                 + " A restored, recovered or reinstalled cluster counts as a new one"
         )
     }

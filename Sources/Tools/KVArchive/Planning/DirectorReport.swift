@@ -22,6 +22,8 @@ package struct DirectorReport: Document, Equatable {
     var failures: [Activity: BackupScheduleStatus.Failure] = [:]
     /// The name of the last object that the scrubber has read.
     var scrubbed: String?
+    /// An object that a copy of this cluster, with the same id, has written to the destination.
+    var objectOfCopy: ArchiveName?
 
     init(owner: Owner) { self.owner = owner }
 
