@@ -91,4 +91,24 @@ struct ReaderTests {
             #expect(ArchiveName(other) == nil)
         }
     }
+
+    @Test(arguments: [false, true])
+    func `a gap is blamed on the destination only if an object is lost`(isLost: Bool) async throws {
+        let rig = Rig()
+        var steps = try await rig.start()
+        await rig.run(&steps, 1)
+        if isLost { rig.store.objects[try #require(rig.names(containing: "_node-").last)] = nil }
+        // A recovery loses the end of the group's log.
+        rig.model.state.withLock { $0.logs[2]?.removeLast(1) }
+        await steps.ship()
+        // The next director does not know why the chain has ended.
+        rig.model.elect(2)
+        steps = try rig.direct()
+        for spanCount in 1...2 {
+            let contents = try await rig.reader.contents()
+            #expect(contents.spans.count == spanCount)
+            #expect(contents.gaps.map { $0.reason.contains(isLost ? "missing or damaged" : "recovered") } == [true])
+            await rig.run(&steps, 3)
+        }
+    }
 }

@@ -29,6 +29,9 @@ struct ChainTracer {
     /// Adds the next round of the listing, and returns a description of any damage that it reveals.
     mutating func add(_ round: StoredRound) -> String? {
         guard let mark = round.mark else { return nil }
+        if mark.link.previous == nil, let ended = timeline.head.flatMap(backups(continuedBy:)) {
+            for position in ended { timeline.backups[position].endsAtNewChain = true }
+        }
         let before = mark.link.previous.flatMap(backups(continuedBy:))
         let positions = round.link == nil ? [] : before ?? []
         for position in positions where mark.link.isWhole {

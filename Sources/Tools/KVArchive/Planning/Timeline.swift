@@ -16,6 +16,8 @@ struct Timeline: Codable, Equatable, Sendable {
         var untilMs: UInt64 = 0
         /// Whether the newest round continues the backup.
         var isOpen = false
+        /// True if the backup's log is intact up to the start of a new chain, and otherwise nil.
+        var endsAtNewChain: Bool?
         var bytes: UInt64 = 0
         var uploadedBytes: UInt64 = 0
         /// The missing or damaged object that makes the backup useless.
@@ -27,6 +29,7 @@ struct Timeline: Codable, Equatable, Sendable {
 
     static let scheduledReason = "scheduled"
     private static let lostLog = "a part of the log is missing or damaged at the destination"
+    private static let newChain = "a group was recovered, or the nodes no longer had a part of the log"
 
     /// Oldest first.
     var backups: [Backup] = []
@@ -37,6 +40,9 @@ struct Timeline: Codable, Equatable, Sendable {
 
     /// Adds a round that was written after the others.
     mutating func add(_ stamp: Stamp, _ link: ArchiveName.Link) {
+        for index in backups.indices where backups[index].isOpen && link.previous == nil {
+            backups[index].endsAtNewChain = true
+        }
         if link.previous == nil || link.previous != head { close() }
         for index in backups.indices where backups[index].isOpen && link.isWhole {
             backups[index].untilMs = max(backups[index].untilMs, stamp.timeMs)
@@ -110,13 +116,19 @@ struct Timeline: Codable, Equatable, Sendable {
             BackupScheduleStatus.Gap(
                 from: backupTimeText(before.span.upperBound),
                 until: backupTimeText(after.span.lowerBound),
-                reason: after.first.cause.gap ?? Self.lostLog
+                reason: after.first.cause.gap ?? reason(forGapAfter: before.span)
             )
         }
         if let last = merged.last, !backups.contains(where: { $0.isOpen && $0.span != nil }) {
-            gaps.append(.init(from: backupTimeText(last.span.upperBound), until: nil, reason: gap ?? Self.lostLog))
+            let text = gap ?? reason(forGapAfter: last.span)
+            gaps.append(.init(from: backupTimeText(last.span.upperBound), until: nil, reason: text))
         }
         return gaps
+    }
+
+    /// Explains a gap from the listing alone; the director's own reason is stored only with the next backup.
+    private func reason(forGapAfter span: ClosedRange<UInt64>) -> String {
+        backups.contains { $0.untilMs == span.upperBound && $0.endsAtNewChain == true } ? Self.newChain : Self.lostLog
     }
 
     var reportedBackups: [BackupScheduleStatus.Backup] {
