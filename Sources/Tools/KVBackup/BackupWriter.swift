@@ -46,6 +46,9 @@ package struct BackupWriter: Sendable {
         guard !fileSystem.exists(repository.path + "/" + name) else {
             throw BackupError(.usage, "\(repository.path)/\(name) already exists: choose another --name")
         }
+        guard !fileSystem.exists(folder.path) || Self.hasOnlyOwnNames(fileSystem, folder.path) else {
+            throw BackupError(.usage, "\(folder.path) is not an unfinished backup: move it, or choose another --name")
+        }
         do throws(FileError) {
             try fileSystem.createDurableDirectory(repository.path)
             for name in try fileSystem.list(repository.path) where name.hasSuffix(BackupFolder.partialSuffix) {
@@ -67,8 +70,18 @@ package struct BackupWriter: Sendable {
         }
     }
 
+    /// Whether a folder holds nothing but a backup's files; other programs use the suffix `.partial` too.
+    private static func hasOnlyOwnNames(_ fileSystem: any FileSystem, _ path: String) -> Bool {
+        let files = [BackupManifest.fileName, BackupLogIndex.fileName, BackupFolder.clusterStateName]
+        let own = [lockName, "data", "log"] + files + files.map { $0 + ".new" }
+        guard let names = try? fileSystem.list(path), names.allSatisfy({ own.contains($0) }) else { return false }
+        return !names.contains("data")
+            || (try? fileSystem.list(path + "/data"))?.allSatisfy { UInt32($0) != nil } == true
+    }
+
     /// Removes a partial backup unless another process holds its lock.
     private static func removeAbandoned(_ fileSystem: any FileSystem, _ path: String) throws(FileError) {
+        guard hasOnlyOwnNames(fileSystem, path) else { return }
         let lock = try fileSystem.lock(path + "/" + lockName)
         defer { lock.release() }
         try fileSystem.removeTree(path)

@@ -44,9 +44,13 @@ package protocol ObjectStore: Sendable {
 
     /// Frees the space of unfinished uploads that are older than `age`, and returns their number.
     ///
-    /// A killed process leaves such uploads behind. Listings do not show them.
+    /// A killed process leaves such uploads behind. Listings do not show them. A bucket also holds the uploads of other
+    /// programs, so `isOwn` must accept the object's name. A folder recognizes its own temporary files.
     @discardableResult
-    func removeAbandonedUploads(olderThan age: Duration) async throws(ObjectStoreError) -> Int
+    func removeAbandonedUploads(
+        olderThan age: Duration,
+        where isOwn: (String) -> Bool
+    ) async throws(ObjectStoreError) -> Int
 }
 
 /// An entry of a listing.

@@ -26,6 +26,7 @@ package final class MemoryStore: ObjectStore {
 
     private struct State {
         var objects: [String: [UInt8]] = [:]
+        var abandonedUploads: Set<String> = []
         var calls: [Call] = []
         var faults: (@Sendable (Call) -> Fault?)?
     }
@@ -45,6 +46,12 @@ package final class MemoryStore: ObjectStore {
     package var objects: [String: [UInt8]] {
         get { state.withLock { $0.objects } }
         set { state.withLock { $0.objects = newValue } }
+    }
+
+    /// The names of old, unfinished uploads.
+    package var abandonedUploads: Set<String> {
+        get { state.withLock { $0.abandonedUploads } }
+        set { state.withLock { $0.abandonedUploads = newValue } }
     }
 
     /// All calls so far; a deletion counts once for each name.
@@ -104,8 +111,14 @@ package final class MemoryStore: ObjectStore {
         }
     }
 
-    package func removeAbandonedUploads(olderThan age: Duration) async throws(ObjectStoreError) -> Int {
-        try await perform(.removeAbandonedUploads, "") { _ in 0 }
+    package func removeAbandonedUploads(
+        olderThan age: Duration,
+        where isOwn: (String) -> Bool
+    ) async throws(ObjectStoreError) -> Int {
+        try await perform(.removeAbandonedUploads, "") { _ in }
+        let own = abandonedUploads.filter(isOwn)
+        abandonedUploads.subtract(own)
+        return own.count
     }
 
     private func perform<Value: Sendable>(

@@ -155,6 +155,17 @@ struct DirectorTests {
         #expect(rig.names(containing: "_1.sst").isEmpty && rig.store.objects["log/notes.txt"] == [1])
     }
 
+    @Test func `retention leaves the uploads and objects of other programs and clusters alone`() async throws {
+        let rig = Rig()
+        var steps = try await rig.start(every: 10, keep: 10)
+        let own = try #require(rig.names(containing: ".sst").first)
+        let foreign: Set = ["postgres/base.tar", "tables/orders.csv", "staging/" + own, "tables/staging/" + own]
+        rig.store.abandonedUploads = foreign.union([own])
+        for name in foreign { rig.store.objects[name] = [1] }
+        await rig.run(&steps, 8, secondsApart: 20)
+        #expect(rig.store.abandonedUploads == foreign && foreign.isSubset(of: rig.store.objects.keys))
+    }
+
     @Test func `a clock that jumps ahead expires no more backups than an interval does`() async throws {
         let rig = Rig()
         var steps = try await rig.start(every: 60, keep: 300)

@@ -85,6 +85,15 @@ import Testing
         #expect(throws: BackupError.self) { try BackupFolder(saved.disk, "/backups/third.partial").manifest() }
     }
 
+    @Test(arguments: ["/backups/other.partial/base", "/backups/other.partial/data/base"])
+    func `the unfinished folder of another program is left alone`(path: String) throws {
+        let saved = try SavedBackup()
+        try saved.disk.createDurableDirectory(path)
+        try saved.save("second", base: nil, node: "/node")
+        #expect(throws: BackupError.self) { try saved.save("other", base: nil, node: "/node") }
+        #expect(saved.disk.exists(path) && !saved.disk.exists("/backups/other.partial/LOCK"))
+    }
+
     @Test func `what an interrupted save left is removed by the next, and one under way is left alone`() throws {
         let saved = try SavedBackup()
         _ = try BackupWriter(saved.disk, repository: SavedBackup.repository, name: "left", base: nil)

@@ -49,7 +49,7 @@ import Testing
         }
         let store = try await open("s3://\(server.bucket)/kv prod+ü&1/a")
         try await check(store, largeSize: 9 << 20)
-        #expect(try await store.removeAbandonedUploads(olderThan: .zero) == 0)
+        #expect(try await store.removeAbandonedUploads(olderThan: .zero) { _ in true } == 0)
 
         // While it waits for its second piece, the upload looks like that of a killed process.
         var piece: [UInt8]? = pattern(9 << 20)
@@ -57,8 +57,8 @@ import Testing
             try await store.upload("abandoned") {
                 defer { piece = nil }
                 guard piece == nil else { return piece }
-                let young = try await store.removeAbandonedUploads(olderThan: .seconds(3600))
-                let all = try await store.removeAbandonedUploads(olderThan: .zero)
+                let young = try await store.removeAbandonedUploads(olderThan: .seconds(3600)) { _ in true }
+                let all = try await store.removeAbandonedUploads(olderThan: .zero) { _ in true }
                 #expect(young == 0 && all == 1)
                 return nil
             }

@@ -58,11 +58,16 @@ import Testing
         let scratch = try Scratch()
         let store = FolderStore(scratch.path)
         try await store.prepare()
-        try scratch.write(".uploads/new.partial", "x")
-        let old = try scratch.write(".uploads/old.partial", "x")
-        try FileManager.default.setAttributes([.modificationDate: Date(timeIntervalSince1970: 1)], ofItemAtPath: old)
-        #expect(try await store.removeAbandonedUploads(olderThan: .seconds(86_400)) == 1)
-        #expect(try scratch.names(in: ".uploads") == ["new.partial"])
+        try scratch.write(".uploads/00000000000000aa.partial", "x")
+        for name in ["00000000000000bb.partial", "other.partial"] {
+            let old = try scratch.write(".uploads/" + name, "x")
+            try FileManager.default.setAttributes(
+                [.modificationDate: Date(timeIntervalSince1970: 1)],
+                ofItemAtPath: old
+            )
+        }
+        #expect(try await store.removeAbandonedUploads(olderThan: .seconds(86_400)) { _ in true } == 1)
+        #expect(try scratch.names(in: ".uploads").sorted() == ["00000000000000aa.partial", "other.partial"])
     }
 
     @Test func `accepts writes while deletions remove their folder`() async throws {

@@ -93,7 +93,7 @@ import Testing
         }
     }
 
-    @Test func `abort only old uploads below their prefix`() async throws {
+    @Test func `abort only their own old uploads`() async throws {
         func page(_ uploads: [(key: String, year: Int)], _ more: String = "") -> MockServer.Reply {
             let entries = uploads.map {
                 "<Upload><Key>\($0)</Key><UploadId>1</UploadId><Initiated>\($1)-01-01T00:00:00.000Z</Initiated></Upload>"
@@ -104,11 +104,11 @@ import Testing
             "<IsTruncated>true</IsTruncated><NextKeyMarker>k</NextKeyMarker><NextUploadIdMarker>1</NextUploadIdMarker>"
         try await MockServer.run(
             page([("p/new", 9000), ("p2/old", 2000)], more),
-            page([("p/old", 2000)]),
+            page([("p/foreign", 2000), ("p/old", 2000)]),
             .answer(204)
         ) {
             server in
-            let count = try await server.store().removeAbandonedUploads(olderThan: .seconds(60))
+            let count = try await server.store().removeAbandonedUploads(olderThan: .seconds(60)) { $0 != "foreign" }
             #expect(count == 1)
             #expect(
                 server.lines.dropFirst()

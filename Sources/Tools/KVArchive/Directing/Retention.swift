@@ -43,7 +43,7 @@ struct Retention {
         let isBaseKnown = unreadable.allSatisfy { $0 > oldestKept }
         let hasCutLog = try await deleteRounds { isBaseKnown && $0 < oldestBase }
         guard hasCutLog || !expired.isEmpty || !tables.isEmpty else { return false }
-        try await director.store().removeAbandonedUploads(olderThan: Self.abandonedAge)
+        try await director.store().removeAbandonedUploads(olderThan: Self.abandonedAge) { ArchiveName($0) != nil }
         return true
     }
 

@@ -58,7 +58,10 @@ package struct ArchiveName: Hashable, Sendable, CustomStringConvertible {
 
     private static func content(in folder: Substring, _ label: String) -> Content? {
         if folder.hasPrefix(ArchiveFormat.tablesPrefix) {
-            return .file(tablet: String(folder.dropFirst(ArchiveFormat.tablesPrefix.count)), name: label)
+            // A path of any other shape may belong to a second destination below this one.
+            let tablet = folder.dropFirst(ArchiveFormat.tablesPrefix.count)
+            let parts = tablet.split(separator: "/")
+            return parts.count == 3 && UInt32(parts[1]) != nil ? .file(tablet: String(tablet), name: label) : nil
         }
         let words = label.split(separator: "-")
         switch (words.first, words.count) {

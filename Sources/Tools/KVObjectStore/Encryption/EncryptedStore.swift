@@ -52,8 +52,11 @@ package struct EncryptedStore: ObjectStore {
 
     package func delete(_ names: [String]) async throws(ObjectStoreError) { try await base.delete(names) }
 
-    package func removeAbandonedUploads(olderThan age: Duration) async throws(ObjectStoreError) -> Int {
-        try await base.removeAbandonedUploads(olderThan: age)
+    package func removeAbandonedUploads(
+        olderThan age: Duration,
+        where isOwn: (String) -> Bool
+    ) async throws(ObjectStoreError) -> Int {
+        try await base.removeAbandonedUploads(olderThan: age, where: isOwn)
     }
 
     private func sealer(_ name: String) -> Sealer? {

@@ -81,12 +81,15 @@ package struct FolderStore: ObjectStore {
         }
     }
 
-    package func removeAbandonedUploads(olderThan age: Duration) async throws(ObjectStoreError) -> Int {
+    package func removeAbandonedUploads(
+        olderThan age: Duration,
+        where isOwn: (String) -> Bool
+    ) async throws(ObjectStoreError) -> Int {
         try await transfer().run {
             guard let entries = try SystemCalls.entries(of: uploads) else { throw missing }
             let limit = time(nil) - Int(age.components.seconds)
             var count = 0
-            for entry in entries where entry.name.hasSuffix(".partial") {
+            for entry in entries where Self.isTemporary(entry.name) {
                 let path = "\(uploads)/\(entry.name)"
                 guard let status = try SystemCalls.status(of: path), status.st_mtim.tv_sec <= limit else { continue }
                 try SystemCalls.remove(path)
@@ -96,13 +99,20 @@ package struct FolderStore: ObjectStore {
         }
     }
 
+    /// Whether `write` chooses such names.
+    private static func isTemporary(_ name: String) -> Bool {
+        UInt64(name.prefix(16), radix: 16).map(temporaryName) == name
+    }
+
+    private static func temporaryName(_ number: UInt64) -> String { hexadecimal(number) + ".partial" }
+
     private func write(
         _ name: String,
         replaces: Bool,
         _ body: (_ append: ([UInt8]) async throws -> Void) async throws -> Void
     ) async throws {
         try ObjectName.check(name)
-        let temporary = "\(uploads)/\(hexadecimal(.random(in: 0 ... .max))).partial"
+        let temporary = "\(uploads)/\(Self.temporaryName(.random(in: 0 ... .max)))"
         let publish: @Sendable () throws -> Void = { try self.publish(temporary, as: name, replaces: replaces) }
         try await transfer().write(through: temporary, publish: publish, body)
     }

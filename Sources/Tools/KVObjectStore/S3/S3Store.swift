@@ -90,9 +90,12 @@ struct S3Store: ObjectStore {
         }
     }
 
-    func removeAbandonedUploads(olderThan age: Duration) async throws(ObjectStoreError) -> Int {
+    func removeAbandonedUploads(
+        olderThan age: Duration,
+        where isOwn: (String) -> Bool
+    ) async throws(ObjectStoreError) -> Int {
         var count = 0
-        try await translating { count = try await S3Upload.abortAll(client, olderThan: age) }
+        try await translating { count = try await S3Upload.abortAll(client, olderThan: age, where: isOwn) }
         return count
     }
 

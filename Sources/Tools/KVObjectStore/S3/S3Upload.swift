@@ -120,10 +120,11 @@ struct S3Upload {
         }
     }
 
-    /// Aborts the uploads below the client's prefix that started more than `age` ago, and returns their number.
+    /// Aborts the caller's own uploads that started more than `age` ago, and returns their number.
     ///
     /// One call looks at up to 100 pages.
-    static func abortAll(_ client: S3Client, olderThan age: Duration) async throws -> Int {
+    static func abortAll(_ client: S3Client, olderThan age: Duration, where isOwn: (String) -> Bool) async throws -> Int
+    {
         let location = client.address.location
         let action = "remove unfinished uploads from \(location)"
         var request = S3Request(method: "GET", answer: "ListMultipartUploadsResult")
@@ -132,9 +133,9 @@ struct S3Upload {
         for _ in 0..<100 {
             guard let page = try await client.send(request, to: action).document else { break }
             for upload in page.all("Upload") {
-                guard let key = upload["Key"], key.hasPrefix(location.prefix), let id = upload["UploadId"] else {
-                    continue
-                }
+                guard let key = upload["Key"], key.hasPrefix(location.prefix), let id = upload["UploadId"],
+                    isOwn(String(key.dropFirst(location.prefix.count)))
+                else { continue }
                 var time = upload["Initiated"]
                 if time == nil { time = try await timeOfFirstPart(client, key: key, id: id, action: action) }
                 guard let started = time.flatMap(S3Time.seconds(iso:)), .seconds(client.now - started) >= age else {
