@@ -36,6 +36,9 @@ package protocol ObjectStore: Sendable {
     /// - Throws: `ObjectStoreError`, or the error of `receive`.
     func download(_ name: String, to receive: ([UInt8]) async throws -> Void) async throws
 
+    /// Reads only the start of an object, and fails as a download would.
+    func checkReadable(_ name: String) async throws(ObjectStoreError)
+
     /// Lists up to `countMax` objects whose names start with `prefix` and sort after `start`, in byte order.
     func list(prefix: String, after start: String?, countMax: Int) async throws(ObjectStoreError) -> ObjectPage
 
@@ -58,10 +61,13 @@ package struct StoredObject: Sendable, Equatable {
     package var name: String
     /// The number of bytes that a download yields.
     package var size: UInt64
+    /// Whether the object has an archive storage class, so that only a temporary copy of it can be readable.
+    package var isArchived: Bool
 
-    package init(name: String, size: UInt64) {
+    package init(name: String, size: UInt64, isArchived: Bool = false) {
         self.name = name
         self.size = size
+        self.isArchived = isArchived
     }
 }
 

@@ -15,6 +15,8 @@ package struct ObjectStoreError: Error, Equatable, Sendable, CustomStringConvert
         case unavailable
         /// The object is not what was written.
         case damaged
+        /// The storage works, but cannot supply this object, for example because the object is archived.
+        case unreadable
         /// The object was written with another key, or without one.
         case wrongKey
         /// The object is encrypted, and no key was given.

@@ -27,6 +27,7 @@ package final class MemoryStore: ObjectStore {
     private struct State {
         var objects: [String: [UInt8]] = [:]
         var abandonedUploads: Set<String> = []
+        var archived: Set<String> = []
         var calls: [Call] = []
         var faults: (@Sendable (Call) -> Fault?)?
     }
@@ -52,6 +53,12 @@ package final class MemoryStore: ObjectStore {
     package var abandonedUploads: Set<String> {
         get { state.withLock { $0.abandonedUploads } }
         set { state.withLock { $0.abandonedUploads = newValue } }
+    }
+
+    /// The objects that listings show as archived; reading them fails only if a fault says so.
+    package var archived: Set<String> {
+        get { state.withLock { $0.archived } }
+        set { state.withLock { $0.archived = newValue } }
     }
 
     /// All calls so far; a deletion counts once for each name.
@@ -94,12 +101,14 @@ package final class MemoryStore: ObjectStore {
         }
     }
 
+    package func checkReadable(_ name: String) async throws(ObjectStoreError) { _ = try await get(name) }
+
     package func list(prefix: String, after start: String?, countMax: Int) async throws(ObjectStoreError) -> ObjectPage
     {
         try ObjectName.check(prefix: prefix)
         let found = try await perform(.list, prefix) { $0.filter { $0.key.hasPrefix(prefix) && $0.key > start ?? "" } }
         let objects = found.keys.sorted().prefix(min(countMax, pageCountMax)).map {
-            StoredObject(name: $0, size: UInt64(found[$0]?.count ?? 0))
+            StoredObject(name: $0, size: UInt64(found[$0]?.count ?? 0), isArchived: archived.contains($0))
         }
         return ObjectPage(objects: objects, isTruncated: objects.count < found.count)
     }

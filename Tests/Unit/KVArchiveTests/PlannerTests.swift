@@ -103,7 +103,7 @@ struct PlannerTests {
         let (old, shared) = (table("old", stamps[0]), table("shared", stamps[0]))
         let (orphan, unfinished) = (table("orphan", stamps[1]), table("unfinished", stamps[3]))
         var inventory = TableInventory()
-        for name in [old, shared, orphan, unfinished] { inventory.add(name, isIntact: true) }
+        for name in [old, shared, orphan, unfinished] { inventory.add(name, flaw: nil) }
         for (name, user) in [(old, 0), (shared, 0), (shared, 2)] {
             #expect(inventory.use(name, by: stamps[user]) == nil)
         }
@@ -127,7 +127,7 @@ struct PlannerTests {
             var round = StoredRound(stamp: own)
             round.add(
                 ArchiveName(own, .mark(.init(previous: previous, isWhole: true, objectCount: 0)), of: []),
-                isIntact: true
+                flaw: nil
             )
             #expect(tracer.add(round) == nil)
         }

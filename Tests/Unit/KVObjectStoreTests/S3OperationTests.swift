@@ -180,4 +180,20 @@ import Testing
             #expect(server.lines == [batch, batch, "DELETE /bucket/p/1000", batch, "DELETE /bucket/p/b"])
         }
     }
+
+    @Test func `recognize archived objects`() async throws {
+        let contents = ["DEEP_ARCHIVE", "GLACIER", "GLACIER_IR", "STANDARD"].map {
+            "<Contents><Key>p/\($0)</Key><Size>1</Size><StorageClass>\($0)</StorageClass></Contents>"
+        }
+        try await MockServer.run(
+            .xml("<ListBucketResult><IsTruncated>false</IsTruncated>\(contents.joined())</ListBucketResult>"),
+            .error(403, "InvalidObjectState")
+        ) { server in
+            let store = try await server.store()
+            let listed = try await store.listAll(prefix: "")
+            #expect(listed.map(\.isArchived) == [true, true, false, false])
+            await failure(.unreadable, saying: "archive storage class") { try await store.checkReadable("GLACIER") }
+            #expect(server.requests.last?["range"] == "bytes=0-0")
+        }
+    }
 }

@@ -65,7 +65,7 @@ struct BackupKeeper {
         do {
             let store = try await director.store()
             try await lookForCopy(in: store)
-            let found = try await Survey(store, through: head)
+            let found = try await Survey(store, through: head, flaws: try await flaws(in: store))
             let delay = UInt64(found.objectCount) * Self.auditMsPerObject
             auditDueMs = host.steadyMs + min(max(delay, Self.auditDelaysMs.lowerBound), Self.auditDelaysMs.upperBound)
             survey = found
@@ -87,6 +87,19 @@ struct BackupKeeper {
             host.log.warning("the destination of backups has lost an object", metadata: ["problem": "\(problem)"])
         }
         return survey
+    }
+
+    /// Tries the unreadable objects again.
+    private func flaws(in store: any ObjectStore) async throws -> ObjectFlaws {
+        var flaws = ObjectFlaws(triesArchived: true)
+        for name in director.ledger.withLock({ $0.unreadable }) {
+            if try await store.isUnreadable(name) {
+                flaws.known[name.description] = .unreadable
+            } else {
+                director.ledger.withLock { $0.note(name, isReadable: true) }
+            }
+        }
+        return flaws
     }
 
     /// Notices a cluster that was started from copies of this cluster's data directories.

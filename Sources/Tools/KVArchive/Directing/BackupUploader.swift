@@ -1,11 +1,13 @@
 import KVAdminModel
 import KVBackup
 import KVBase
+import KVObjectStore
 import KVRequests
 
 /// Has nodes take snapshots that cover every shard, and store the files that the destination lacks.
 struct BackupUploader {
     private static let filesPerNode = 2
+    private static let parallelChecks = 8
     /// How many failures of a node are tolerated before another node supplies its groups.
     ///
     /// Switching is expensive: another replica shares no table with the earlier backups, so everything is uploaded
@@ -40,7 +42,7 @@ struct BackupUploader {
             try check(captures)
             let files = SourceFile.all(in: snapshots)
             director.ledger.withLock { $0.noteCapture(totalBytes: files.map(\.size).reduce(0, +)) }
-            let objects = try await store(files, stamp, sharing: sharable)
+            let objects = try await store(files, stamp, sharing: try await readableCopies(of: files, in: sharable))
             await release(snapshots)
             failures = [:]
             let record = BackupRecord(
@@ -104,22 +106,42 @@ struct BackupUploader {
         )
     }
 
+    /// The stored copies of tables that a restore could read now.
+    ///
+    /// A listing does not show that a table has lost its permissions or its KMS key, or is in an archive tier.
+    private func readableCopies(
+        of files: [SourceFile],
+        in sharable: [ArchiveName.Content: ArchiveName]
+    ) async throws -> [ArchiveName.Content: ArchiveName] {
+        let copies = files.compactMap { file in
+            sharable[file.content].flatMap { file.isTable && $0.size == file.size ? $0 : nil }
+        }
+        let store = try await director.store()
+        let readable = try await copies.map(inParallel: Self.parallelChecks) { [director] name -> [ArchiveName] in
+            if (try? await store.checkReadable(name.description)) != nil { return [name] }
+            // Give up if the whole storage is failing, rather than upload every table again.
+            _ = try await director.store()
+            if (try? await store.isUnreadable(name)) == true {
+                director.ledger.withLock { $0.note(name, isReadable: false) }
+            }
+            return []
+        }
+        return Dictionary(readable.joined().map { ($0.content, $0) }) { one, _ in one }
+    }
+
     /// Returns each file's object, by its path in a backup folder.
     private func store(
         _ files: [SourceFile],
         _ stamp: Stamp,
-        sharing sharable: [ArchiveName.Content: ArchiveName]
+        sharing copies: [ArchiveName.Content: ArchiveName]
     ) async throws -> [String: ArchiveName] {
         let director = director
         let byNode = Dictionary(grouping: files, by: \.node).values
-        let shared = { @Sendable (file: SourceFile) in
-            sharable[file.content].flatMap { file.isTable && $0.size == file.size ? $0 : nil }
-        }
         let stored = try await byNode.map(inParallel: .max) { files in
-            let newBytes = files.filter { shared($0) == nil }.map(\.size).reduce(0, +)
+            let newBytes = files.filter { copies[$0.content] == nil }.map(\.size).reduce(0, +)
             return try await files.map(inParallel: Self.filesPerNode) { file -> (String, ArchiveName) in
                 let name: ArchiveName
-                if let existing = shared(file) {
+                if let existing = copies[file.content] {
                     name = existing
                 } else {
                     let rate = director.ledger.withLock { $0.uploadRate(forBytes: newBytes) }

@@ -69,7 +69,7 @@ struct Retention {
             let store = try await director.store()
             try await director.confirm()
             try await store.delete(batch)
-            let notes = batch.filter(survey.damaged.contains).map { ArchiveFormat.damagedPrefix + $0 }
+            let notes = batch.filter { survey.flaws.known[$0] == .damaged }.map { ArchiveFormat.damagedPrefix + $0 }
             if !notes.isEmpty { try await store.delete(notes) }
         }
     }

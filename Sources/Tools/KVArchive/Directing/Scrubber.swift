@@ -1,6 +1,6 @@
 import KVObjectStore
 
-/// Slowly reads every object in turn, to find wrong bytes that no listing shows.
+/// Slowly reads every object in turn, to find the flaws that no listing shows.
 ///
 /// Without it, a damaged table would be shared by one backup after another.
 struct Scrubber {
@@ -10,6 +10,8 @@ struct Scrubber {
     private static let chargedBytesMin: UInt64 = 32 << 10
     private static let restSecondsMax: UInt64 = 3_600
     private static let retryDelay = Duration.seconds(30)
+    /// Lists the objects of other programs at about one page in 15 seconds, whatever their size.
+    private static let foreignDelay = Duration.milliseconds(15)
 
     private let director: Director
     private var page: (store: any ObjectStore, objects: ArraySlice<StoredObject>)?
@@ -55,12 +57,29 @@ struct Scrubber {
                 return .zero
             }
         }
-        // A second reading rules out an error in transit.
-        if let name = ArchiveName(object.name), try await store.isDamaged(name), try await store.isDamaged(name) {
-            try await director.store().put(ArchiveFormat.damagedPrefix + object.name, [])
-            director.ledger.withLock { $0.wantsAudit = true }
-        }
+        // Move on even if the reading fails, so that one object cannot keep all later ones from being read.
         director.ledger.withLock { $0.report.scrubbed = object.name }
+        guard let name = ArchiveName(object.name) else { return Self.foreignDelay }
+        // A second reading rules out an error in transit.
+        if try await store.flaw(of: name) != nil, let flaw = try await store.flaw(of: name) {
+            try await report(flaw, of: name, isArchived: object.isArchived)
+        }
         return .seconds(Double(max(object.size, Self.chargedBytesMin)) / Double(Self.bytesPerSecond))
+    }
+
+    private func report(_ flaw: Flaw, of name: ArchiveName, isArchived: Bool) async throws {
+        switch flaw {
+        case .damaged:
+            try await director.store().put(ArchiveFormat.damagedPrefix + name.description, [])
+            director.ledger.withLock { $0.wantsAudit = true }
+        case .unreadable:
+            // Audits find archived objects by themselves.
+            guard !isArchived else { return }
+            director.ledger.withLock { ledger in
+                // Thousands of objects may be unreadable, so only the first causes an extra audit.
+                if ledger.unreadable.isEmpty { ledger.wantsAudit = true }
+                ledger.note(name, isReadable: false)
+            }
+        }
     }
 }

@@ -55,14 +55,14 @@ struct Owner: Document, Equatable {
     }
 
     /// The cluster of the oldest readable backup.
-    /// - Throws: `wrongKey` or `missingKey` if there are backups, and the key fits none of them.
+    /// - Throws: `wrongKey`, `missingKey` or `unreadable` if there are backups, but none can be read.
     static func clusterOfBackups(in store: any ObjectStore) async throws -> String? {
         var mismatch: ObjectStoreError?
         for name in try await store.listAll(prefix: ArchiveFormat.backupsPrefix).compactMap({ ArchiveName($0.name) }) {
             do {
                 return try BackupRecord(decoding: try await store.read(name), "\(name)").snapshots.first?.cluster
             } catch  where error.isLoss {
-                if let error = error as? ObjectStoreError, [.wrongKey, .missingKey].contains(error.kind) {
+                if let error = error as? ObjectStoreError, [.wrongKey, .missingKey, .unreadable].contains(error.kind) {
                     mismatch = error
                 }
             }

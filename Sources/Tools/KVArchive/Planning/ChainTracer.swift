@@ -41,7 +41,7 @@ struct ChainTracer {
         remembered.append(round.stamp)
         if remembered.count > Self.rememberedMax { continued[remembered.removeFirst()] = nil }
         guard let oldestBase, round.stamp > oldestBase else { return nil }
-        if let name = round.damaged { return "\(name) is damaged" }
+        if let problem = round.problem { return problem }
         if round.link == nil { return "an object of \(round.stamp.roundPrefix)_… is missing" }
         guard before == nil, let previous = mark.link.previous, previous > oldestBase else { return nil }
         return "the mark of \(previous.roundPrefix)_… is missing"

@@ -22,6 +22,7 @@ struct Ledger: Sendable {
 
     private static let unhurriedSecondsMax: UInt64 = 3_600
     private static let unhurriedBytesPerSecondMin: UInt64 = 1 << 20
+    private static let unreadableMax = 100
 
     var record: ScheduleRecord
     var report: DirectorReport
@@ -30,6 +31,10 @@ struct Ledger: Sendable {
     /// Whether an activity waits for the next round.
     var wantsRound = false
     var wantsAudit = true
+    /// The latest objects that could not be read, although the listing shows nothing wrong with them.
+    ///
+    /// An operator can make them readable again, so they are not marked at the destination, and each audit tries them.
+    private(set) var unreadable: [ArchiveName] = []
     /// This director's latest round; nil before the first, and after a gap.
     private(set) var base: Base?
     private(set) var draft: Draft?
@@ -101,6 +106,10 @@ struct Ledger: Sendable {
     }
 
     // MARK: Audits
+
+    mutating func note(_ name: ArchiveName, isReadable: Bool) {
+        unreadable = Array((unreadable.filter { $0 != name } + (isReadable ? [] : [name])).suffix(Self.unreadableMax))
+    }
 
     /// Returns the last round that the audit must look at.
     mutating func beginAudit() -> Stamp? {

@@ -6,7 +6,9 @@
 /// 2. A new backup shares only the files that the newest backup uses, and those left by an unfinished later backup.
 struct TableInventory: Sendable {
     private struct Item {
-        let isIntact: Bool
+        let flaw: Flaw?
+        /// An archived file is not shared even if it is readable now, because its readable copy expires.
+        let isSharable: Bool
         var newestUser: Stamp?
     }
 
@@ -14,19 +16,21 @@ struct TableInventory: Sendable {
     /// The newest backup, whether or not it is intact.
     var newestBackup: Stamp?
 
-    mutating func add(_ name: ArchiveName, isIntact: Bool) { items[name] = Item(isIntact: isIntact) }
+    mutating func add(_ name: ArchiveName, flaw: Flaw?, isArchived: Bool = false) {
+        items[name] = Item(flaw: flaw, isSharable: flaw == nil && !isArchived)
+    }
 
     /// Records that a backup uses a file, and returns what is wrong with the file; call it for older backups first.
     mutating func use(_ name: ArchiveName, by backup: Stamp) -> String? {
         items[name]?.newestUser = backup
         guard let item = items[name] else { return "\(name) is missing" }
-        return item.isIntact ? nil : "\(name) is damaged"
+        return item.flaw?.text(of: name)
     }
 
     /// The files that a new backup may share.
     var sharable: [ArchiveName.Content: ArchiveName] {
         var found: [ArchiveName.Content: ArchiveName] = [:]
-        for (name, item) in items where item.isIntact && (item.newestUser == newestBackup || !isSettled(name)) {
+        for (name, item) in items where item.isSharable && (item.newestUser == newestBackup || !isSettled(name)) {
             if name.stamp >= found[name.content]?.stamp ?? name.stamp { found[name.content] = name }
         }
         return found

@@ -47,27 +47,27 @@ package struct ArchiveReader: Sendable {
         return names.contains { ArchiveName(ArchiveFormat.backupsPrefix + $0) != nil }
     }
 
-    /// Finds missing and truncated objects from the listings.
-    package func contents() async throws -> ArchiveContents { try await contents(damaged: []) }
+    /// Finds missing, truncated and archived objects from the listings.
+    package func contents() async throws -> ArchiveContents { try await contents(ObjectFlaws(triesArchived: true)) }
 
     /// Also reads every object, to find those with wrong bytes.
     package func verify(progress: @escaping Progress = { _, _ in }) async throws -> ArchiveContents {
         let counter = ByteCounter(total: try await contents().storedBytes, progress)
-        var damaged: Set<String> = []
+        var flaws = ObjectFlaws()
         try await store.forEachPage(prefix: "") { objects in
             let names = objects.compactMap { ArchiveName($0.name) }
             let verdicts = try await names.map(inParallel: Self.parallelReads) { name in
-                try await store.isDamaged(name) { counter.add($0) }
+                try await store.flaw(of: name) { counter.add($0) }
             }
-            damaged.formUnion(zip(names, verdicts).filter(\.1).map(\.0.description))
+            for (name, flaw) in zip(names, verdicts) { flaws.known[name.description] = flaw }
             return true
         }
-        return try await contents(damaged: damaged)
+        return try await contents(flaws)
     }
 
     /// Finds out what a restore to a time needs, without downloading it; nil is the latest time.
     package func point(at timeMs: UInt64?) async throws -> ArchivePoint {
-        try await RestoreRoute(to: timeMs, try await survey(damaged: []), store).point
+        try await RestoreRoute(to: timeMs, try await survey(ObjectFlaws()), store).point
     }
 
     /// Downloads what a time needs as an ordinary backup, which must be restored to the returned `untilMs`.
@@ -80,22 +80,23 @@ package struct ArchiveReader: Sendable {
         shards: @Sendable (BackupManifest) throws -> Set<UInt32>? = { _ in nil },
         progress: @escaping Progress = { _, _ in }
     ) async throws -> ArchivePoint {
-        var (timeMs, damaged) = (timeMs, Set<String>())
+        var (timeMs, flaws) = (timeMs, ObjectFlaws())
         while true {
-            let route = try await RestoreRoute(to: timeMs, try await survey(damaged: damaged), store)
+            let route = try await RestoreRoute(to: timeMs, try await survey(flaws), store)
             // Damage must not silently turn the latest time into an earlier one.
             timeMs = route.point.untilMs
             do {
                 try await ArchiveDownload(route, from: store, into: folder).run(shards(route.point.manifest), progress)
                 return route.point
             } catch let loss as ArchiveDownload.Loss {
-                guard damaged.insert(loss.name.description).inserted else { throw loss.cause }
+                let earlier = flaws.known.updateValue(loss.cause.flaw ?? .damaged, forKey: loss.name.description)
+                guard earlier == nil else { throw loss.cause }
             }
         }
     }
 
-    private func contents(damaged: Set<String>) async throws -> ArchiveContents {
-        let survey = try await survey(damaged: damaged)
+    private func contents(_ flaws: ObjectFlaws) async throws -> ArchiveContents {
+        let survey = try await survey(flaws)
         return ArchiveContents(
             cluster: try await owner() ?? survey.cluster,
             backups: survey.timeline.reportedBackups,
@@ -118,14 +119,14 @@ package struct ArchiveReader: Sendable {
         return try await Owner.clusterOfBackups(in: store)
     }
 
-    private func survey(damaged: Set<String>) async throws -> Survey {
+    private func survey(_ flaws: ObjectFlaws) async throws -> Survey {
         _ = try await owner()
-        var survey = try await Survey(store, damaged: damaged)
+        var survey = try await Survey(store, flaws: flaws)
         // If the cluster deleted an expired backup during the survey, that backup's objects only seem to be lost.
         for _ in 1..<Self.attemptsMax where !survey.problems.isEmpty {
             let names = Set(try await store.listAll(prefix: ArchiveFormat.backupsPrefix).map(\.name))
             if survey.timeline.backups.allSatisfy({ names.contains($0.name.description) }) { break }
-            survey = try await Survey(store, damaged: damaged)
+            survey = try await Survey(store, flaws: flaws)
         }
         return survey
     }

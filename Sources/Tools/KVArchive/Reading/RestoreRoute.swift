@@ -18,7 +18,7 @@ struct RestoreRoute: Sendable {
         let changed = BackupError(.file, "a backup at \(store.location) was deleted just now; run the command again")
         guard let record: BackupRecord = try await store.document(chosen.name) else { throw changed }
         var (linked, last): ([Stamp: StoredRound], Stamp?) = ([:], nil)
-        try await store.forEachRound(from: record.base, damaged: survey.damaged) { round in
+        try await store.forEachRound(from: record.base, flaws: survey.flaws) { round in
             guard last == nil, let link = round.link, let previous = link.previous,
                 previous == record.base || linked[previous] != nil
             else { return }

@@ -4,14 +4,13 @@ import KVObjectStore
 
 /// Everything that the listings and the backups' records tell about a destination.
 ///
-/// It reads no table and no log, and its memory does not grow with the log.
+/// It downloads no table and no log, and its memory does not grow with the log.
 struct Survey: Sendable {
     static let problemsMax = 20
 
     private(set) var timeline = Timeline()
     private(set) var tables = TableInventory()
-    /// The objects that are known to be damaged although their size is right.
-    private(set) var damaged: Set<String>
+    private(set) var flaws: ObjectFlaws
     private(set) var cluster: String?
     /// The node that supplied each group of the newest readable backup.
     private(set) var sources: [UInt32: String] = [:]
@@ -21,17 +20,18 @@ struct Survey: Sendable {
     private(set) var problems: [String] = []
 
     /// Surveys a destination, and its log through the round `head` if that is given.
-    init(_ store: any ObjectStore, through head: Stamp? = nil, damaged known: Set<String> = []) async throws {
+    init(_ store: any ObjectStore, through head: Stamp? = nil, flaws given: ObjectFlaws) async throws {
         let notes = try await store.listAll(prefix: ArchiveFormat.damagedPrefix)
-        damaged = known.union(notes.map { String($0.name.dropFirst(ArchiveFormat.damagedPrefix.count)) })
+        flaws = given
+        for note in notes { flaws.known[String(note.name.dropFirst(ArchiveFormat.damagedPrefix.count))] = .damaged }
         // Backups are listed before their files, because they are written after them.
         let names = try await store.listAll(prefix: ArchiveFormat.backupsPrefix).compactMap { ArchiveName($0.name) }
         try await listTables(store)
         tables.newestBackup = names.last?.stamp
         var backups: [Timeline.Backup] = []
-        for name in names { backups.append(describe(name, try await store.document(name))) }
+        for name in names { backups.append(try await describe(name, in: store)) }
         var tracer = ChainTracer(backups)
-        try await store.forEachRound(from: nil, through: head, damaged: damaged) { round in
+        try await store.forEachRound(from: nil, through: head, flaws: flaws) { round in
             count(round.bytes, objects: round.objects.count + 1)
             note(tracer.add(round))
         }
@@ -40,20 +40,19 @@ struct Survey: Sendable {
 
     private mutating func listTables(_ store: any ObjectStore) async throws {
         try await store.forEachPage(prefix: ArchiveFormat.tablesPrefix) { objects in
-            for object in objects {
-                guard let name = ArchiveName(object.name) else { continue }
-                count(object.size)
-                tables.add(name, isIntact: object.size == name.size && !damaged.contains(object.name))
+            for entry in try await flaws.entries(of: objects, in: store) {
+                count(entry.object.size)
+                tables.add(entry.name, flaw: entry.flaw, isArchived: entry.object.isArchived)
             }
             return true
         }
     }
 
-    private mutating func describe(_ name: ArchiveName, _ record: BackupRecord?) -> Timeline.Backup {
+    private mutating func describe(_ name: ArchiveName, in store: any ObjectStore) async throws -> Timeline.Backup {
         count(name.size)
         var backup = Timeline.Backup(name: name)
-        guard let record else {
-            backup.problem = "\(name) is damaged"
+        guard let record: BackupRecord = try await store.document(name) else {
+            backup.problem = (try await store.flaw(of: name) ?? .damaged).text(of: name)
             note(backup.problem)
             return backup
         }

@@ -44,6 +44,8 @@ package struct EncryptedStore: ObjectStore {
         if !rest.isEmpty { try await receive(rest) }
     }
 
+    package func checkReadable(_ name: String) async throws(ObjectStoreError) { try await base.checkReadable(name) }
+
     package func list(prefix: String, after start: String?, countMax: Int) async throws(ObjectStoreError) -> ObjectPage
     {
         let page = try await base.list(prefix: prefix, after: start, countMax: countMax)
@@ -69,7 +71,9 @@ package struct EncryptedStore: ObjectStore {
     }
 
     private func withPlainSize(_ object: StoredObject) -> StoredObject {
-        key == nil ? object : StoredObject(name: object.name, size: SealFormat.plainSize(ofSealed: object.size))
+        var object = object
+        if key != nil { object.size = SealFormat.plainSize(ofSealed: object.size) }
+        return object
     }
 
     private func downloadPlain(_ name: String, to receive: ([UInt8]) async throws -> Void) async throws {

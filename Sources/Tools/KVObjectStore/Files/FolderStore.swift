@@ -50,6 +50,13 @@ package struct FolderStore: ObjectStore {
         }
     }
 
+    package func checkReadable(_ name: String) async throws(ObjectStoreError) {
+        try ObjectName.check(name)
+        do { try await transfer(reading: name).read("\(location)/\(name)") { _ = try await $0() } } catch {
+            throw ObjectStoreError(error)
+        }
+    }
+
     package func list(prefix: String, after start: String?, countMax: Int) async throws(ObjectStoreError) -> ObjectPage
     {
         try ObjectName.check(prefix: prefix)

@@ -50,9 +50,11 @@ struct S3Failure: Error, Sendable, Equatable {
         if status == 507 || Self.fullCodes.contains(code) { return .full }
         if Self.transientCodes.contains(code) { return .unavailable }
         if Self.credentialCodes.contains(code) { return .refused }
+        if Self.serverKeyCodes.contains(code) { return .refused }
         if isUnsupported || isOfClock { return .invalid }
         switch (status, code) {
         case (_, "NoSuchKey"): return .notFound
+        case (_, "InvalidObjectState"): return .unreadable
         case (_, "NoSuchBucket"): return .missingBucket
         case (412, _), (304, _): return .exists
         case (401, _), (403, _), (_, "AccessDenied"): return .refused
@@ -68,6 +70,9 @@ struct S3Failure: Error, Sendable, Equatable {
     private static let transientCodes: Set = [
         "InternalError", "ServiceUnavailable", "SlowDown", "RequestTimeout", "OperationAborted", "IncompleteBody",
         "ConditionalRequestConflict", "BadDigest", "XAmzContentSHA256Mismatch",
+    ]
+    private static let serverKeyCodes: Set = [
+        "KMS.DisabledException", "KMS.KMSInvalidStateException", "KMS.NotFoundException",
     ]
     private static let credentialCodes: Set = [
         "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken", "TokenRefreshRequired",
@@ -93,6 +98,7 @@ struct S3Failure: Error, Sendable, Equatable {
         case .missingBucket: "create the bucket, or check its name and --s3-endpoint"
         case .full: "add space to the destination, or shorten the retention"
         case .refused where Self.credentialCodes.contains(code): "check or renew the access key, secret and token"
+        case .refused where Self.serverKeyCodes.contains(code): "enable the KMS key that encrypts the object"
         case .refused: "check the credentials, and that they may list, read, write and delete there"
         case .unavailable: "check the storage server and the network"
         default: "check that --s3-endpoint names an S3 server, with the right scheme and port"

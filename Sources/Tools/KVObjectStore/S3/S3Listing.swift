@@ -6,6 +6,7 @@ import KVBase
 struct S3Listing {
     /// Bounds the requests for one page if a server sends tokens without end.
     private static let requestsMax = 10_000
+    private static let archiveClasses: Set = ["GLACIER", "DEEP_ARCHIVE"]
 
     private let root: String
     private let prefix: String
@@ -41,7 +42,8 @@ struct S3Listing {
             guard key.utf8.starts(with: (root + prefix).utf8), ObjectName.isValid(name), name > start ?? "" else {
                 continue
             }
-            page.objects.append(StoredObject(name: name, size: size))
+            let isArchived = Self.archiveClasses.contains(entry["StorageClass"] ?? "")
+            page.objects.append(StoredObject(name: name, size: size, isArchived: isArchived))
         }
         guard isTruncated, page.objects.isEmpty else {
             let objects = page.objects.ordered { $0.name < $1.name }

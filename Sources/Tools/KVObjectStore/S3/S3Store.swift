@@ -61,6 +61,13 @@ struct S3Store: ObjectStore {
         }
     }
 
+    func checkReadable(_ name: String) async throws(ObjectStoreError) {
+        try ObjectName.check(name)
+        try await translating {
+            guard try await exists(name) else { throw ObjectStoreError.notFound(name, in: location) }
+        }
+    }
+
     func list(prefix wanted: String, after start: String?, countMax: Int) async throws(ObjectStoreError) -> ObjectPage {
         try ObjectName.check(prefix: wanted)
         var listing = S3Listing(root: prefix, prefix: wanted, start: start, countMax: countMax, location: location)

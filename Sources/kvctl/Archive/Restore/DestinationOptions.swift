@@ -49,7 +49,7 @@ extension CtlFailure {
         let (exit, code): (CtlExit, String) =
             switch error.kind {
             case .damaged: (.corruption, "corruption")
-            case .refused: (.notAuthorised, "not_authorised")
+            case .refused, .unreadable: (.notAuthorised, "not_authorised")
             case .wrongKey, .missingKey: (.notAuthorised, "wrong_key")
             case .notFound, .missingBucket: (.notFound, "not_found")
             case .unavailable: (.cannotConnect, "cannot_connect")
