@@ -515,6 +515,7 @@ let tree: [[Module]] = [
                 "KVAdminModel", "KVBackup", "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment",
                 "KVInspection", "KVNode", "KVReplication", "KVRequests", "KVRestore", "KVService", "KVShard",
                 "KVSimulation", "KVStorage", "KVTestSupport", "KVTransport",
+                "KVArchive", "KVFakeObjectStore", "KVObjectStore", "Logging",
             ]
         ),
         Module("kvsim", .executable, ["KVBase", "KVClusterSimulation", "KVNode", "KVRaft", "ArgumentParser"])

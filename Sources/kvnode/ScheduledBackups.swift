@@ -18,6 +18,8 @@ struct ScheduledBackups: Service {
             backups: node,
             cluster: cluster,
             clock: node.steadyClock,
+            randomness: SystemRandomness(),
+            sleep: { try await Task.sleep(for: $0) },
             log: log,
             dataDirectory: dataDirectory,
             status: { await node.status() },

@@ -36,9 +36,15 @@ package final class MemoryStore: ObjectStore {
     private let state = Mutex(State())
     private let pieceSize: Int
     private let pageCountMax: Int
+    private let sleep: @Sendable (Duration) async throws -> Void
 
     /// Creates an empty store; small pieces and pages make its callers' loops run.
-    package init(pieceSize: Int = 64 << 10, pageCountMax: Int = ObjectPage.countMax) {
+    package init(
+        pieceSize: Int = 64 << 10,
+        pageCountMax: Int = ObjectPage.countMax,
+        sleep: @escaping @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) }
+    ) {
+        self.sleep = sleep
         self.pieceSize = pieceSize
         self.pageCountMax = pageCountMax
     }
@@ -141,7 +147,7 @@ package final class MemoryStore: ObjectStore {
             return state.faults
         }
         let fault = faults?(call)
-        if case .delay(let time) = fault { try? await Task.sleep(for: time) }
+        if case .delay(let time) = fault { try? await sleep(time) }
         if Task.isCancelled { throw .cancelled }
         if case .fail(let failure) = fault { throw ObjectStoreError(failure, "injected \(failure): \(kind) \(name)") }
         let value = state.withLock { body(&$0.objects) }

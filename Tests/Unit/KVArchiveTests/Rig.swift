@@ -56,6 +56,8 @@ struct Rig {
                 backups: node,
                 cluster: node,
                 clock: model,
+                randomness: SystemRandomness(),
+                sleep: { try await Task.sleep(for: $0) },
                 log: Logger(label: "") { _ in SwiftLogNoOpLogHandler() },
                 dataDirectory: "/data/n\(id)/",
                 status: { node.status },

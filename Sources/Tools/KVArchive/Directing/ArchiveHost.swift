@@ -7,12 +7,17 @@ package import KVService
 package import Logging
 
 /// The node on which scheduled backups run.
+///
+/// It is their only source of time and randomness, so the simulator can run them.
 package struct ArchiveHost: Sendable {
     package typealias Completion<Value> = @Sendable (Result<Value, ServiceError>) -> Void
 
     let backups: any BackupService
     let cluster: any ClusterService
     let clock: any Clock
+    let randomness: any Randomness
+    /// Suspends the task, and throws if it is cancelled.
+    let sleep: @Sendable (Duration) async throws -> Void
     let log: Logger
     let status: @Sendable () async -> NodeStatus
     let shards: @Sendable (@escaping Completion<ClusterShards>) -> Void
@@ -22,6 +27,8 @@ package struct ArchiveHost: Sendable {
         backups: any BackupService,
         cluster: any ClusterService,
         clock: any Clock,
+        randomness: any Randomness,
+        sleep: @escaping @Sendable (Duration) async throws -> Void,
         log: Logger,
         dataDirectory: String,
         status: @escaping @Sendable () async -> NodeStatus,
@@ -29,7 +36,7 @@ package struct ArchiveHost: Sendable {
         open: @escaping @Sendable (Destination) async throws -> any ObjectStore = { try await $0.open() }
     ) {
         (self.backups, self.cluster, self.clock, self.log) = (backups, cluster, clock, log)
-        (self.status, self.shards) = (status, shards)
+        (self.randomness, self.sleep, self.status, self.shards) = (randomness, sleep, status, shards)
         self.open = { destination in
             guard destination.isInside(dataDirectory) else { return try await open(destination) }
             throw ObjectStoreError(
@@ -41,6 +48,28 @@ package struct ArchiveHost: Sendable {
 
     /// The monotonic clock in milliseconds, for deadlines.
     var steadyMs: UInt64 { clock.monotonicNanoseconds / 1_000_000 }
+
+    /// A random number that JSON can hold exactly.
+    func newToken() -> UInt64 { randomness.next() >> 11 }
+
+    /// Sleeps, and returns false if the task was cancelled.
+    func pause(_ time: Duration) async -> Bool { (try? await sleep(time)) != nil }
+
+    /// Runs `body`, and cancels it after `limit`; returns nil in that case.
+    func within<Value: Sendable>(
+        _ limit: Duration,
+        _ body: @escaping @Sendable () async throws -> Value
+    ) async throws -> Value? {
+        try await withThrowingTaskGroup(of: Value?.self) { tasks in
+            tasks.addTask { try await body() }
+            tasks.addTask {
+                try await sleep(limit)
+                return nil
+            }
+            defer { tasks.cancelAll() }
+            return try await tasks.next() ?? nil
+        }
+    }
 
     /// Runs a job on a node, which may be this one.
     func call<Answer: Document>(_ job: ArchiveJob, on node: String) async throws -> Answer {
@@ -66,22 +95,6 @@ func answer<Value: Sendable>(_ call: (@escaping ArchiveHost.Completion<Value>) -
     call { continuation.yield($0) }
     for await result in results { return try result.get() }
     throw CancellationError()
-}
-
-/// Runs `body`, and cancels it after `limit`; returns nil in that case.
-func within<Value: Sendable>(
-    _ limit: Duration,
-    _ body: @escaping @Sendable () async throws -> Value
-) async throws -> Value? {
-    try await withThrowingTaskGroup(of: Value?.self) { tasks in
-        tasks.addTask { try await body() }
-        tasks.addTask {
-            try await Task.sleep(for: limit)
-            return nil
-        }
-        defer { tasks.cancelAll() }
-        return try await tasks.next() ?? nil
-    }
 }
 
 extension Error {

@@ -136,7 +136,7 @@ struct BackupUploader {
         sharing copies: [ArchiveName.Content: ArchiveName]
     ) async throws -> [String: ArchiveName] {
         let director = director
-        let byNode = Dictionary(grouping: files, by: \.node).values
+        let byNode = Dictionary(grouping: files, by: \.node).ordered { $0.key < $1.key }.map(\.value)
         let stored = try await byNode.map(inParallel: .max) { files in
             let newBytes = files.filter { copies[$0.content] == nil }.map(\.size).reduce(0, +)
             return try await files.map(inParallel: Self.filesPerNode) { file -> (String, ArchiveName) in

@@ -32,11 +32,11 @@ final class Director: Sendable {
             }
             tasks.addTask {
                 var keeper = BackupKeeper(self)
-                repeat { await keeper.step() } while await pause(Self.tick)
+                repeat { await keeper.step() } while await self.host.pause(Self.tick)
             }
             tasks.addTask {
                 var scrubber = Scrubber(self)
-                while await pause(await scrubber.step()) {}
+                while await self.host.pause(await scrubber.step()) {}
             }
         }
     }
@@ -95,6 +95,3 @@ struct JobFailure: Error, CustomStringConvertible {
 
     var description: String { "node \(node): \(cause.message)" }
 }
-
-/// Sleeps, and returns false if the task was cancelled.
-func pause(_ time: Duration) async -> Bool { (try? await Task.sleep(for: time)) != nil }

@@ -67,10 +67,10 @@ struct LogShipper {
     mutating func wait(after pace: Pace) async {
         switch pace {
         case .immediately: return
-        case .retry(let milliseconds): _ = await pause(.milliseconds(milliseconds))
+        case .retry(let milliseconds): _ = await host.pause(.milliseconds(milliseconds))
         case .normally(let milliseconds):
             let startMs = host.steadyMs
-            while await pause(Director.tick), await !isWanted() {
+            while await host.pause(Director.tick), await !isWanted() {
                 let nowMs = host.steadyMs
                 if nowMs >= startMs + (nowMs < hurriesUntilMs ? Self.hurriedMs : milliseconds) { return }
             }

@@ -1,3 +1,4 @@
+import KVBase
 import KVObjectStore
 
 /// Deletes the objects that, according to a survey, no restore within the retention period needs.
@@ -64,8 +65,9 @@ struct Retention {
     ///
     /// The confirmation follows the listing, so none of the listed objects can come from a later director.
     private func delete(_ names: [ArchiveName]) async throws {
+        let names = names.map(\.description).ordered()
         for start in stride(from: 0, to: names.count, by: ObjectPage.countMax) {
-            let batch = names[start...].prefix(ObjectPage.countMax).map(\.description)
+            let batch = Array(names[start...].prefix(ObjectPage.countMax))
             let store = try await director.store()
             try await director.confirm()
             try await store.delete(batch)

@@ -47,7 +47,7 @@ package final class ArchiveService: BackupScheduling {
     package func run(alarm: @escaping @Sendable (String?) -> Void) async {
         await withDiscardingTaskGroup { tasks in
             tasks.addTask(executorPreference: executor) { [self] in
-                while await pause(Self.reportInterval) { await fetchReport() }
+                while await host.pause(Self.reportInterval) { await fetchReport() }
             }
             tasks.addTask(executorPreference: executor) { [self] in
                 var shown: String?
@@ -57,7 +57,7 @@ package final class ArchiveService: BackupScheduling {
                     let text = status?.isRemoved == false ? health.status.alarm : nil
                     if text != shown { alarm(text) }
                     shown = text
-                } while await pause(Self.tick)
+                } while await host.pause(Self.tick)
                 direct(in: nil)
             }
         }
@@ -134,7 +134,7 @@ package final class ArchiveService: BackupScheduling {
         var report: DirectorReport?
         // If the director does not answer, the old report stays, and its age eventually raises the alarm.
         if let leader {
-            report = try? await within(Self.reportPatience) { [host] in try await host.call(.report, on: leader) }
+            report = try? await host.within(Self.reportPatience) { [host] in try await host.call(.report, on: leader) }
         }
         state.withLock { [report] state in
             state.reporter = report == nil ? nil : leader
@@ -164,7 +164,9 @@ package final class ArchiveService: BackupScheduling {
     private func perform(_ job: ArchiveJob) async throws -> any Document {
         switch job {
         case .probe(let claim):
-            try await ScheduleEditor.patiently(claim.destination) { [worker] in try await worker.probe(claim) }
+            try await ScheduleEditor(host: host).patiently(claim.destination) { [worker] in
+                try await worker.probe(claim)
+            }
         case .ship(let claim, let round, let reads): return try await worker.ship(reads, as: round, to: claim)
         case .capture(let backup, let groups): return try await worker.capture(groups, for: backup)
         case .upload(let claim, let backup, let file, let rate):

@@ -141,7 +141,7 @@ final class ArchiveWorker: Sendable {
             state.nextPieceNanoseconds = turn + UInt64(count) * 1_000_000_000 / bytesPerSecond
             return turn
         }
-        if turn > now { try await Task.sleep(for: .nanoseconds(turn - now)) }
+        if turn > now { try await host.sleep(.nanoseconds(turn - now)) }
     }
 
     /// Bounds the memory of jobs that wait for slow storage.

@@ -14,12 +14,12 @@ struct ScheduleEditor {
     func set(_ wanted: BackupSchedule) async throws {
         let (schedule, destination) = try wanted.checked()
         let status = await host.status()
-        let candidate = Owner(cluster: status.cluster, token: .random(in: 0..<1 << 53))
+        let candidate = Owner(cluster: status.cluster, token: host.newToken())
         let owned = try await OwnedDestinations.read(from: host.cluster)
         let (store, claim): (any ObjectStore, Claim)
         do {
             let opened = try await host.open(destination)
-            let owner = try await Self.patiently(destination) { try await candidate.claim(opened, owned: owned) }
+            let owner = try await patiently(destination) { try await candidate.claim(opened, owned: owned) }
             (store, claim) = (opened, Claim(destination: destination, owner: owner))
         } catch { throw Self.refusal(by: status.node, error.text) }
         do { try await probe(claim) } catch {
@@ -40,7 +40,7 @@ struct ScheduleEditor {
     func turnOff() async throws { try await host.cluster.change(record: ArchiveFormat.recordName) { _ in [] } }
 
     func requestBackup(isFull: Bool) async throws {
-        let request = BackupRequest(token: .random(in: 0..<1 << 53), isFull: isFull)
+        let request = BackupRequest(token: host.newToken(), isFull: isFull)
         try await change { old in
             guard var record = old else {
                 throw ServiceError(.conflict, "no backups are scheduled: run 'kvctl snapshot schedule DESTINATION'")
@@ -51,14 +51,14 @@ struct ScheduleEditor {
     }
 
     /// Runs a step at the destination, and gives up if it does not end in time.
-    static func patiently<Value: Sendable>(
+    func patiently<Value: Sendable>(
         _ destination: Destination,
         _ step: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
-        guard let value = try await within(patience, step) else {
+        guard let value = try await host.within(Self.patience, step) else {
             throw ObjectStoreError(
                 .unavailable,
-                "\(destination) did not answer within \(patience); check that the storage is running, and that"
+                "\(destination) did not answer within \(Self.patience); check that the storage is running, and that"
                     + " the nodes can reach it"
             )
         }

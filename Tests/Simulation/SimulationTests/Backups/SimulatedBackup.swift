@@ -46,6 +46,9 @@ final class SimulatedBackup {
         if isScheduled { try saveLog() }
     }
 
+    /// An empty folder, for a download from a destination.
+    init(emptyFor bank: TransferBank) { (self.bank, bugs, savedMs) = (bank, [], 0) }
+
     /// Saves all groups' logs in a random order.
     func saveLog() throws {
         try retry { _ in
