@@ -355,8 +355,8 @@ let tree: [[Module]] = [
             .test,
             [
                 "KVAdminModel", "KVBackup", "KVBase", "KVController", "KVEnvironment", "KVEtcd", "KVInspection",
-                "KVRaft", "KVRedisFormat", "KVReplication", "KVRequests", "KVRestore", "KVShard", "KVSimulation",
-                "KVStorage", "KVTestSupport",
+                "KVRaft", "KVRedisFormat", "KVReplication", "KVRequests", "KVRestore", "KVService", "KVShard",
+                "KVSimulation", "KVStorage", "KVTestSupport",
             ]
         ),
         Module(

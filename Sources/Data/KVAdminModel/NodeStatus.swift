@@ -246,6 +246,8 @@ public struct NodeStatus: Sendable, Equatable, Codable {
     public var disks: [Disk] = []
     /// The outgoing snapshot transfers.
     public var snapshots: [Snapshot] = []
+    /// When the eviction rules last changed, in milliseconds since 1970; nil if they never did, or on an older node.
+    public var evictionRulesSinceMs: UInt64?
     /// The slot ranges in ascending order, each with the group that owns it; empty if unknown.
     package var slotRanges: [SlotRange] = []
     /// The addresses that this node advertises to clients, by protocol.
@@ -256,7 +258,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         case softwareVersion = "version"
         case isReady = "ready"
         case isRemoved = "removed"
-        case alarms, groups, locations, peers, storage, disks, snapshots
+        case alarms, groups, locations, peers, storage, disks, snapshots, evictionRulesSinceMs
     }
 
     package init(
@@ -286,5 +288,6 @@ extension NodeStatus: CustomResponse {
     func adjust(_ fields: inout ResponseFields) {
         if !isRemoved { fields.omit("removed") }
         if locations.isEmpty { fields.omit("locations") }
+        if evictionRulesSinceMs == nil { fields.omit("evictionRulesSinceMs") }
     }
 }

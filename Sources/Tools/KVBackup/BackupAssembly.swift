@@ -37,10 +37,12 @@ package struct BackupAssembly: Sendable {
         of snapshots: [HeldSnapshot],
         logs: [BackupLogIndex.File],
         first: LogMark,
-        last: LogMark
+        last: LogMark,
+        state: StateSighting? = nil
     ) throws(BackupError) -> BackupManifest {
         var (manifest, record) = (manifest, BackupLogIndex(manifest: 0))
         record.files = logs.ordered { ($0.group, $0.first) < ($1.group, $1.first) }
+        record.states = state.map { [$0] }
         for mark in [first, last] { record.note(mark) }
         if let fault = manifest.fault ?? record.fault ?? record.shortfall(of: last, manifest) {
             throw BackupError(.damage, "the backup is incomplete: \(fault); use another backup")

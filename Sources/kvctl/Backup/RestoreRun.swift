@@ -17,6 +17,11 @@ struct RestoreRun {
         let shardsKept: Int
     }
 
+    struct Restored {
+        let rows: [Row]
+        let state: BackedUpState?
+    }
+
     private struct Share: Encodable {
         let member: String
         let bytes: UInt64
@@ -54,7 +59,7 @@ struct RestoreRun {
     }
 
     /// Builds the members' directories, with a progress line and any warnings on standard error.
-    func run() throws -> [Row] {
+    func run() throws -> Restored {
         try plan.checkDirectories(of: members)
         let folder = BackupFolder(PosixFileSystem(), backup)
         let logs = try end == nil ? [] : folder.logIndex()?.files ?? []
@@ -70,7 +75,7 @@ struct RestoreRun {
             line.show(count: progress.done, position: progress.done, note: note, isAwaited: isLong)
         }
         line.insert(Self.text(of: outcomes.first?.warnings ?? []))
-        return zip(members, outcomes).map { node, outcome in
+        let rows = zip(members, outcomes).map { node, outcome in
             Row(
                 member: "\(node)",
                 directory: plan.members[node]?.directory ?? "",
@@ -80,19 +85,20 @@ struct RestoreRun {
                 shardsKept: outcome.keptShards
             )
         }
+        return Restored(rows: rows, state: outcomes.first?.state)
     }
 
     /// Prints the result of `run`.
-    func show(_ rows: [Row], _ output: OutputFormat) throws {
-        guard case .table = output else { return try writeJSON(rows) }
-        for row in rows {
+    func show(_ restored: Restored, _ output: OutputFormat) throws {
+        guard case .table = output else { return try writeJSON(restored.rows) }
+        for row in restored.rows {
             write(
                 "member \(row.member): \(row.directory), index \(row.index), \(row.entriesApplied) log entries applied"
                     + (row.shardsKept > 0 ? ", resumed with \(row.shardsKept) shards of an interrupted run\n" : "\n")
             )
         }
         write("new cluster \(plan.cluster): start its members with cluster.nodes as in the plan\n")
-        for note in BackedUpState.notes(restoring: try restore.clusterState(for: plan)) { write(note + "\n") }
+        for note in BackedUpState.notes(restoring: restored.state) { write(note + "\n") }
     }
 
     /// Makes the checks of a restore, and prints the folders that each member needs.

@@ -87,8 +87,31 @@ struct SnapshotLogCommand: AsyncParsableCommand {
                 if let from = fetch.from { rows.append(Row(group: group, from: from, last: fetch.last)) }
             } catch { failures.append((group, replicas.contains { !$0.state.shards.isEmpty }, error)) }
         }
+        try await saveState(into: folder, nodes.map(\.endpoint), client)
         try conclude(folder, groups, failures, startedMs: startedMs)
         return rows
+    }
+
+    /// Reads the users, settings and eviction rules after the log, so that they are at least as new as its entries.
+    @inline(never)
+    private func saveState(into folder: BackupFolder, _ endpoints: [Endpoint], _ client: KVClient) async throws {
+        guard let ends = try folder.logIndex()?.ends else { return }
+        var failure: ClientError?
+        for endpoint in endpoints {
+            do {
+                guard let read = try await client.readDatedState(on: endpoint, within: global.timeout.duration) else {
+                    continue
+                }
+                let mark = LogMark(timeMs: UInt64(Date().timeIntervalSince1970 * 1_000), indexes: ends)
+                return try folder.note(StateSighting(read.bytes, rulesSinceMs: read.rulesSinceMs, at: mark))
+            } catch let error as ClientError { failure = error }
+        }
+        guard let failure else { return }
+        write(
+            "warning: the log was saved without the current users, settings and eviction rules (\(failure));"
+                + " run the command again\n",
+            to: .standardError
+        )
     }
 
     @inline(never)

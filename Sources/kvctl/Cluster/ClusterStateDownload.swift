@@ -1,3 +1,4 @@
+import KVBase
 import KVClient
 
 /// The users, lasting settings and eviction rules that `snapshot save` adds to a backup.
@@ -10,7 +11,8 @@ struct ClusterStateDownload {
     init(from endpoints: [Endpoint], _ client: KVClient, isStale: Bool, within limit: Duration) async throws {
         var failure: ClientError?
         for acceptsStale in isStale ? [true] : [false, true] {
-            for endpoint in endpoints {
+            let ordered = acceptsStale ? await Self.newestRulesFirst(endpoints, client) : endpoints
+            for endpoint in ordered {
                 do {
                     guard let read = try await client.readClusterState(on: endpoint, stale: acceptsStale, within: limit)
                     else { continue }
@@ -26,5 +28,14 @@ struct ClusterStateDownload {
         if let failure { throw failure }
         bytes = nil
         warning = "this backup has no users or lasting settings, because the nodes are too old to supply them"
+    }
+
+    /// Keeps the outdated eviction rules of one node from being restored with the newer data of another.
+    private static func newestRulesFirst(_ endpoints: [Endpoint], _ client: KVClient) async -> [Endpoint] {
+        guard endpoints.count > 1, let nodes = try? await client.answeringNodes() else { return endpoints }
+        func sinceMs(_ endpoint: Endpoint) -> UInt64 {
+            nodes.first { $0.endpoint == endpoint }?.status.evictionRulesSinceMs ?? 0
+        }
+        return endpoints.ordered { sinceMs($0) > sinceMs($1) }
     }
 }

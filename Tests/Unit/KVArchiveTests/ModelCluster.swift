@@ -20,6 +20,7 @@ final class ModelCluster: Clock {
         var truncated: [UInt32: UInt64] = [:]
         var tableNumbers = [1]
         var users = SavedClusterState()
+        var rulesSinceMs: UInt64?
         var records: [String: [UInt8]] = [:]
         var record: [UInt8] { records["backup-schedule"] ?? [] }
         var snapshots: Set<String> = []
@@ -123,6 +124,7 @@ final class ModelNode: BackupService, ClusterService {
         status.locations = [1, 2].map {
             .init(id: GroupID($0), leader: NodeID(leader), term: 1, nodes: nodes, voterCount: 3)
         }
+        status.evictionRulesSinceMs = model.state.withLock { $0.rulesSinceMs }
         return status
     }
 

@@ -1,4 +1,4 @@
-import KVBackup
+import KVBase
 import KVEnvironment
 import KVFakeObjectStore
 import KVObjectStore
@@ -6,6 +6,7 @@ import KVService
 import Testing
 
 @testable import KVArchive
+@testable import KVBackup
 
 struct ReaderTests {
     @Test func `a restore gets the settings of its time`() async throws {
@@ -28,6 +29,37 @@ struct ReaderTests {
             }
         }
         #expect(levels == [nil, "debug", "error"] && rig.names(containing: "_state").count == 3)
+    }
+
+    @Test func `a restore to a time between two rounds gets no outdated eviction rules`() async throws {
+        let rig = Rig()
+        func setLimit(_ limit: UInt64) -> UInt64 {
+            rig.model.state.withLock { state in
+                state.users.eviction[.general] = EvictionRule(.allKeysLRU, bytesMax: limit)
+                (state.rulesSinceMs, state.nowMs) = (state.nowMs, state.nowMs + 1_000)
+                return state.nowMs - 1
+            }
+        }
+        _ = setLimit(100)
+        var steps = try await rig.start()
+        var times = [rig.model.wallMilliseconds - 1, rig.model.wallMilliseconds + 1]
+        // The director sees the old rules once more, and then misses a change.
+        rig.model.advance(seconds: 1)
+        steps.director.ledger.withLock { $0.wantsRound = true }
+        await steps.shipper.wait(after: .normally(0))
+        times += [setLimit(200), setLimit(300)]
+        await rig.run(&steps, 1)
+        var limits: [UInt64?] = []
+        try await rig.withFolder { folder in
+            for time in times {
+                try await rig.check(at: time, in: folder)
+                let index = try folder.logIndex()
+                let history = StateHistory(index?.states ?? [], until: time, replayed: index?.ends ?? [:])
+                let state = try history.state(after: folder.clusterState(isExpected: true))
+                limits.append(state?.eviction[.general]?.bytesMax)
+            }
+        }
+        #expect(limits == [100, 100, 0, 300])
     }
 
     @Test func `an interrupted download resumes, and never looks complete`() async throws {

@@ -110,6 +110,16 @@ extension KVClient {
         }
     }
 
+    /// Reads the cluster's current state, and then the time at which its eviction rules last changed.
+    package func readDatedState(
+        on endpoint: Endpoint,
+        within limit: Duration
+    ) async throws(ClientError) -> (bytes: [UInt8], rulesSinceMs: UInt64?)? {
+        guard let bytes = try await readClusterState(on: endpoint, within: limit) else { return nil }
+        let answers: [NodeAnswer<NodeStatus>] = await ask("/status", [endpoint], limit)
+        return (bytes, try answers.first?.result.get().evictionRulesSinceMs)
+    }
+
     private func checked(
         _ path: String,
         _ endpoint: Endpoint,

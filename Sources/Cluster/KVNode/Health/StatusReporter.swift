@@ -82,6 +82,8 @@ final class StatusReporter: @unchecked Sendable {
         status.snapshots = outgoingSnapshots
         status.locations = groupLocations
         status.slotRanges = slotRanges
+        let generation = controller.state.eviction.generation
+        if generation > 0 { status.evictionRulesSinceMs = generation }
         status.addresses = settings.addresses
         return status
     }

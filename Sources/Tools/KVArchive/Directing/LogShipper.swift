@@ -34,6 +34,8 @@ struct LogShipper {
     /// The users and settings that were last stored in the chain; a new director stores them again.
     private var state: [UInt8]?
     private var picture = ClusterPicture()
+    /// The last time at which the eviction rules were still those of the previous round.
+    private var rulesSeenMs: UInt64?
     private var hurriesUntilMs: UInt64 = 0
     private var failureCount: UInt64 = 0
     private var host: ArchiveHost { director.host }
@@ -79,7 +81,11 @@ struct LogShipper {
 
     private mutating func isWanted() async -> Bool {
         // If the node cannot answer, the next round fails with the reason.
-        if let current = try? await director.picture() { look(at: current) }
+        let nowMs = host.clock.wallMilliseconds
+        if let current = try? await director.picture() {
+            look(at: current)
+            if current.rulesSinceMs == planner.position?.rulesSinceMs { rulesSeenMs = nowMs }
+        }
         let current = try? await answer { host.backups.readClusterState(isStale: true, completion: $0) }
         return current != state || director.ledger.withLock { $0.wantsRound }
     }
@@ -105,14 +111,16 @@ struct LogShipper {
             for (group, progress) in shipment.groups { answers[group] = (node, progress) }
         }
         let outcome = try planner.conclude(answers, picture, nowMs: host.steadyMs)
-        if let position = outcome.position {
+        if var position = outcome.position {
+            position.earlierRulesUntilMs = position.rulesSinceMs == picture.rulesSinceMs ? nil : rulesSeenMs
+            position.rulesSinceMs = picture.rulesSinceMs
             var link = ArchiveName.Link(previous: previous, isWhole: outcome.isWhole, objectCount: 0)
             link.objectCount = shipments.count { $0.shipment.bytes > 0 } + (current == state ? 0 : 1)
             if current != state { try await store.store(current, as: .state, stamp) }
             try await store.store(try position.encoded(), as: .mark(link), stamp)
             planner.advance(to: position)
             (previous, state) = (stamp, current)
-            director.ledger.withLock { [link] in $0.endRound(stamp, link, position, state: current) }
+            director.ledger.withLock { [link, position] in $0.endRound(stamp, link, position, state: current) }
         }
         if outcome.hasBacklog { return .immediately }
         if let problem = outcome.problem { throw ServiceError(.unavailable, problem) }

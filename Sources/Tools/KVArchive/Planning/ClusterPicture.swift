@@ -19,6 +19,8 @@ struct ClusterPicture: Equatable, Sendable {
     /// Each shard's epoch, which rises with every split and every attempt to move the shard.
     var epochs: [UInt64] = []
     var disconnected: Set<String> = []
+    /// When the eviction rules last changed, in milliseconds since 1970.
+    var rulesSinceMs: UInt64?
 
     var isMoving: Bool { groups.values.contains(where: \.isTarget) }
 
@@ -45,6 +47,7 @@ extension ClusterPicture {
             )
         }
         nextGroup = map.nextGroup.flatMap { UInt32($0) } ?? 0
+        rulesSinceMs = status.evictionRulesSinceMs
         epochs = map.shards.map(\.epoch)
         disconnected = Set(status.peers.filter { !$0.isConnected }.map(\.id))
     }

@@ -19,6 +19,10 @@ package struct LogPosition: Document, Equatable {
     var epochs: [UInt64] = []
     /// The latest time of any stored entry, in milliseconds since 1970.
     var entryTimeMs: UInt64 = 0
+    /// When the eviction rules last changed; nil if they never did, or if an older release wrote the mark.
+    var rulesSinceMs: UInt64?
+    /// When the director last saw the eviction rules of the previous round, if they have changed since.
+    var earlierRulesUntilMs: UInt64?
 
     /// The mark that a whole round with this position proves.
     func mark(at round: Stamp) -> LogMark {

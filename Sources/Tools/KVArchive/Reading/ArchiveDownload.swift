@@ -145,17 +145,37 @@ struct ArchiveDownload: Sendable {
     }
 
     private func finish(_ logs: [BackupLogIndex.File]) async throws {
-        guard let mark = route.rounds.last?.mark?.name else { preconditionFailure("a route ends with a marked round") }
-        let position = try LogPosition(decoding: try await read(mark), "\(store.location)/\(mark)")
-        let state = if let name = route.state { try await read(name) } else { Base64.decode(route.record.state) ?? [] }
-        try folder.writeClusterState(state)
+        let untilMs = route.point.untilMs
+        guard let mark = route.rounds.last?.mark?.name,
+            let next = route.rounds.first(where: { $0.stamp.timeMs >= untilMs })?.mark?.name
+        else { preconditionFailure("a route ends with a marked round that reaches its time") }
+        let last = try await position(mark).mark(at: mark.stamp)
+        // The eviction rules may have changed between the previous round and the restored time.
+        let following = try await position(next)
+        let seenMs = untilMs <= following.earlierRulesUntilMs ?? 0 ? untilMs : next.stamp.timeMs
+        let sighting = StateSighting(
+            try await state(at: seenMs),
+            rulesSinceMs: following.rulesSinceMs,
+            at: LogMark(timeMs: seenMs, indexes: last.indexes)
+        )
+        try folder.writeClusterState(try await state(at: untilMs))
         try BackupAssembly(fileSystem, folder.path).finish(
             route.point.manifest,
             of: route.record.snapshots,
             logs: logs,
             first: route.record.first,
-            last: position.mark(at: mark.stamp)
+            last: last,
+            state: sighting
         )
+    }
+
+    private func position(_ mark: ArchiveName) async throws -> LogPosition {
+        try LogPosition(decoding: try await read(mark), "\(store.location)/\(mark)")
+    }
+
+    private func state(at timeMs: UInt64) async throws -> [UInt8] {
+        guard let name = route.state(at: timeMs) else { return Base64.decode(route.record.state) ?? [] }
+        return try await read(name)
     }
 
     private func read(_ name: ArchiveName) async throws -> [UInt8] {

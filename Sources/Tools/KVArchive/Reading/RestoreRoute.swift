@@ -39,9 +39,9 @@ struct RestoreRoute: Sendable {
         )
     }
 
-    /// The object with the users and settings of the time; nil if they are still those of the backup.
-    var state: ArchiveName? {
-        rounds.last { $0.stamp.timeMs <= point.untilMs && $0.objects.contains { $0.content == .state } }?
+    /// The object with the users and settings of a time; nil if they are still those of the backup.
+    func state(at timeMs: UInt64) -> ArchiveName? {
+        rounds.last { $0.stamp.timeMs <= timeMs && $0.objects.contains { $0.content == .state } }?
             .objects.first { $0.content == .state }
     }
 

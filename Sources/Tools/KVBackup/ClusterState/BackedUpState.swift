@@ -27,6 +27,13 @@ package struct BackedUpState: Sendable, Equatable {
 
     private var saved: SavedClusterState
     private let settings: StoredSettings
+    /// How the state differs from the saved one.
+    package private(set) var warning: String?
+
+    var eviction: EvictionRules {
+        get { saved.eviction }
+        set { saved.eviction = newValue }
+    }
 
     /// Decodes the bytes that `BackupService.readClusterState` returned; `path` names them in errors.
     ///
@@ -51,6 +58,19 @@ package struct BackedUpState: Sendable, Equatable {
         var state = self
         state.saved.access = AccessState()
         return state
+    }
+
+    /// Keeps the policies, but removes each limit that would evict keys.
+    mutating func liftEvictingLimits() {
+        var lifted: [String] = []
+        for (scope, rule) in eviction.all where rule.policy.evicts && rule.bytesMax > 0 {
+            eviction[scope]?.bytesMax = 0
+            lifted.append("maxmemory\(scope == .general ? "" : "-\(scope)") \(rule.bytesMax)")
+        }
+        guard !lifted.isEmpty else { return }
+        warning =
+            "the restored cluster evicts nothing, because the backup does not show which eviction rules applied at this"
+            + " point. Check the policies, and then run 'CONFIG SET \(lifted.joined(separator: " "))'"
     }
 
     package var summary: Summary {

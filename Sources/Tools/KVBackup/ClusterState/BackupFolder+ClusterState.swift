@@ -25,4 +25,18 @@ extension BackupFolder {
         do throws(FileError) { bytes = try fileSystem.readAll(file) } catch { throw BackupError(.file, "\(error)") }
         return try BackedUpState(decoding: bytes, file)
     }
+
+    /// Durably records the state that goes with the saved log.
+    package func note(_ sighting: StateSighting) throws(BackupError) {
+        _ = try sighting.decoded()
+        try updateLogIndex { index throws(BackupError) in
+            var all = index.states ?? []
+            if let newest = all.last, newest.state == sighting.state, newest.rulesSinceMs == sighting.rulesSinceMs {
+                all[all.count - 1].last = sighting.last
+            } else {
+                all.append(sighting)
+            }
+            index.states = all
+        }
+    }
 }

@@ -52,8 +52,13 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     package var reached: [Reach]?
     /// The time up to which the logs of all groups that existed then are saved.
     package var completeMs: UInt64?
+    /// Oldest first; nil if an older release was the last to save the log.
+    package var states: [StateSighting]?
 
     init(manifest: UInt32) { self.manifest = manifest }
+
+    /// The last saved index of each group.
+    package var ends: [UInt32: UInt64] { Dictionary(files.map { ($0.group, $0.last) }, uniquingKeysWith: max) }
 
     package func files(of group: UInt32) -> [File] { files.filter { $0.group == group } }
 

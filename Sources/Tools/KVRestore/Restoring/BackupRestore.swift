@@ -33,6 +33,8 @@ package struct BackupRestore {
         package var keptShards = 0
         /// How the restored state differs from the requested one.
         package var warnings: [String] = []
+        /// The users and settings that the new cluster gets; nil if the backup has none.
+        package var state: BackedUpState?
     }
 
     /// How far the current step of a restore is.
@@ -59,6 +61,8 @@ package struct BackupRestore {
         let shards: RestoredShards
         let layout: RestoreLayout
         let state: BackedUpState?
+
+        var warnings: [String] { point.warnings + [state?.warning].compactMap { $0 } }
 
         /// All restored shards start at the same log position: the highest index and term among them.
         var position: TruncationPoint {
@@ -128,7 +132,7 @@ package struct BackupRestore {
     /// Validates a plan and a restore point without writing anything, and returns the restore's warnings.
     @discardableResult
     package func check(_ plan: RestorePlan, until end: WALReplay.ReplayEnd?) throws(BackupError) -> [String] {
-        try prepare(plan, until: end).point.warnings
+        try prepare(plan, until: end).warnings
     }
 
     /// Lists the backup folders needed to restore one member, with their sizes.
@@ -146,12 +150,6 @@ package struct BackupRestore {
         }
     }
 
-    /// The users and settings that the new cluster gets; nil if the backup has none.
-    package func clusterState(for plan: RestorePlan) throws(BackupError) -> BackedUpState? {
-        let state = try backup.clusterState(isExpected: backup.manifest().hasClusterState == true)
-        return plan.keepsUsers ? state : state?.withoutUsers
-    }
-
     private func prepare(_ plan: RestorePlan, until end: WALReplay.ReplayEnd?) throws(BackupError) -> Job {
         let manifest = try backup.manifest()
         guard ClusterID(manifest.cluster) != plan.cluster else {
@@ -162,7 +160,8 @@ package struct BackupRestore {
         }
         let point = try RestorePoint(backup, manifest, at: end, bugs: bugs)
         let layout = RestoreLayout(manifest, members: plan.members.keys.ordered(), featureLevel: point.featureLevel)
-        let (shards, state) = (try point.shards(of: manifest), try clusterState(for: plan))
+        let saved = try point.history.state(after: backup.clusterState(isExpected: manifest.hasClusterState == true))
+        let (shards, state) = (try point.shards(of: manifest), plan.keepsUsers ? saved : saved?.withoutUsers)
         return Job(manifest: manifest, plan: plan, point: point, shards: shards, layout: layout, state: state)
     }
 
@@ -210,7 +209,8 @@ package struct BackupRestore {
                 let path = job.path(of: route, in: directory)
                 return fileSystem.exists(path) || WorkingTablet.newestCopy(at: path, of: route, fileSystem) != nil
             },
-            warnings: job.point.warnings
+            warnings: job.warnings,
+            state: job.state
         )
     }
 

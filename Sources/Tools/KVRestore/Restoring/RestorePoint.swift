@@ -18,6 +18,7 @@ struct RestorePoint {
     /// Whether the data has an etcd keyspace, which needs its feature level too.
     private(set) var hasEtcd: Bool
     private(set) var warnings: [String]
+    private(set) var history = StateHistory([], until: 0, replayed: [:])
 
     /// The feature level that the restored rows need.
     var featureLevel: UInt8 { hasEtcd ? FeatureLevel.etcd : hasRounds ? FeatureLevel.transactions : 0 }
@@ -61,6 +62,16 @@ struct RestorePoint {
             }
         if let obstacle { throw BackupError(.usage, obstacle) }
         extend(to: try ConsistentCut(of: log, manifest, routes, within: bound, bugs: bugs))
+        let replayed = indexes.filter { $0.value > earliest[$0.key]?.index ?? 0 }
+        history = StateHistory(record?.states ?? [], until: try timeMs(of: end, manifest), replayed: replayed)
+    }
+
+    private func timeMs(of end: WALReplay.ReplayEnd, _ manifest: BackupManifest) throws(BackupError) -> UInt64 {
+        switch end {
+        case .committed: return .max
+        case .time(let timeMs): return timeMs
+        case .index(let index): return try log.cursor(of: manifest.groups[0].group, after: index - 1).next()?.time ?? 0
+        }
     }
 
     /// - Throws: `damage` if the logs' splits do not fit the backup.

@@ -93,13 +93,12 @@ struct DrillRestore {
             versionsFrom: note.versionsFrom
         )
         plan.keepsUsers = keepsUsers
-        let rows = try RestoreRun(backup: backup, plan: plan, members: members.map(\.0), end: end).run()
+        let restored = try RestoreRun(backup: backup, plan: plan, members: members.map(\.0), end: end).run()
         try folder.save(Nothing())
-        if let kept = rows.map(\.shardsKept).max(), kept > 0 {
+        if let kept = restored.rows.map(\.shardsKept).max(), kept > 0 {
             write("resumed with \(counted(kept, "shard")) of an interrupted run\n", to: .standardError)
         }
-        let files = BackupFolder(PosixFileSystem(), backup)
-        let manifest = try files.manifest()
+        let manifest = try BackupFolder(PosixFileSystem(), backup).manifest()
         let until =
             switch end {
             case .time(let milliseconds): backupTimeText(milliseconds)
@@ -107,16 +106,13 @@ struct DrillRestore {
             case .committed: "the end of its log"
             case nil: backupTimeText(manifest.createdAtMs)
             }
-        let state = try files.clusterState(isExpected: manifest.hasClusterState == true).map {
-            (keepsUsers ? $0 : $0.withoutUsers).summary
-        }
         try folder.removeDownload()
         return Outcome(
             folder: folder,
             source: source,
             manifest: manifest,
             until: until,
-            state: state,
+            state: restored.state?.summary,
             peers: note.peers
         )
     }

@@ -63,14 +63,14 @@ struct ScheduledRestore {
             return shards
         }
         let restore = RestoreRun(backup: folder.download, plan: plan, members: members, end: .time(fetched.untilMs))
-        let rows = try restore.run()
+        let restored = try restore.run()
         if case .table = output {
             write(
                 "restored to \(backupTimeText(fetched.untilMs)),"
                     + " from the backup of \(backupTimeText(fetched.manifest.createdAtMs))\n"
             )
         }
-        try restore.show(rows, output)
+        try restore.show(restored, output)
         try folder.removeDownload()
         try folder.removeIfEmpty()
         return .ok
