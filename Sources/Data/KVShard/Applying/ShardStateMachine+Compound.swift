@@ -163,6 +163,7 @@ extension ShardStateMachine {
             return read(request, try row(request.key))
         case .check(let condition):
             let row = try row(request.key)
+            noteUse(of: request.key, row)
             return answer(to: condition.holds(for: row.condition(isLive: isLive(row))) ? .done : .conditionFailed, row)
         default: return stage(request, Decision.readsRow(request) ? try row(request.key) : .absent, isTracked: true)
         }
@@ -272,7 +273,11 @@ extension ShardStateMachine {
         let from = try row(source)
         guard isLive(from) else { return StagedReply(outcome: .absent) }
         let to = try row(destination)
-        if options.contains(.onlyIfAbsent), isLive(to) { return answer(to: .conditionFailed, to) }
+        noteUse(of: source, from)
+        if options.contains(.onlyIfAbsent), isLive(to) {
+            noteUse(of: destination, to)
+            return answer(to: .conditionFailed, to)
+        }
         if source.elementsEqual(destination) { return answer(to: .done, from) }
         if from.kind.isSpread {
             return try moveCollection(from: source, to: destination, keepsSource: options.contains(.keepsSource))

@@ -17,6 +17,14 @@ extension ShardStateMachine {
         return row.state == .missing ? nil : row
     }
 
+    /// Records for the eviction policies that a client's command has used a key without changing it.
+    ///
+    /// A changed key needs no record, because its version tells when it was written.
+    @inline(never)
+    func noteUse(of key: UnsafeRawBufferPointer, _ row: KnownRow) {
+        if isLive(row) { store.noteRead(of: key) }
+    }
+
     private func fetch(_ key: UnsafeRawBufferPointer, needsValue: Bool) throws(ApplyError) -> KnownRow {
         let bytesMax = needsValue ? Int.max : TabletRows.headerBytesMax
         let start = arena.count

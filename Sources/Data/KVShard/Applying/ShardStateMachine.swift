@@ -427,7 +427,10 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
                 answer.expiresAt = row.expiresAt
                 if decision.returnsPrevious { answer.value = row.bytes }
             }
-            guard !decision.change.isNone else { return }
+            guard !decision.change.isNone else {
+                if request.operation != .sweep, request.operation != .evict { noteUse(of: request.key, row) }
+                return
+            }
             if case .splice(let present, let bytes, let offset, let expiresAt) = decision.change {
                 splice(present, bytes, at: offset).withUnsafeBytes {
                     rowCount = put(request.key, .set($0, .empty, expiresAt: expiresAt), by: request.operation, &answer)

@@ -7,11 +7,17 @@ import KVStorage
 
 extension ShardStateMachine {
     func run(_ collection: CollectionRequest, _ request: Request) throws(ApplyError) -> StagedReply {
-        if request.operation == .collectionRead { store.noteRead(of: request.key) }
         if let answer = editPacked(collection, request.key) { return answer }
-        return try stage(outcomeFor: request.key) {
+        let revision = staged.revision
+        let answer = try stage(outcomeFor: request.key) {
             try CollectionEngine.run(collection, in: request.slot, on: self, $0)
         }
+        if staged.revision == revision || collection.command.keyLayout != .first, collection.command != .purge {
+            collection.forEachKey(first: request.key) { key in
+                if let row = known[key], row.version <= revision { noteUse(of: key, row) }
+            }
+        }
+        return answer
     }
 
     /// Runs RENAME or COPY for an existing collection that is spread over pages.

@@ -44,6 +44,7 @@ extension ShardStateMachine {
         else { return false }
         collections.workBytes += series.workBytes
         let lastChange = series.steps.lastIndex { $0.isChange }
+        if lastChange == nil { noteUse(of: key, row) }
         let base = wantsReplies ? intoArena(series.replies).lowerBound : 0
         var answer = StagedReply(outcome: .result)
         (answer.version, answer.expiresAt, answer.type) = (row.version, row.expiresAt, row.kind.type)

@@ -37,6 +37,29 @@ import Testing
         #expect(try cache.names().filter(read.contains) == read)
     }
 
+    @Test func `are not those that writes have used without changing them`() throws {
+        let (cache, value) = (try CacheCluster(runsScripts: true), CacheCluster.value)
+        try cache.set(.allKeysLRU)
+        let keys: [(name: String, creation: KeyCommand, use: KeyCommand)] = [
+            ("{a}1", .set("{a}1", to: value), .put("{a}1", .absent)),
+            ("{a}2", .set("{a}2", to: value), .copy("{a}2", to: "{a}copy")),
+            ("{a}3", .collection(.hset, ["{a}3", "f", value]), .collection(.hgetex, ["{a}3", "FIELDS", "1", "f"])),
+            ("{a}4", .collection(.sadd, ["{a}4", "m"]), .collection(.sadd, ["{a}4", "m"])),
+            ("{a}5", .collection(.sadd, ["{a}5", value]), .collection(.sunionstore, ["{a}union", "{a}5"])),
+            ("{a}6", .collection(.sadd, ["{a}6", "l", "m", value]), .collection(.srem, ["{a}6", "other"])),
+        ]
+        for key in keys { try cache.send(request(key.creation)) }
+        let before = try cache.names()
+        for round in 0..<8 {
+            try cache.write(CacheCluster.names("unused-\(round)", 10))
+            try cache.placed.run(for: .milliseconds(250))
+            // Check before the uses, because some of them would create an evicted key again.
+            try #require(try cache.names().filter(before.contains) == keys.map(\.name))
+            for key in keys { try cache.send(request(key.use)) }
+        }
+        try cache.expectFull(slack: 2)
+    }
+
     @Test func `have an expiry under a volatile policy, which otherwise reports the database as full`() throws {
         let (cache, lasting) = (try CacheCluster(), CacheCluster.names("lasting", 50))
         func expectFull(_ databases: DatabaseSet) throws {
