@@ -75,8 +75,8 @@ private final class RandomLeader {
     private func carryOut(_ effect: WaitQueues.Effect) {
         // Byte 5 of a request is its key.
         switch effect {
-        case .look(let ticket, let probes):
-            let counts: [Result<Int, ServiceError>] = probes.map { .success(lengths[Int($0[5])]) }
+        case .look(let ticket, let sources):
+            let counts: [Result<Int, ServiceError>] = sources.map { .success(lengths[Int($0.key[0])]) }
             jobs.append { self.queues.looked(ticket, counts) }
         case .probe(let id):
             let (count, hasLocks) = (lengths[Int(id.key[0])], random.chance(0.2))

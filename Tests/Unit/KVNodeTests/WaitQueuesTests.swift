@@ -224,4 +224,10 @@ import Testing
         queues.taken(try ticket(2), .success(Self.empty))
         #expect(effects() == ["2 hears nothing"])
     }
+
+    @Test func `a malformed request of an order is never run`() {
+        let probe = Self.source(1).probe
+        #expect(RequestBatch(waiting: [probe, probe], .stale)?.items.count == 2)
+        #expect(RequestBatch(waiting: [probe, Array(probe.prefix(3))], .stale) == nil)
+    }
 }

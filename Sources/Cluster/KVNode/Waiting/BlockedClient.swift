@@ -1,4 +1,5 @@
 import KVBase
+import KVController
 import KVRequests
 import KVService
 
@@ -110,15 +111,11 @@ final class BlockedClient: @unchecked Sendable {
         guard !positions.isEmpty else { return take(fromFirstOf: choice.found[...]) }
         session.beginStep()
         countingStep = session.step
-        let batch = RequestBatch(waiting: positions.map { request.sources[$0].probe }, .linearizable)
-        let sink = GatheringSink(count: positions.count) { [self, step = session.step] results in
-            waits.home.perform { [self] in
-                guard step == session.step else { return }
-                // If a key cannot be read, try to pop from it. That attempt is retried, or reports the error.
-                count(choice.after(finding: results.map { (try? WaitServer.count($0).get()) != 0 }))
-            }
+        waits.counter.count(positions.map { request.sources[$0] }) { [self, step = session.step] counts in
+            guard step == session.step else { return }
+            // If a key cannot be read, try to pop from it. That attempt is retried, or reports the error.
+            count(choice.after(finding: counts.map { (try? $0.get()) != 0 }))
         }
-        waits.router.submit(batch, to: sink)
     }
 
     private func take(fromFirstOf positions: ArraySlice<Int>) {
@@ -135,7 +132,8 @@ final class BlockedClient: @unchecked Sendable {
     private func awaitSignal() {
         guard !isWithdrawn, now < deadline else { return finish(.success(nil)) }
         session.beginStep()
-        let parts = Dictionary(grouping: request.sources) { waits.cluster.group(of: $0.key) }.ordered {
+        let map = waits.cluster.shardMap
+        let parts = Dictionary(grouping: request.sources) { map.locate(Slot(key: $0.key)).group }.ordered {
             $0.key < $1.key
         }
         let step = session.step

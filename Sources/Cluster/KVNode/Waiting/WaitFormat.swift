@@ -66,7 +66,9 @@ extension WaitOrder {
         bytes.append(varint: since)
         bytes.append(varint: holdMilliseconds)
         for source in sources {
-            for field in [source.key, source.probe, source.take] { bytes.append(lengthPrefixed: field) }
+            bytes.append(lengthPrefixed: source.key)
+            bytes.append(lengthPrefixed: source.probe)
+            bytes.append(lengthPrefixed: source.take)
         }
         return bytes
     }
@@ -87,8 +89,10 @@ extension WaitOrder {
             let (key, probe, take) = (
                 try reader.readLengthPrefixed(), try reader.readLengthPrefixed(), try reader.readLengthPrefixed()
             )
-            guard try Request(probe).operation == .collectionRead,
-                [.collectionRead, .collectionWrite, .across].contains(try Request(take).operation)
+            // Most of these requests never run, so `RequestBatch(waiting:_:)` validates the rest of their bytes.
+            let operation = take.first.flatMap { Operation(rawValue: $0) }
+            guard probe.first == Operation.collectionRead.rawValue,
+                operation == .collectionRead || operation == .collectionWrite || operation == .across
             else { throw .invalid(offset: reader.offset, what: "a request that cannot wait") }
             order.sources.append(BlockingRequest.Source(key: Array(key), probe: Array(probe), take: Array(take)))
         }
@@ -136,4 +140,34 @@ extension WaitAnswer {
 extension BlockingRequest.Source {
     /// Whether the command consumes the element that it finds, unlike XREAD.
     var consumes: Bool { take.first != Operation.collectionRead.rawValue }
+}
+
+extension RequestBatch {
+    /// A batch of a blocked client's encoded probes or commands, tagged with their positions; nil if one is malformed.
+    init?(waiting requests: [[UInt8]], _ consistency: Consistency) {
+        self.init()
+        for (index, request) in requests.enumerated() {
+            try? request.withUnsafeBytes {
+                try append(encoded: $0, tag: UInt64(index), consistency: consistency, joinsPrevious: false)
+            }
+        }
+        if items.count < requests.count { return nil }
+    }
+}
+
+extension CollectionCommand {
+    init?(ofProbe probe: [UInt8]) {
+        let command = probe.withUnsafeBytes { bytes -> CollectionCommand? in
+            if case .collection(let read) = try? Request(bytes, from: .logged).body { read.command } else { nil }
+        }
+        guard let command else { return nil }
+        self = command
+    }
+}
+
+extension ServiceError {
+    static let malformedWait = ServiceError(
+        .internalError,
+        "the leader cannot decode the blocking command, so nothing was done; check that all nodes run the same version"
+    )
 }

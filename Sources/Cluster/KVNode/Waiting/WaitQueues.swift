@@ -25,7 +25,7 @@ struct WaitQueues {
     enum Effect: Equatable {
         /// Asks the caller to count the elements of a new waiter's keys with linearizable reads, and to pass the counts
         /// to `looked(_:_:)`.
-        case look(Ticket, [[UInt8]])
+        case look(Ticket, [BlockingRequest.Source])
         /// Asks the caller to count the elements of a queue's key in the local replica, and to pass the count to the
         /// `probed` method.
         case probe(QueueID)
@@ -111,8 +111,18 @@ struct WaitQueues {
         /// Whether a waiter may be `yielding` for this key.
         var hasYielding = false
 
+        mutating func insert(_ place: Place) {
+            let index = index(of: place)
+            if index == places.count || places[index] != place { places.insert(place, at: index) }
+        }
+
+        mutating func remove(_ place: Place) {
+            let index = index(of: place)
+            if index < places.count, places[index] == place { places.remove(at: index) }
+        }
+
         /// The index at which `place` is, or would be inserted.
-        func index(of place: Place) -> Int {
+        private func index(of place: Place) -> Int {
             var (low, high) = (0, places.count)
             while low < high {
                 if places[(low + high) / 2] < place { low = (low + high) / 2 + 1 } else { high = (low + high) / 2 }
@@ -158,16 +168,9 @@ struct WaitQueues {
         lastNumber += 1
         let waiter = Waiter(ticket: Ticket(id: order.id, number: lastNumber), node: node, order: order)
         waiters[order.id] = waiter
-        for source in order.sources {
-            if queue(source.queueID) == nil { queues[source.key, default: []].append(Queue(probe: source.probe)) }
-            change(source.queueID) { queue in
-                let index = queue.index(of: waiter.place)
-                if index == queue.places.count || queue.places[index] != waiter.place {
-                    queue.places.insert(waiter.place, at: index)
-                }
-            }
-        }
-        effects.append(.look(waiter.ticket, order.sources.map(\.probe)))
+        let place = waiter.place
+        for source in order.sources { Self.insert(place, probe: source.probe, into: &queues[source.key, default: []]) }
+        effects.append(.look(waiter.ticket, order.sources))
         return waiter.ticket
     }
 
@@ -230,7 +233,7 @@ struct WaitQueues {
     /// This is only an optimization. If the push fails, those waiters stay blocked. Any other waiters are served after
     /// the push is applied. Set `isAlone` if the group has no other unapplied write, which could fill an earlier key.
     mutating func pushQueued(to key: [UInt8], count: Int, countedBy command: CollectionCommand, isAlone: Bool) {
-        for queue in queues[key] ?? [] where Self.command(of: queue.probe) == command {
+        for queue in queues[key] ?? [] where CollectionCommand(ofProbe: queue.probe) == command {
             var left = count
             for place in queue.places {
                 guard left > 0, let waiter = waiters[place.id] else { break }
@@ -246,12 +249,6 @@ struct WaitQueues {
                 waiters[place.id]?.isEarly = true
                 left -= 1
             }
-        }
-    }
-
-    private static func command(of probe: [UInt8]) -> CollectionCommand? {
-        probe.withUnsafeBytes { bytes in
-            if case .collection(let read) = try? Request(bytes, from: .logged).body { read.command } else { nil }
         }
     }
 
@@ -372,7 +369,7 @@ struct WaitQueues {
         waiters[waiter.ticket.id]?.isEarly = false
         waiters[waiter.ticket.id]?.passedSource = .max
         waiters[waiter.ticket.id]?.foundSource = index
-        effects.append(.look(waiter.ticket, waiter.order.sources.map(\.probe)))
+        effects.append(.look(waiter.ticket, waiter.order.sources))
     }
 
     private mutating func serve(_ waiter: Waiter, source index: Int) {
@@ -407,21 +404,32 @@ struct WaitQueues {
     private mutating func remove(_ waiter: Waiter, _ answer: Result<WaitAnswer, ServiceError>?) {
         waiters[waiter.ticket.id] = nil
         if let answer { effects.append(.answer(waiter.ticket, answer)) }
+        let (place, mayHoldElements) = (waiter.place, waiter.state != .waiting)
         for source in waiter.order.sources {
-            change(source.queueID) { queue in
-                let index = queue.index(of: waiter.place)
-                if index < queue.places.count, queue.places[index] == waiter.place { queue.places.remove(at: index) }
-            }
-            if queue(source.queueID)?.places.isEmpty == true {
-                queues[source.key]?.removeAll { $0.probe == source.probe }
-                if queues[source.key]?.isEmpty == true { queues[source.key] = nil }
-            } else if waiter.state != .waiting {
-                probeSoon(source.queueID)
-            }
+            Self.remove(place, probe: source.probe, from: &queues[source.key])
+            if mayHoldElements { probeSoon(source.queueID) }
         }
     }
 
     // MARK: Queues
+
+    // A waiter may have hundreds of keys, so joining or leaving a queue hashes its key only once.
+
+    private static func insert(_ place: Place, probe: [UInt8], into queues: inout [Queue]) {
+        guard let index = queues.firstIndex(where: { $0.probe == probe }) else {
+            return queues.append(Queue(probe: probe, places: [place]))
+        }
+        queues[index].insert(place)
+    }
+
+    private static func remove(_ place: Place, probe: [UInt8], from queues: inout [Queue]?) {
+        guard var rest = queues.take() else { return }
+        if let index = rest.firstIndex(where: { $0.probe == probe }) {
+            rest[index].remove(place)
+            if rest[index].places.isEmpty { rest.remove(at: index) }
+        }
+        if !rest.isEmpty { queues = rest }
+    }
 
     private mutating func probeSoon(_ id: QueueID) {
         guard let isProbing = queue(id)?.isProbing else { return }

@@ -22,14 +22,15 @@ final class WaitServer: @unchecked Sendable {
     private let lifecycle: Lifecycle
     private let cluster: ClusterView
     private let router: Router
+    private let counter: ElementCounter
 
     private var waitQueues = WaitQueues()
     /// The unanswered `WaitOrder`s, each with its timeout timer.
     private var openOrders: [WaitQueues.Ticket: (reply: CallCompletion, timer: any ScheduledJob)] = [:]
     /// New waiters are not served before this moment, in monotonic nanoseconds.
     private var gatheredAt: UInt64 = 0
-    /// The waiters that arrived before `gatheredAt`, each with the reads that will check its keys.
-    private var gathered: [(ticket: WaitQueues.Ticket, probes: [[UInt8]])] = []
+    /// The waiters that arrived before `gatheredAt`, each with its keys.
+    private var gathered: [(ticket: WaitQueues.Ticket, sources: [BlockingRequest.Source])] = []
     private var isCarryingOut = false
 
     init(
@@ -48,6 +49,7 @@ final class WaitServer: @unchecked Sendable {
         self.lifecycle = lifecycle
         self.cluster = cluster
         self.router = router
+        counter = ElementCounter(router)
     }
 
     func takeWait(_ order: WaitOrder, from node: NodeID, reply: @escaping CallCompletion) {
@@ -111,7 +113,8 @@ final class WaitServer: @unchecked Sendable {
         guard !lifecycle.isStopping, let group = groups[order.group], group.isLeader, group.stopReason == nil else {
             return false
         }
-        return order.sources.allSatisfy { self.cluster.group(of: $0.key) == order.group }
+        let map = cluster.shardMap
+        return order.sources.allSatisfy { map.locate(Slot(key: $0.key)).group == order.group }
     }
 
     // MARK: Effects
@@ -133,19 +136,18 @@ final class WaitServer: @unchecked Sendable {
 
     private func carryOut(_ effect: WaitQueues.Effect) {
         switch effect {
-        case .look(let ticket, let probes):
+        case .look(let ticket, let sources):
             let now = clock.monotonicNanoseconds
-            guard now < gatheredAt || !gathered.isEmpty else { return look(ticket, probes) }
-            gathered.append((ticket, probes))
+            guard now < gatheredAt || !gathered.isEmpty else { return look(ticket, sources) }
+            gathered.append((ticket, sources))
             guard gathered.count == 1 else { return }
             _ = home.schedule(afterNanoseconds: gatheredAt - now) { [weak self] in self?.lookForGathered() }
         case .probe(let id):
-            run([id.probe], .stale) { [self] queues, results in
+            counter.read([id.probe], .stale) { [self] counts in
                 let hasLocks = groups[cluster.group(of: id.key)]?.heldLocks.isEmpty == false
-                queues.probed(id, Self.count(results[0]), hasLocks: hasLocks)
+                changeWaits { $0.probed(id, counts[0], hasLocks: hasLocks) }
             }
-        case .take(let ticket, let request, let claim):
-            run([request], .linearizable, as: claim) { queues, results in queues.taken(ticket, results[0]) }
+        case .take(let ticket, let request, let claim): take(ticket, request, as: claim)
         case .answer(let ticket, let answer):
             guard let open = openOrders.removeValue(forKey: ticket) else { return }
             open.timer.cancel()
@@ -164,49 +166,28 @@ final class WaitServer: @unchecked Sendable {
         let waiters = exchange(&gathered, with: []).compactMap { waiter in
             waitQueues.since(waiter.ticket).map { (since: $0, waiter: waiter) }
         }
-        for (_, waiter) in waiters.ordered(by: { $0.since < $1.since }) { look(waiter.ticket, waiter.probes) }
+        for (_, waiter) in waiters.ordered(by: { $0.since < $1.since }) { look(waiter.ticket, waiter.sources) }
     }
 
-    private func look(_ ticket: WaitQueues.Ticket, _ probes: [[UInt8]]) {
-        run(probes, .linearizable) { queues, results in queues.looked(ticket, results.map(Self.count)) }
+    private func look(_ ticket: WaitQueues.Ticket, _ sources: [BlockingRequest.Source]) {
+        counter.count(sources) { [self] counts in changeWaits { $0.looked(ticket, counts) } }
     }
 
-    private func run(
-        _ requests: [[UInt8]],
-        _ consistency: Consistency,
-        as claim: ClaimStamp? = nil,
-        then: @escaping @Sendable (inout WaitQueues, [Result<OwnedReply, ServiceError>]) -> Void
-    ) {
-        var batch = RequestBatch(waiting: requests, consistency)
+    private func take(_ ticket: WaitQueues.Ticket, _ request: [UInt8], as claim: ClaimStamp?) {
+        guard var batch = RequestBatch(waiting: [request], .linearizable) else {
+            return changeWaits { $0.taken(ticket, .failure(.malformedWait)) }
+        }
         if let claim {
             batch.claimLast(claim)
-            if cluster.spansGroups(take: requests[0]), cluster.hasCoordinator { batch.coordinateLast() }
+            if cluster.spansGroups(take: request), cluster.hasCoordinator { batch.coordinateLast() }
         }
-        let sink = GatheringSink(count: requests.count) { [self] results in
-            home.perform { [self] in changeWaits { then(&$0, results) } }
+        let sink = GatheringSink(count: 1) { [self] results in
+            home.perform { [self] in changeWaits { $0.taken(ticket, results[0]) } }
         }
         router.submit(batch, to: sink)
     }
 
-    /// The number of elements that a probe has found.
-    static func count(_ result: Result<OwnedReply, ServiceError>) -> Result<Int, ServiceError> {
-        result.map { Int(clamping: (try? CollectionResult($0))?.integer ?? 0) }
-    }
-
     var hasWaiters: Bool { !waitQueues.isEmpty }
-}
-
-extension RequestBatch {
-    /// A batch of the encoded probes or commands of a blocked client, tagged with their positions.
-    init(waiting requests: [[UInt8]], _ consistency: Consistency) {
-        self.init()
-        for (index, request) in requests.enumerated() {
-            // This cannot fail, because this node has encoded the requests, or `WaitOrder` has validated them.
-            try? request.withUnsafeBytes {
-                try append(encoded: $0, tag: UInt64(index), consistency: consistency, joinsPrevious: false)
-            }
-        }
-    }
 }
 
 extension ClusterView {

@@ -17,6 +17,7 @@ final class Waits: @unchecked Sendable {
     let lifecycle: Lifecycle
     let cluster: ClusterView
     let router: Router
+    let counter: ElementCounter
     private let host: GroupHost
 
     private var clients: [UInt64: BlockedClient] = [:]
@@ -40,6 +41,7 @@ final class Waits: @unchecked Sendable {
         self.lifecycle = lifecycle
         self.cluster = cluster
         self.router = router
+        counter = ElementCounter(router)
     }
 
     func block(

@@ -185,7 +185,8 @@ struct Blocking: CommandHandlers {
         }
         try requireFit(arguments.ranges.dropFirst().lazy.map { 4 * $0.count })
         let keys = try indices.map { index throws(RESPError) in Array(try key(arguments, index)) }
-        let spans = Set(keys.map { Slot(key: $0) }).count > 1
+        let first = keys.first.map { Slot(key: $0) }
+        let spans = keys.contains { Slot(key: $0) != first }
         if spans { try requireSpanning() }
         return (keys, spans)
     }

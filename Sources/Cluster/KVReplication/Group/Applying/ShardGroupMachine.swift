@@ -122,6 +122,12 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     package func machine(of shard: ShardID) -> ShardStateMachine<Tablet>? { applier[shard] }
 
+    /// Whether a key is certainly absent; false if the key is locked, its shard is not served, or only the disk knows.
+    package func lacks(_ key: UnsafeRawBufferPointer, in slot: Slot, of shard: ShardID, _ epoch: Epoch) -> Bool {
+        guard let machine = applier[shard], machine.serves(epoch), !machine.isLocked(slot) else { return false }
+        return (try? machine.reader.withRow(key, true) { _ in }) == .absent
+    }
+
     var hasLocks: Bool { tablets.contains { applier[$0.shard]?.isLocked == true } }
 
     var heldLocks: [(shard: ShardID, round: RoundID)] {
