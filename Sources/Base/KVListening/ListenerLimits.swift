@@ -9,6 +9,8 @@ package final class ListenerLimits: Sendable {
     private let input = Atomic<Int64>(0)
     private let write = Atomic<Int64>(0)
 
+    package let slowLines = LogLineLimit()
+
     package init(idleTimeout: Duration = .zero, inputTimeout: Duration, writeTimeout: Duration) {
         (self.idleTimeout, self.inputTimeout, self.writeTimeout) = (idleTimeout, inputTimeout, writeTimeout)
     }

@@ -2,16 +2,18 @@ import KVEnvironment
 import KVReplication
 import KVRequests
 import Logging
+import Synchronization
 
 /// Collects slow requests, and logs them periodically, off the request path.
 ///
-/// SENDABLE: touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only, except for `reports`.
 final class SlowLog: @unchecked Sendable {
     private let settings: NodeSettings
     private let home: any Scheduler
     private let log: Logger
     private let host: GroupHost
     private let health: HealthReports
+    private let reports = Mutex(SlowReports(capacity: KVReplication.SlowLog.standardCapacity))
 
     init(_ context: NodeContext, _ host: GroupHost, _ health: HealthReports) {
         settings = context.settings
@@ -23,9 +25,19 @@ final class SlowLog: @unchecked Sendable {
 
     func noteSlow(_ request: ServedRequest) {
         guard settings.timesRequests else { return }
+        let isFirst = reports.withLock { reports in
+            reports.add(request)
+            return reports.requests.count == 1
+        }
         // The leader records a slow request only after replying. Defer this call so that the leader's record exists by
         // then and can be extended.
-        home.execute { [self] in host.timings.slow.add(request, at: host.clock.wallMilliseconds) }
+        if isFirst { home.execute { [self] in recordReports() } }
+    }
+
+    private func recordReports() {
+        let (taken, now) = (reports.withLock { $0.take() }, host.clock.wallMilliseconds)
+        host.timings.slow.addOmitted(taken.omittedCount)
+        for request in taken.requests { host.timings.slow.add(request, at: now) }
     }
 
     /// Logs the slowest requests since the previous call.

@@ -1,3 +1,4 @@
+import DequeModule
 import KVBase
 import KVReplication
 import KVRequests
@@ -33,7 +34,7 @@ struct JobQueue {
     static let roundJobsMax = 256
     static let roundSlotsMax = 1_024
 
-    private var jobs: [Job] = []
+    private var jobs: Deque<Job> = []
     private var bytes = 0
 
     var count: Int { jobs.count }
@@ -45,11 +46,12 @@ struct JobQueue {
     }
 
     mutating func putBack(_ returned: some Collection<Job>) {
-        jobs.insert(contentsOf: returned, at: 0)
+        jobs.prepend(contentsOf: returned)
         bytes += returned.reduce(0) { $0 + $1.queuedBytes }
     }
 
     mutating func take(where isTaken: (Job) -> Bool) -> [Job] {
+        guard jobs.contains(where: isTaken) else { return [] }
         var taken: [Job] = []
         for job in exchange(&jobs, with: []) {
             if isTaken(job) { taken.append(job) } else { jobs.append(job) }
@@ -60,15 +62,22 @@ struct JobQueue {
 
     /// Takes the oldest jobs that can run, and registers their keys with `work` to be locked and fetched.
     mutating func takeRound(for work: RoundWork, where canRun: (Job) -> Bool) -> [Job] {
-        var (count, isClosed) = (0, false)
-        return take { job in
-            guard !isClosed, canRun(job) else { return false }
-            isClosed = job.runsAlone
-            guard count == 0 || !job.runsAlone else { return false }
+        var (taken, skipped) = ([Job](), [Job]())
+        while let job = jobs.popFirst() {
+            bytes -= job.queuedBytes
+            guard canRun(job) else {
+                skipped.append(job)
+                continue
+            }
+            guard taken.isEmpty || !job.runsAlone else {
+                skipped.append(job)
+                break
+            }
             work.want(job.keys)
-            count += 1
-            if count >= Self.roundJobsMax || work.slotCount >= Self.roundSlotsMax { isClosed = true }
-            return true
+            taken.append(job)
+            if job.runsAlone || taken.count >= Self.roundJobsMax || work.slotCount >= Self.roundSlotsMax { break }
         }
+        putBack(skipped)
+        return taken
     }
 }

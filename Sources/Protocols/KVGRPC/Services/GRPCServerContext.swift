@@ -1,6 +1,7 @@
 import GRPCCore
 import KVAccess
 import KVBase
+import KVListening
 import KVRequests
 import KVService
 import KVTelemetry
@@ -216,7 +217,7 @@ final class GRPCServerContext: Sendable {
         let isStream = method.isStream
         let isSlow = !isStream && settings.slowNanoseconds > 0 && nanoseconds >= settings.slowNanoseconds
         let isBroken = failure.map { $0.code == .internalError || $0.code == .dataLoss } ?? false
-        guard isSlow || isBroken || logger.logLevel <= .debug else { return }
+        guard isBroken || logger.logLevel <= .debug || isSlow && settings.live.slowLines.admit() else { return }
         var metadata = Logger.Metadata.keys([.requestID: requestID()])
         metadata["endpoint"] = "\(method.path)"
         metadata["status"] = "\(failure.map { "\($0.code)" } ?? "ok")"

@@ -4,6 +4,7 @@ import KVAccess
 import KVAdminModel
 import KVBase
 import KVJSON
+import KVListening
 import KVRequests
 import KVService
 import KVTelemetry
@@ -146,7 +147,7 @@ extension HTTPServerContext {
         let waits = endpoint == .changes || endpoint == .changePage
         let isSlow = !waits && settings.slowNanoseconds > 0 && nanoseconds >= settings.slowNanoseconds
         let isBroken = status.code == 500
-        guard isSlow || isBroken || logger.logLevel <= .debug else { return }
+        guard isBroken || logger.logLevel <= .debug || isSlow && settings.live.slowLines.admit() else { return }
         var metadata = Logger.Metadata.keys([.requestID: requestID])
         metadata["method"] = "\(method)"
         metadata["endpoint"] = "\(endpoint.rawValue)"

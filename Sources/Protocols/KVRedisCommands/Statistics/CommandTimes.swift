@@ -46,12 +46,16 @@ struct CommandTimes {
     @inline(never)
     private func slowEntries(before end: Int, startedBy time: UInt64) -> [(entry: Entry, count: Int)] {
         var slow: [(entry: Entry, count: Int)] = []
-        var places: [CommandTable.Index: [Int]] = [:]
+        // A pipeline has few distinct commands, so a linear search is cheaper than hashing.
+        var kinds: [(command: CommandTable.Index, count: Int, last: Int)] = []
+        slow.reserveCapacity(min(end, Self.alikeMax))
         for entry in entries[..<end] where !entry.waitsOnPurpose && entry.startedAt <= time {
-            if let alike = places[entry.command], alike.count == Self.alikeMax {
-                slow[alike[Self.alikeMax - 1]].count += 1
+            let kind = kinds.firstIndex { $0.command == entry.command } ?? kinds.count
+            if kind == kinds.count { kinds.append((entry.command, 0, 0)) }
+            if kinds[kind].count == Self.alikeMax {
+                slow[kinds[kind].last].count += 1
             } else {
-                places[entry.command, default: []].append(slow.count)
+                kinds[kind] = (entry.command, kinds[kind].count + 1, slow.count)
                 slow.append((entry, 1))
             }
         }

@@ -38,6 +38,24 @@ struct PendingReadsTests {
         #expect(reads.takeServable(applied: 8)?.items.map(\.origin.tag) == [3])
     }
 
+    @Test func `a backlog of reads is served in order, without copying it in every turn`() {
+        var (reads, served, copiedCount) = (PendingReads(), [UInt64](), 0)
+        for tag: UInt64 in 0..<10_000 { add(&reads, tag: tag, deadline: 100) }
+        let round = reads.beginRound(now: 0)
+        reads.confirm(round, at: 7, now: 1)
+        while var batch = reads.takeServable(applied: 7) {
+            let rest = batch.serve { _, origin in
+                served.append(origin.tag)
+                return !served.count.isMultiple(of: 256)
+            }
+            guard let rest else { continue }
+            copiedCount += rest.items.count
+            reads.putBack(rest)
+        }
+        #expect(served == Array(0..<10_000) && reads.count == 0)
+        #expect(copiedCount < 20_000)
+    }
+
     @Test func `a read that finds its key expired does not go by a time that was proposed before`() {
         var reads = ExpiryReads()
         func add(tag: UInt64, deadline: UInt64) {

@@ -62,9 +62,8 @@ struct EntryClock {
 
     /// Records the start and end of the log write that made the entries through `index` durable.
     mutating func sync(through index: LogIndex, began: UInt64, ended: UInt64) {
-        for position in open.indices {
+        for position in firstPosition(where: { $0.synced == 0 })..<open.count {
             guard open[position].index <= index else { return }
-            guard open[position].synced == 0 else { continue }
             open[position].began = began
             open[position].synced = ended
         }
@@ -72,10 +71,21 @@ struct EntryClock {
 
     /// Records the time at which the entries through `index` were committed, just before they are applied.
     mutating func commit(through index: LogIndex, now: UInt64) {
-        for position in open.indices {
+        for position in firstPosition(where: { $0.committed == 0 })..<open.count {
             guard open[position].index <= index else { return }
-            if open[position].committed == 0 { open[position].committed = now }
+            open[position].committed = now
         }
+    }
+
+    /// Finds the first entry that awaits a stage by bisection, because thousands may wait for a later stage.
+    @inline(__always)
+    private func firstPosition(where awaitsStage: (Times) -> Bool) -> Int {
+        var (low, high) = (0, open.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if awaitsStage(open[middle]) { high = middle } else { low = middle + 1 }
+        }
+        return low
     }
 
     /// Whether any entry through `index` is being timed.

@@ -8,9 +8,15 @@ package struct SlowLog: Sendable {
     /// The number of slow requests since the node started.
     package private(set) var total: UInt64 = 0
     private var ring: [SlowRequestRecord] = []
+    /// The position in `ring` for the next record.
+    private var next = 0
+    /// The positions of the leader's records that no protocol server has completed, by key name, oldest first.
+    private var incomplete: [[UInt8]: [Int]] = [:]
     private let capacity: Int
 
-    package init(thresholdNanoseconds: UInt64, capacity: Int = 128) {
+    package static let standardCapacity = 128
+
+    package init(thresholdNanoseconds: UInt64, capacity: Int = SlowLog.standardCapacity) {
         precondition(capacity > 0, "a slow log of \(capacity)")
         self.thresholdNanoseconds = thresholdNanoseconds
         self.capacity = capacity
@@ -29,8 +35,21 @@ package struct SlowLog: Sendable {
         if ring.count < capacity {
             ring.append(request)
         } else {
-            ring[Int((total - 1) % UInt64(capacity))] = request
+            if ring[next].served == nil { forgetIncomplete(at: next) }
+            ring[next] = request
         }
+        if request.served == nil { incomplete[Array(Database.name(of: request.key)), default: []].append(next) }
+        next = (next + 1) % capacity
+    }
+
+    /// Counts slow requests that get no record.
+    package mutating func addOmitted(_ count: Int) { total += UInt64(count) }
+
+    private mutating func forgetIncomplete(at position: Int) {
+        let name = Array(Database.name(of: ring[position].key))
+        guard var positions = incomplete.removeValue(forKey: name), positions.count > 1 else { return }
+        positions.removeAll { $0 == position }
+        incomplete[name] = positions
     }
 
     /// Adds a request that a protocol server answered at `now`, in milliseconds.
@@ -38,11 +57,10 @@ package struct SlowLog: Sendable {
     /// If the leader recorded the same key at the same time, the two records are merged.
     package mutating func add(_ served: ServedRequest, at now: UInt64) {
         let began = now - min(now, served.nanoseconds / 1_000_000 + 1)
-        let match = ring.indices.last { index in
-            ring[index].served == nil && ring[index].finishedAt >= began && !served.key.isEmpty
-                && Database.name(of: ring[index].key).elementsEqual(served.key)
+        guard !served.key.isEmpty, let match = incomplete[served.key]?.last, ring[match].finishedAt >= began else {
+            return add(SlowRequestRecord(served, finishedAt: now))
         }
-        guard let match else { return add(SlowRequestRecord(served, finishedAt: now)) }
+        forgetIncomplete(at: match)
         // Add the time spent outside the group to the `queue` and `apply` stages, so that the stages sum to the total
         // latency.
         let outside = served.nanoseconds - min(served.nanoseconds, ring[match].stages.total)

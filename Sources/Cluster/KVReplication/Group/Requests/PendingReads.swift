@@ -96,6 +96,8 @@ struct PendingReads {
         }
     }
 
+    private static let putBackCountMax = 512
+
     private var filling = Batch()
     /// The reads from this turn that asked to use the leader's lease instead of a heartbeat round.
     private var leased = Batch()
@@ -178,9 +180,16 @@ struct PendingReads {
     }
 
     /// Puts reads that were not served back at the front of the queue of confirmed reads.
+    ///
+    /// A long batch is divided, because each turn that serves only a part of a batch copies the rest.
     mutating func putBack(_ batch: Batch) {
-        confirmed.prepend((batch.index, batch))
         count += batch.items.count
+        guard batch.items.count > Self.putBackCountMax else { return confirmed.prepend((batch.index, batch)) }
+        for start in stride(from: 0, to: batch.items.count, by: Self.putBackCountMax).reversed() {
+            var part = batch
+            part.items = Array(batch.items[start...].prefix(Self.putBackCountMax))
+            confirmed.prepend((batch.index, part))
+        }
     }
 
     /// Removes and returns the reads of a round that failed.
