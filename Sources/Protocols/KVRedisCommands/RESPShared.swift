@@ -273,6 +273,8 @@ package final class RESPShared: Sendable {
         return info
     }
 
+    func clientInfo(withID id: UInt64) -> ClientInfo? { state.withLock { $0.members[id]?.info } }
+
     /// Registers an open session, and drains it if the listener is already stopping.
     func attach(_ session: RedisSession) {
         let isStopping = state.withLock { state in

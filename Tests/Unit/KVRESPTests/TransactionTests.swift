@@ -353,6 +353,15 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
         #expect(try last(harness, "SLOWLOG RESET", "CONFIG SET slowlog-log-slower-than -1", "SLOWLOG LEN") == ":1\r\n")
     }
 
+    @Test func `the slow log keeps its newest entries, each with the client's address and name`() throws {
+        let harness = try RESPHarness()
+        _ = try last(harness, "CLIENT SETNAME worker", "CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 2")
+        for command in ["PING", "PING", "PING", "PING", "GET k"] { _ = try last(harness, command) }
+        let answer = try last(harness, "SLOWLOG GET -1")
+        #expect(answer.hasPrefix("*2\r\n*6\r\n"))
+        #expect(answer.contains("$3\r\nget\r\n$11\r\n127.0.0.1:1\r\n$6\r\nworker\r\n*6\r\n"))
+    }
+
     @Test func `INFO counts commands`() throws {
         let harness = try RESPHarness()
         _ = try last(harness, "SET a 1", "SET a 2", "INCR b", "SET c x", "INCR c")

@@ -339,7 +339,7 @@ extension ByteBuffer {
         writeArrayHead(entry.count > 1 ? 2 : 1)
         writeBulk(names[Int(entry.command)])
         if entry.count > 1 { writeBulk("(\(entry.count) calls in one pipeline)") }
-        writeBulk("")
-        writeBulk("")
+        writeBulk(entry.client.address)
+        writeBulk(entry.client.name)
     }
 }

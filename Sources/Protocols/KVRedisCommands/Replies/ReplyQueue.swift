@@ -248,7 +248,7 @@ struct ReplyQueue: SessionPart {
             state.pending.stashed(sequence, from: offset)
             state.pending.compactStash()
         }
-        loop.record(slot.command, outcome, startedAt: slot.startedAt)
+        loop.record(slot.command, outcome, startedAt: slot.startedAt, of: session)
         session.markDirty()
         checkOutput()
     }
@@ -293,7 +293,7 @@ struct ReplyQueue: SessionPart {
             state.pending.stashed(sequence, from: offset)
             state.pending.compactStash()
         }
-        loop.record(slot.command, outcome, startedAt: slot.startedAt)
+        loop.record(slot.command, outcome, startedAt: slot.startedAt, of: session)
         session.markDirty()
         checkOutput()
     }

@@ -15,6 +15,8 @@ final class LoopContext: @unchecked Sendable {
         var outcome: OperationOutcome
         var startedAt: UInt64
         var count: UInt64
+        /// The id of the client that sent the first call.
+        var client: UInt64
     }
 
     let eventLoop: any EventLoop
@@ -28,6 +30,7 @@ final class LoopContext: @unchecked Sendable {
     private let isCounting: Bool
     private let slowLog: SlowLog
     private let wallClock: @Sendable () -> UInt64
+    private let findClient: (UInt64) -> ClientInfo?
     private var dirty: [RedisSession] = []
     private var spare: [RedisSession] = []
     private var runs: [Run] = []
@@ -41,6 +44,7 @@ final class LoopContext: @unchecked Sendable {
         isCounting = shared.isCounting
         slowLog = shared.slowLog
         wallClock = shared.settings.now
+        findClient = { [weak shared] in shared?.clientInfo(withID: $0) }
     }
 
     /// The uptime in nanoseconds; the clock is read only once per turn of the event loop.
@@ -59,13 +63,16 @@ final class LoopContext: @unchecked Sendable {
     }
 
     /// Counts an answered command; its latency is measured at the end of the event loop's turn.
-    func record(_ command: CommandTable.Index, _ outcome: OperationOutcome, startedAt: UInt64) {
+    func record(_ command: CommandTable.Index, _ outcome: OperationOutcome, startedAt: UInt64, of session: RedisSession)
+    {
         guard isCounting || slowLog.isOn else { return }
         let last = runs.count - 1
         if last >= 0, runs[last].command == command, runs[last].outcome == outcome, runs[last].startedAt == startedAt {
             runs[last].count += 1
         } else {
-            runs.append(Run(command: command, outcome: outcome, startedAt: startedAt, count: 1))
+            runs.append(
+                Run(command: command, outcome: outcome, startedAt: startedAt, count: 1, client: session.info.id)
+            )
             schedule()
         }
     }
@@ -88,6 +95,7 @@ final class LoopContext: @unchecked Sendable {
         let now = NIODeadline.now().uptimeNanoseconds
         for session in spare { session.statistics.noteAnswers(now: now) }
         spare.removeAll(keepingCapacity: true)
+        var hasSlowRun = false
         for run in runs {
             let elapsed = now > run.startedAt ? now - run.startedAt : 0
             if isCounting {
@@ -95,10 +103,24 @@ final class LoopContext: @unchecked Sendable {
                 metrics.count(run.outcome, run.count)
                 metrics.latency.observe(elapsed, times: run.count)
             }
-            if slowLog.isSlow(nanoseconds: elapsed) {
-                slowLog.add(command: run.command, count: run.count, nanoseconds: elapsed, at: wallClock())
-            }
+            if slowLog.isSlow(nanoseconds: elapsed) { hasSlowRun = true }
         }
+        if hasSlowRun { logSlowRuns(now: now) }
         runs.removeAll(keepingCapacity: true)
+    }
+
+    /// Adds the last slow runs of the turn to the slow log; any earlier ones would only be pushed out again.
+    @inline(never)
+    private func logSlowRuns(now: UInt64) {
+        func elapsed(_ run: Run) -> UInt64 { now - min(now, run.startedAt) }
+        let time = wallClock()
+        var (id, client) = (UInt64?.none, SlowLog.Client(nil))
+        for run in runs.filter({ slowLog.isSlow(nanoseconds: elapsed($0)) }).suffix(slowLog.lengthMax) {
+            if run.client != id { (id, client) = (run.client, SlowLog.Client(findClient(run.client))) }
+            let microseconds = elapsed(run) / 1_000
+            slowLog.add(
+                .init(at: time, microseconds: microseconds, command: run.command, count: run.count, client: client)
+            )
+        }
     }
 }

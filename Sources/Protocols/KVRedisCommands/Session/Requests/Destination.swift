@@ -66,7 +66,12 @@ struct Destination: SessionPart {
     /// Replies without asking the service; the reply is sent after all earlier ones.
     func reply(_ outcome: OperationOutcome = .ok, _ write: (inout ByteBuffer, _ isRESP3: Bool) -> Void) {
         if let capture = state.capture { return capture.reply(write, isRESP3: isRESP3) }
-        loop.record(session.dispatcher.current.command, outcome, startedAt: session.dispatcher.current.startedAt)
+        loop.record(
+            session.dispatcher.current.command,
+            outcome,
+            startedAt: session.dispatcher.current.startedAt,
+            of: session
+        )
         if !session.dispatcher.isSilent { session.replies.writeInOrder(outcome, write: { write(&$0, isRESP3) }) }
     }
 
