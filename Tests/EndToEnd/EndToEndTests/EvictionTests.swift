@@ -52,6 +52,22 @@ extension EndToEnd {
             }
         }
 
+        @Test func `is not emptied by a change of policy alone`() throws {
+            try TestCluster.run { cluster in
+                let client = try connect(cluster, 1, database: 0)
+                let change = ["CONFIG", "SET", "maxmemory-policy-db0", "default"]
+                let rules = ["maxmemory-policy-db0", "noeviction", "maxmemory-policy", "allkeys-lru"]
+                #expect(try client.ask("CONFIG", "SET", "maxmemory", "\(Self.limit)") == .ok)
+                #expect(try cluster.askUntilServed(1, ["CONFIG", "SET"] + rules) == .ok)
+                try write("kept", 150, to: client)
+                try client.send(change.map { Array($0.utf8) })
+                #expect(try client.answer().description.contains("the change could evict keys"))
+                #expect(try client.ask("DBSIZE") == .number(150))
+                #expect(try cluster.askUntilServed(1, change + ["maxmemory", "\(Self.limit)"]) == .ok)
+                _ = try waitUntilWithinLimit(client)
+            }
+        }
+
         private let policyIsUnchanged = RESPConnection.Answer.list([.text("maxmemory-policy"), .text("noeviction")])
 
         private func connect(_ cluster: TestCluster, _ id: Int, database: Int) throws -> RESPConnection {

@@ -1,4 +1,5 @@
 import KVAccess
+import KVAdminModel
 import KVBase
 import KVRequests
 import KVService
@@ -33,12 +34,10 @@ struct ConfigCommands: CommandHandlers {
         }
         let (sequence, limit) = (session.pipeline.expectCustom(), shared.oversight.dataLimit)
         let (changes, nodeBytesMax) = (NIOLoopBound(changes, eventLoop: loop.eventLoop), limit.nodeBytesMax)
-        eviction.changeRules {
-            settings.apply(to: &$0, nodeBytesMax: nodeBytesMax)
-        } completion: { error in
+        let finish: @Sendable (_ failure: String?) -> Void = { failure in
             loop.eventLoop.execute {
-                if let error {
-                    let line = "ERR CONFIG SET failed to change the cluster's eviction rules - \(error.message)"
+                if let failure {
+                    let line = "ERR CONFIG SET failed to change the cluster's eviction rules - \(failure)"
                     return session.replies.answer(sequence, .failed) { $0.writeError(line) }
                 }
                 for change in changes.value { change() }
@@ -47,6 +46,21 @@ struct ConfigCommands: CommandHandlers {
                 }
                 finishWhenMeasured(sequence)
             }
+        }
+        let order: @Sendable (_ refusal: String?) -> Void = { refusal in
+            guard refusal == nil else { return finish(refusal) }
+            eviction.changeRules {
+                settings.apply(to: &$0, nodeBytesMax: nodeBytesMax)
+            } completion: {
+                finish($0?.message)
+            }
+        }
+        guard let inherited = settings.inheritedLimit(limit.eviction, nodeBytesMax: nodeBytesMax),
+            let usage = shared.service.usage
+        else { return order(nil) }
+        shared.service.status { status in
+            let storedBytes = status.storage.dataBytes
+            InheritedLimitCheck(limit: inherited, storedBytes: storedBytes, usage: usage, completion: order).start()
         }
     }
 

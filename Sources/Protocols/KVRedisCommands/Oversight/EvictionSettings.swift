@@ -95,6 +95,24 @@ struct EvictionSettings: Sendable {
         }
     }
 
+    /// The limit that the command would extend to further data without naming it; nil if there is none.
+    func inheritedLimit(_ status: EvictionStatus, nodeBytesMax: UInt64) -> InheritedLimit? {
+        var edited = status.rules
+        apply(to: &edited, nodeBytesMax: nodeBytesMax)
+        guard changes[.general]?.bytesMax == nil, let bytesMax = edited[.general]?.bytesMax, bytesMax > 0 else {
+            return nil
+        }
+        let covered = edited.databases(of: .general)
+        guard status.rules[.general] != nil else {
+            return InheritedLimit(databases: covered, bytesMax: bytesMax, usedBytes: nil)
+        }
+        let added = DatabaseSet(rawValue: covered.rawValue & ~status.rules.databases(of: .general).rawValue)
+        guard added != .none else { return nil }
+        // If the size is unknown, assume that the cache is full.
+        let usedBytes = status.bytes[.general] ?? min(bytesMax, .max / 2)
+        return InheritedLimit(databases: added, bytesMax: bytesMax, usedBytes: usedBytes)
+    }
+
     /// This node's own limit after the command, given the rules before it; nil if that limit stays as it is.
     func nodeBytesMax(replacing rules: EvictionRules) -> UInt64? {
         var edited = rules
