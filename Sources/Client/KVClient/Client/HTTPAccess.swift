@@ -25,8 +25,8 @@ final class HTTPAccess: Sendable {
 
     /// Creates the HTTP client, which opens up to `connectionsMax` connections to each node.
     ///
-    /// If all of them are busy, further requests wait for a free connection.
-    init(_ configuration: KVClient.Configuration, connectionsMax: Int = 8) {
+    /// If all of them are busy, further requests wait for a free connection until their own timeout.
+    init(_ configuration: KVClient.Configuration, connectionsMax: Int = 16) {
         endpoints = configuration.httpEndpoints
         timeout = configuration.requestTimeout
         attemptTimeout = KVClient.attemptTimeout(configuration, nodes: configuration.httpEndpoints.count)
@@ -178,7 +178,8 @@ final class HTTPAccess: Sendable {
         } catch let error as HTTPClientError {
             switch error {
             case .alreadyShutdown: throw .closed
-            case .connectTimeout: throw .cannotConnect("\(endpoint): the connection attempt timed out")
+            case .connectTimeout, .tlsHandshakeTimeout:
+                throw .cannotConnect("\(endpoint): the connection attempt timed out")
             case .deadlineExceeded: throw .timedOut("\(endpoint)\(path): no answer within \(limit)")
             case .remoteConnectionClosed:
                 let remedy =
@@ -201,9 +202,9 @@ final class HTTPAccess: Sendable {
 
     /// Applies the timeout to the whole response, because AsyncHTTPClient's deadline covers only the headers.
     private func exchange(_ request: HTTPClientRequest, within limit: Duration) async throws -> Answer {
-        try await withThrowingTaskGroup(of: Answer.self) { [client] group in
+        try await withThrowingTaskGroup(of: Answer.self) { group in
             group.addTask {
-                let response = try await client.execute(request, deadline: .now() + TimeAmount(limit))
+                let response = try await self.start(request, deadline: .now() + TimeAmount(limit))
                 let body = try await response.body.collect(upTo: ClientLimits.httpBodyBytesMax)
                 return Answer(status: Int(response.status.code), body: Array(body.readableBytesView))
             }
@@ -215,6 +216,18 @@ final class HTTPAccess: Sendable {
             // The group has two tasks, so `next` cannot return nil.
             guard let first = try await group.next() else { throw HTTPClientError.cancelled }
             return first
+        }
+    }
+
+    /// Sends a request as soon as a connection is free, and returns when the head of the response has arrived.
+    private func start(_ request: HTTPClientRequest, deadline: NIODeadline) async throws -> HTTPClientResponse {
+        while true {
+            do {
+                return try await client.execute(request, deadline: deadline)
+            } catch let error as HTTPClientError where error == .getConnectionFromPoolTimeout {
+                // The pool ends every wait after the connect timeout. Nothing was sent, so even a write can wait again.
+                try Task.checkCancellation()
+            }
         }
     }
 
