@@ -121,16 +121,24 @@ private func makeView(master: UInt64?, down: UInt64? = nil) -> SentinelView {
         #expect(before == 0 && after == 1)
     }
 
+    @Test func `it accepts the greeting that clients send to every server`() throws {
+        _ = try ask("HELLO 3")
+        for words in ["TRACKING ON OPTIN", "CACHING YES", "NO-EVICT ON", "NO-TOUCH ON", "REPLY ON", "TRACKING OFF"] {
+            #expect(try ask("CLIENT \(words)") == "+OK", "\(words)")
+        }
+        #expect(try ask("ACL WHOAMI") == "default")
+    }
+
     @Test func `it runs no other command`() throws {
         let own = Set(CommandTable(for: sentinel).commands.map(\.name))
         #expect(
             own == [
-                "auth", "client", "command", "hello", "info", "ping", "psubscribe", "punsubscribe", "quit", "reset",
-                "role", "sentinel", "subscribe", "unsubscribe",
+                "acl", "auth", "client", "command", "hello", "info", "ping", "psubscribe", "punsubscribe", "quit",
+                "reset", "role", "sentinel", "subscribe", "unsubscribe",
             ]
         )
         #expect(try ask("SET a 1").hasPrefix("-ERR unknown command 'SET': this port is a sentinel"))
-        #expect(try ask("CLIENT TRACKING ON BCAST").hasPrefix("-ERR unknown subcommand"))
+        #expect(try ask("ACL SETUSER app").hasPrefix("-ERR unknown subcommand"))
         #expect(try ask("SENTINEL failover jobs").hasSuffix("use kvctl member transfer-leader"))
     }
 

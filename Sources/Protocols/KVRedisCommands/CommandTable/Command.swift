@@ -53,7 +53,7 @@ struct Command: Sendable {
     let handler: Handler
     /// The handler to use inside a transaction or a script.
     ///
-    /// It equals `handler` unless the command was declared with `Command.nested`.
+    /// It runs `handler` unless the command was declared with `Command.nested`.
     private(set) var nestedHandler: Handler
     private(set) var order: CommandOrder
     /// Chooses the order of one call, if `order` is `.byArguments`.
@@ -125,8 +125,15 @@ struct Command: Sendable {
         var command = self
         command.group = group
         if categories.isEmpty, let category { command.categories = [category] }
-        let worksOnNamedKeys =
-            (keys.first > 0 || keys.areMovable) && flags.isDisjoint(with: [.transaction, .container])
+        if flags.contains(.container) {
+            // The commands of a script bypass the dispatcher, but handlers rely on its check of the subcommand.
+            command.nestedHandler = { [self] (session, arguments) throws(RESPError) in
+                let part = arguments.count > 1 ? indexOfSubcommand(arguments[1]) : nil
+                if let error = refusal(ofSubcommand: part, in: arguments, session.shared.table) { throw error }
+                try nestedHandler(session, arguments)
+            }
+        }
+        let worksOnNamedKeys = (keys.first > 0 || keys.areMovable) && !flags.contains(.transaction)
         if worksOnNamedKeys || flags.contains(.allowedInScripts) { return command }
         let worksOnAllKeys = keys.first == 0 && command.categories.contains(.keyspace)
         command.reasonAgainstScripts =
@@ -149,6 +156,18 @@ struct Command: Sendable {
     func indexOfSubcommand(_ word: UnsafeRawBufferPointer) -> Int? {
         let asked = String(decoding: word.prefix(32), as: UTF8.self).lowercased()
         return subcommands.firstIndex { $0.name == asked }
+    }
+
+    /// The error for a subcommand that is unknown or has the wrong arity; `index` comes from `indexOfSubcommand`.
+    func refusal(ofSubcommand index: Int?, in arguments: Arguments, _ table: CommandTable) -> RESPError? {
+        guard arguments.count > 1 else { return nil }
+        guard let found = index.map({ subcommands[$0] }) else {
+            let word = String(decoding: arguments[1].prefix(32), as: UTF8.self).lowercased()
+            if let line = table.refusalLine("\(name)|\(word)") { return .line(line) }
+            let asked = String(decoding: arguments[1].prefix(128), as: UTF8.self)
+            return .line("ERR unknown subcommand '\(asked)'. Try \(name.uppercased()) HELP.")
+        }
+        return found.accepts(argumentCount: arguments.count) ? nil : .wrongArity("\(name)|\(found.name)")
     }
 
     /// The flags' names as COMMAND INFO gives them.

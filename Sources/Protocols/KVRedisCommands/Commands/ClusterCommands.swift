@@ -9,9 +9,18 @@ extension CommandGroup {
 }
 
 private let entries: [Command] = [
-    Command("cluster", -2, [.loading, .alone], subcommands: clusterSubcommands, "Shows which nodes serve which slots.")
-    {
-        (session, arguments) throws(RESPError) in
+    Command(
+        "cluster",
+        -2,
+        [.loading, .alone, .allowedInScripts],
+        subcommands: clusterSubcommands,
+        "Shows which nodes serve which slots."
+    ) { (session, arguments) throws(RESPError) in
+        try ClusterCommands(session: session).cluster(arguments)
+    }.nested { (session, arguments) throws(RESPError) in
+        guard arguments.matches(1, "KEYSLOT") else {
+            throw .line("ERR This Redis command is not allowed from script: of CLUSTER, only KEYSLOT is")
+        }
         try ClusterCommands(session: session).cluster(arguments)
     },
     Command(

@@ -53,16 +53,10 @@ private func container(_ name: String, _ flags: Command.Flags, _ summary: String
         return Subcommand(word, arity, keys: keys, "\(word.uppercased()) \(part.usage)", part.summary ?? "")
     }
     let commands = Dictionary(uniqueKeysWithValues: zip(words, parts.map { Command($0.command) }))
-    let allFlags = flags.union(.allowedInScripts)
-    return Command(name, -2, allFlags, keys: keys, subcommands: subcommands + [.help], summary) {
+    return Command(name, -2, flags, keys: keys, subcommands: subcommands + [.help], summary) {
         (session, arguments) throws(RESPError) in
         if StreamCommands(session: session).isHelp(arguments) { return }
-        // A script's commands bypass the dispatcher, so the subcommand is checked again here.
-        let word = arguments.shown(1, bytesMax: 128)
-        guard let command = commands[word.lowercased()] else {
-            throw .line("ERR unknown subcommand '\(word)'. Try \(name.uppercased()) HELP.")
-        }
-        guard command.accepts(argumentCount: arguments.count - 1) else { throw .wrongArity(command.name) }
+        guard let command = commands[arguments.text(1).lowercased()] else { throw .syntax }
         try command.handler(session, arguments.dropping(1))
     }
 }

@@ -7,29 +7,25 @@ extension CommandTable {
     /// The only commands of the listener `resp_sentinel`; none of them reads or writes a key.
     convenience init(for sentinel: Sentinel) {
         let borrowed = commandTable.commands.filter { borrowedNames.contains($0.name) }
-        let commands = borrowed + [clientCommand] + ownCommands(of: sentinel)
+        let commands = borrowed + [aclCommand] + ownCommands(of: sentinel)
         self.init([CommandGroup("sentinel", commands: commands, refused: refusedSubcommands)])
     }
 }
 
 private let borrowedNames: Set = [
-    "auth", "hello", "ping", "quit", "reset", "command", "subscribe", "unsubscribe", "psubscribe", "punsubscribe",
+    "auth", "client", "command", "hello", "ping", "psubscribe", "punsubscribe", "quit", "reset", "subscribe",
+    "unsubscribe",
 ]
 
-private let clientSubcommandNames: Set = [
-    "capa", "getname", "help", "id", "info", "kill", "list", "setinfo", "setname",
-]
-
-private let clientCommand = Command(
-    "client",
+private let aclCommand = Command(
+    "acl",
     -2,
     [.loading],
-    subcommands: commandTable.commands.filter { $0.name == "client" }.flatMap(\.subcommands).filter {
-        clientSubcommandNames.contains($0.name)
-    },
-    "Names and lists connections."
-) { (session, arguments) throws(RESPError) in
-    try ClientCommands(session: session).client(arguments)
+    subcommands: CommandGroup.acl.commands.flatMap(\.subcommands).filter { ["whoami", "help"].contains($0.name) },
+    "Names the user of this connection."
+) { session, arguments in
+    let handlers = ACLCommands(session: session)
+    if !handlers.isHelp(arguments) { handlers.reply { output, _ in output.writeBulk(session.service.name) } }
 }
 
 private func ownCommands(of sentinel: Sentinel) -> [Command] {

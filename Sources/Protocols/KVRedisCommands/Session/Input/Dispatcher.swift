@@ -132,14 +132,7 @@ struct Dispatcher: SessionPart {
     private func refusalOfPart(_ command: Command, _ arguments: Arguments) -> RESPError? {
         let part = arguments.count > 1 ? command.indexOfSubcommand(arguments[1]) : nil
         info.usage.part.store(UInt8(part ?? Int(UInt8.max)), ordering: .relaxed)
-        guard arguments.count > 1 else { return nil }
-        guard let found = part.map({ command.subcommands[$0] }) else {
-            let word = String(decoding: arguments[1].prefix(32), as: UTF8.self).lowercased()
-            if let line = shared.table.refusalLine("\(command.name)|\(word)") { return .line(line) }
-            let asked = String(decoding: arguments[1].prefix(128), as: UTF8.self)
-            return .line("ERR unknown subcommand '\(asked)'. Try \(command.name.uppercased()) HELP.")
-        }
-        return found.accepts(argumentCount: arguments.count) ? nil : .wrongArity("\(command.name)|\(found.name)")
+        return command.refusal(ofSubcommand: part, in: arguments, shared.table)
     }
 
     private func unknownCommandLine(_ arguments: Arguments) -> String {
