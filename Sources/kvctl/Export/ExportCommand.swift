@@ -31,7 +31,7 @@ struct ExportCommand: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
     @Option(help: "Set the file format. Default: the file's extension, otherwise jsonl.") var format: Format?
     @Option(help: "Set the read consistency.") var consistency = KVClient.Consistency.linearizable
-    @Option(help: "Export only keys with this prefix.") var prefix: String?
+    @Option(help: "Export only keys with this prefix, from every database.") var prefix: String?
     @Option(help: "Start at this key (inclusive).") var start: String?
     @Option(help: "Stop at this key (exclusive).") var end: String?
     @Option(name: .customLong("for"), help: "Write an RDB file for this server. Default: redis-7.4.")
@@ -108,13 +108,13 @@ struct ExportCommand: AsyncParsableCommand {
 
     private func exportLines(_ names: NameRange) async throws {
         let format = chosenFormat
-        let query = ScanQuery(prefix: names.prefix, start: names.start, end: names.end, consistency: consistency)
         try await global.perform { session in
             guard let writer = RecordWriter(format == .tsv ? .tsv : .jsonl) else {
                 throw CtlFailure(.error, "bad_format", "export cannot write \(format.rawValue)")
             }
             let output = try open()
-            var export = ExportRun(session.client, query, writer, writesCollections: format == .jsonl) { lines in
+            var export = ExportRun(session.client, names, consistency, writer, writesCollections: format == .jsonl) {
+                lines in
                 if file == "-" { write(lines) } else { try output.writeAll(lines) }
             }
             let summary = try await export.run()

@@ -33,7 +33,8 @@ struct ExportRun {
     private static let bufferBytesMax = 1 << 20
 
     private let client: KVClient
-    private let query: ScanQuery
+    private let names: NameRange
+    private let consistency: KVClient.Consistency
     private let writer: RecordWriter
     private let writesCollections: Bool
     private let output: ([UInt8]) throws -> Void
@@ -43,28 +44,49 @@ struct ExportRun {
 
     init(
         _ client: KVClient,
-        _ query: ScanQuery,
+        _ names: NameRange,
+        _ consistency: KVClient.Consistency,
         _ writer: RecordWriter,
         writesCollections: Bool,
         output: @escaping ([UInt8]) throws -> Void
     ) {
         self.client = client
-        self.query = query
+        self.names = names
+        self.consistency = consistency
         self.writer = writer
         self.writesCollections = writesCollections
         self.output = output
     }
 
     mutating func run() async throws -> Summary {
+        // One scan is enough if everything is selected, or if the options already spell a database's prefix.
+        let isStored = [names.prefix, names.start, names.end ?? []].contains { $0.starts(with: Database.reserved) }
+        if isStored || (names.prefix.isEmpty && names.start.isEmpty && names.end == nil) {
+            try await appendKeys(of: .first) { _ in true }
+        } else {
+            // The other databases lie inside the key range of database 0, so its scan can meet their keys.
+            for database in Database.selectable {
+                try await appendKeys(of: database) { $0 == database || $0 == .system }
+            }
+        }
+        bar.end()
+        return summary
+    }
+
+    private mutating func appendKeys(of database: Database, keeping isKept: (Database) -> Bool) async throws {
+        let query = ScanQuery(
+            prefix: database.stored(names.prefix),
+            start: database.stored(names.start),
+            end: names.end.map { database.stored($0) },
+            consistency: consistency
+        )
         var cursor: String?
         repeat {
             let page = try await client.scan(query, cursor: cursor)
-            try await append(page.rows)
+            try await append(page.rows.filter { isKept(Database(of: $0.key)) })
             try flush()
             cursor = page.cursor
         } while cursor != nil
-        bar.end()
-        return summary
     }
 
     private mutating func append(_ rows: [ScanPage.Row]) async throws {
@@ -84,13 +106,13 @@ struct ExportRun {
     }
 
     private func readFirstPage(_ key: [UInt8]) -> Task<ValuePage?, any Error> {
-        Task { [client, consistency = query.consistency] in
+        Task { [client, consistency] in
             try await client.page(of: key, size: ValuePages.pageElements, consistency: consistency)
         }
     }
 
     private mutating func append(_ key: [UInt8], first: ValuePage) async throws {
-        var pages = ValuePages(key: key, client, query.consistency, first: first)
+        var pages = ValuePages(key: key, client, consistency, first: first)
         var parts = CollectionLineWriter(key: key)
         while let step = try await pages.next() {
             switch step {

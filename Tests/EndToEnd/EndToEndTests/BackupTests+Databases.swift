@@ -28,6 +28,13 @@ extension EndToEnd.`backups of a cluster` {
             }
             try succeed(cluster.kvctl("snapshot", "save", folder.file("r").path, "--name", "one"))
             let exported = try succeed(cluster.kvctl("export"))
+            func lines(_ option: String, _ name: String) throws -> [Substring] {
+                try succeed(cluster.kvctl("export", option, name)).text.split(separator: "\n")
+            }
+            let (all, cut) = (exported.text.split(separator: "\n").sorted(), max(names[0], names[1]))
+            #expect(try (lines("--prefix", names[0]) + lines("--prefix", names[1])).sorted() == all)
+            #expect(try lines("--start", cut) == lines("--prefix", cut))
+            #expect(try (lines("--end", cut) + lines("--start", cut)).sorted() == all)
             try inEachDatabase { client, _ in try #require(try client.ask("FLUSHDB") == .ok) }
             try succeed(cluster.kvctl("import", "-", input: exported.output))
             try check()
