@@ -416,12 +416,16 @@ struct MemberStopCommand: AsyncParsableCommand {
             try await session.client.stopNode(node, force: force)
             // Wait until the node is down. Otherwise a following stop command could still count it towards the
             // majority.
-            var hasEnded = isAlone
+            var (hasEnded, isRunning) = (isAlone, false)
             let deadline = ContinuousClock.now + Self.endsWithin
             while !hasEnded, ContinuousClock.now < deadline {
                 try await Task.sleep(for: .milliseconds(50))
                 let seen = try? await session.client.members().members.first { $0.id == node }
-                hasEnded = seen?.isReachable == false
+                (hasEnded, isRunning) = (seen?.isReachable == false, seen?.isReachable == true)
+            }
+            guard !isRunning else {
+                let problem = "node \(node) is still running \(Self.endsWithin) after it was asked to stop"
+                throw CtlFailure(.partial, "timeout", "\(problem); check its log before you stop another node")
             }
             switch global.output {
             case .json: try writeJSON(Nothing())

@@ -38,8 +38,12 @@ struct OrderOptions: ParsableArguments {
         guard waiting.wait else {
             let work = plan.steps.isEmpty ? "" : " (\(PlacementText.work(plan)))"
             let accepted = "\(subject): accepted\(work); 'kvctl placement status' shows the progress"
-            let isDone = try? await target.verdict(session.client.placement()) == .reached
-            return try report(plan, isDone != true ? accepted : plan.isChanged ? "\(subject): done" : unchanged)
+            switch try? await target.verdict(session.client.placement()) {
+            case .reached: return try report(plan, plan.isChanged ? "\(subject): done" : unchanged)
+            case .blocked(let reason) where target == .divided && plan.steps.isEmpty && plan.result.waiting.isEmpty:
+                return try report(plan, "\(subject): \(reason)")
+            default: return try report(plan, accepted)
+            }
         }
         let (placement, hasWaited) = try await PlacementWatch.wait(
             for: target,

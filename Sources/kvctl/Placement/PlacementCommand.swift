@@ -23,7 +23,10 @@ private struct PlacementStatus: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
         abstract: "Show which nodes hold which groups, which steps are running, and why other steps wait.",
-        discussion: "With --wait, the command first follows the progress until the cluster has no more steps to take."
+        discussion: """
+            With --wait, the command first follows the progress until the cluster has no more steps to take. If a goal \
+            is still blocked then, the command prints the reason and exits with 7.
+            """
     )
     @OptionGroup var global: GlobalOptions
     @OptionGroup var waiting: WaitOptions
@@ -168,7 +171,7 @@ private struct PlacementDivide: AsyncParsableCommand {
                 let notes = try await session.client.changePlacement(.agreeToDivide, isDryRun: true).notes
                 try Confirmation.require((notes + ["Allow dividing? It cannot be undone."]).joined(separator: "\n"))
             }
-            try await order.give(.agreeToDivide, session, "allow dividing", waiting, for: .rest)
+            try await order.give(.agreeToDivide, session, "allow dividing", waiting, for: .divided)
         }
     }
 }

@@ -3,6 +3,8 @@ import KVClient
 /// The state that a command with `--wait` waits for.
 enum PlacementTarget: Equatable {
     case rest
+    /// At rest, with the shards in several groups.
+    case divided
     case moved(group: String, from: String, to: String)
     case emptied(node: String)
     case removed(group: String)
@@ -18,8 +20,12 @@ enum PlacementTarget: Equatable {
         guard placement.isEnabled else { return .reached }
         guard placement.driver != nil else { return .pending }
         switch self {
-        case .rest:
-            if placement.isAtRest { return .reached }
+        case .rest, .divided:
+            guard placement.isAtRest else { break }
+            let obstacles = placement.waiting.filter(\.isBlocked).map(\.text)
+            if !obstacles.isEmpty { return .blocked(obstacles.joined(separator: "; ")) }
+            guard self == .divided, placement.groups.count(where: { !$0.shards.isEmpty }) < 2 else { return .reached }
+            return .blocked(Self.reasonForOneGroup(placement))
         case .moved(let group, let from, let to):
             let nodes = placement.groups.first { $0.id == group }?.nodes ?? []
             guard nodes.contains(to) else { return .blocked("the move was cancelled; see 'kvctl placement status'") }
@@ -39,10 +45,19 @@ enum PlacementTarget: Equatable {
             ? .blocked("placement is paused; run 'kvctl placement resume'") : .pending
     }
 
+    private static func reasonForOneGroup(_ placement: ClusterPlacement) -> String {
+        let outcome = "the agreement is stored, but one group still holds all keys"
+        guard placement.nodes.count(where: { !$0.isDraining }) <= placement.replicas else {
+            return "\(outcome); check in 'kvctl placement status' whether the group is pinned"
+        }
+        return "\(outcome). The cluster divides it only with more than \(counted(placement.replicas, "node")); "
+            + "add a node, or run 'kvctl group add' and 'kvctl shard join'"
+    }
+
     /// Whether a step counts towards the progress of this target.
     func needs(_ step: ClusterPlacement.Step) -> Bool {
         switch self {
-        case .rest: true
+        case .rest, .divided: true
         case .moved(let group, _, _), .removed(let group): step.group == group
         case .emptied(let node): step.from == node
         }
@@ -87,6 +102,8 @@ struct PlacementProgress {
 
     /// Describes the steps and waits that have appeared since the previous call, one per line.
     mutating func news(_ placement: ClusterPlacement) -> String {
+        // The reason for a blocked target is printed once, as the command's error.
+        if case .blocked = target.verdict(placement) { return "" }
         let steps = placement.steps.filter(target.needs).map { (key: Self.identity($0), line: $0.text + "\n") }
         idlePolls = placement.steps.isEmpty ? idlePolls + 1 : 0
         // Report a wait only if it is blocked or the driver is idle, since waiting for other steps is normal. Compare

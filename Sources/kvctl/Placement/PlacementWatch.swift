@@ -32,7 +32,7 @@ enum PlacementWatch {
                 case .pending: lastUnblocked = .now
                 case .blocked(let reason):
                     if .now - lastUnblocked > blockedPatience {
-                        throw CtlFailure(.partial, "blocked", "\(subject): \(reason)")
+                        throw CtlFailure(.partial, "blocked", "\(subject): BLOCKED: \(reason)")
                     }
                 }
                 hasWaited = true

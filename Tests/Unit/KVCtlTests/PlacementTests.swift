@@ -83,6 +83,25 @@ struct PlacementTests {
         #expect(target.verdict(placement) == .pending)
     }
 
+    @Test func `rest with a blocked goal is a failure, which the progress does not repeat`() {
+        var placement = cluster(groupOn: ["1", "2", "3"])
+        (placement.isAtRest, placement.waiting) = (true, [.init(goal: "bytes", isBlocked: true, text: "agree first")])
+        #expect(PlacementTarget.rest.verdict(placement) == .blocked("agree first"))
+        var progress = PlacementProgress(.rest)
+        #expect(progress.news(placement) == "")
+        placement.waiting[0].isBlocked = false
+        #expect(PlacementTarget.rest.verdict(placement) == .reached)
+    }
+
+    @Test func `dividing is done only when several groups own shards`() {
+        var placement = cluster(groupOn: ["2", "3", "4"])
+        placement.groups.append(.init(id: GroupID(2)))
+        (placement.isAtRest, placement.groups[0].shards) = (true, ["0"])
+        #expect("\(PlacementTarget.divided.verdict(placement))".contains("only with more than 3 nodes"))
+        placement.groups[1].shards = ["1"]
+        #expect(PlacementTarget.divided.verdict(placement) == .reached)
+    }
+
     @Test func `a pause blocks a wait once the running steps have finished`() {
         var placement = cluster(groupOn: ["1", "2", "3"])
         (placement.isPaused, placement.steps) = (true, [move("1")])
