@@ -86,6 +86,7 @@ def a_large_cluster_fits_a_phone(console):
     page = console.open(viewport={"width": 360, "height": 740}, prepare=lambda page: page.route(
         "**/v1/overview*", lambda route: route.fulfill(json=large_overview(next(seconds)))))
     expect(page.locator("h1")).to_have_text("Node 77 is down")
+    expect(page.locator("#verdict")).to_contain_text("kvctl member remove")
     expect(page.locator(".tile")).to_have_count(100)
     expect(page.locator("#throughput dd").first).to_have_text("99,000")
     expect(page.locator("#latency dd")).to_have_text(["2 ms", "2.98 ms"])

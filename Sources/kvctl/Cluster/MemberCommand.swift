@@ -110,8 +110,7 @@ enum MemberChanges {
                 }
                 if let consequence, let placement = await spreadPlacement(session.client) {
                     let warnings = consequence == .filling ? (try? await session.client.members().notes) ?? [] : []
-                    for warning in warnings { write("note: \(warning)\n") }
-                    if warnings.isEmpty { write(note(on: consequence, placement, hasWaited: options.wait)) }
+                    write(notes(on: consequence, placement, warnings: warnings, hasWaited: options.wait))
                 }
             }
             return .ok
@@ -125,12 +124,24 @@ enum MemberChanges {
         return placement.nodes.count > placement.replicas ? placement : nil
     }
 
+    /// The remarks on a change; only the first node beyond the number of replicas gets the costs of dividing.
+    static func notes(
+        on consequence: Consequence,
+        _ placement: ClusterPlacement,
+        warnings: [String],
+        hasWaited: Bool
+    ) -> String {
+        let isFirst = consequence == .filling && placement.nodes.count == placement.replicas + 1
+        let costs = isFirst && !warnings.contains { $0.contains(DividingCosts.text) } ? [DividingCosts.text] : []
+        return (costs + warnings).map { "note: \($0)\n" }.joined()
+            + (warnings.isEmpty ? note(on: consequence, placement, hasWaited: hasWaited) : "")
+    }
+
     /// Says what the placement driver does next, or why it cannot.
     private static func note(on consequence: Consequence, _ placement: ClusterPlacement, hasWaited: Bool) -> String {
         if consequence == .emptying, hasWaited { return "" }
         if placement.isPaused { return "placement is paused, so no data moves until 'kvctl placement resume'\n" }
-        let filling = "note: \(DividingCosts.text)\nthe cluster fills the node"
-        return (consequence == .filling ? filling : "keep the node running until it is empty")
+        return (consequence == .filling ? "the cluster fills the node" : "keep the node running until it is empty")
             + "; 'kvctl placement status --wait' follows the progress\n"
     }
 

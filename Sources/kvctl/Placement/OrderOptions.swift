@@ -1,5 +1,6 @@
 import ArgumentParser
 import KVClient
+import KVPlacement
 
 /// The shared options and code of the commands that change placement.
 struct OrderOptions: ParsableArguments {
@@ -34,6 +35,10 @@ struct OrderOptions: ParsableArguments {
     ) async throws {
         if dryRun { return try await preview(change, session) }
         var plan = try await session.client.changePlacement(change)
+        if global.output == .table, change == .resume || change == .agreeToDivide {
+            // These orders complete a growth, whose costs `member add` and the prompt have already shown.
+            plan.notes.removeAll { $0 == DividingCosts.text }
+        }
         let unchanged = "\(subject): already done, nothing was changed"
         guard waiting.wait else {
             let work = plan.steps.isEmpty ? "" : " (\(PlacementText.work(plan)))"

@@ -102,6 +102,15 @@ struct PlacementTests {
         #expect(PlacementTarget.divided.verdict(placement) == .reached)
     }
 
+    @Test func `a growth by three nodes names the costs of dividing once`() {
+        var placement = cluster(groupOn: ["1", "2", "3"])
+        for count in UInt64(4)...6 {
+            placement.nodes = (1...count).map { .init(id: NodeID($0)) }
+            let text = MemberChanges.notes(on: .filling, placement, warnings: [], hasWaited: true)
+            #expect(text.contains("With several groups") == (count == 4))
+        }
+    }
+
     @Test func `a pause blocks a wait once the running steps have finished`() {
         var placement = cluster(groupOn: ["1", "2", "3"])
         (placement.isPaused, placement.steps) = (true, [move("1")])

@@ -10,7 +10,7 @@ export function judge({ cluster, failure, now }) {
   });
   const groups = judgeGroups(cluster.layout, nodes);
   const zones = lostZones(nodes);
-  const problems = [...missingNodes(nodes, zones), repairOutlook(cluster.repair, nodes, groups, now) ?? [], ...alarms(nodes)].flat();
+  const problems = [...missingNodes(nodes, zones, remedyForLoss(cluster.repair, nodes, groups)), repairOutlook(cluster.repair, nodes, groups, now) ?? [], ...alarms(nodes)].flat();
   const verdict = failure ? lostContact(cluster, failure, now) : verdictOf(cluster, nodes, groups, zones, problems);
   return { nodes, groups, lostZones: zones, problems, verdict };
 }
@@ -51,13 +51,22 @@ function judgeGroups(layout, nodes) {
   });
 }
 
-function missingNodes(nodes, zones) {
+/** What to do about a host that will not return, as in docs/operations/placement.md#a-host-dies. */
+function remedyForLoss(repair, nodes, groups) {
+  if (groups.some((group) => group.spare < 0)) return "see 'Lost quorum' in the runbook";
+  const up = new Set(nodes.filter((node) => node.contact === "up").map((node) => node.id));
+  const holders = (repair?.holders ?? [...up]).filter((id) => up.has(id));
+  const hasSpare = groups.every((group) => group.id === "0" || holders.length >= group.voters.length);
+  return hasSpare ? "run 'kvctl member remove'" : "start a new host and run 'kvctl member replace'";
+}
+
+function missingNodes(nodes, zones, remedy) {
   // If each lost zone has only one node, the node is the better headline.
   const zoned = nodes.filter((node) => zones.includes(node.zone) && node.level === "bad");
   const outage = zoned.length > zones.length ? zoned : [];
   const advice = `No node there answers: ${named("node", outage.map((node) => node.id))}. Check the zone's power and network.`;
   const remedies = {
-    Down: "Start the node again, or check the network to it. If its disk is lost, use 'kvctl member replace'.",
+    Down: `Start the node again, or check the network to it. If its host is gone for good, ${remedy}.`,
     "Not answering": "The node is connected, but did not answer in time. Check whether its host is overloaded, frozen or cut off.",
     Awaited: "The node was added to the cluster, but has not called yet. Start it with 'kvnode --join'.",
   };

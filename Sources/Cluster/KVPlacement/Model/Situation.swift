@@ -62,9 +62,9 @@ package struct Situation: Sendable {
     /// A message that asks the operator for consent to divide the only data group; nil if no consent is needed.
     var questionOnDividing: String? {
         guard settings.divide == .ask, state.placement?.mayDivide != true, let age = multiSlotAge else { return nil }
-        let costs = costsOfDividing.joined(separator: " ")
-        return "the cluster served a request over several slots \(Words.time(age * 1_000_000)) ago, so its only group"
-            + " is not divided (placement.divide is ask). \(costs) Dividing cannot be undone."
-            + " To agree, run 'kvctl placement divide'"
+        // Many commands repeat this text, so the costs are left to the command that it names.
+        let upgrade = DividingCosts.warning(about: oldNodes).map { " " + $0 } ?? ""
+        return "clients used several slots atomically \(Words.time(age * 1_000_000)) ago, so dividing needs your"
+            + " agreement.\(upgrade) Run 'kvctl placement divide'"
     }
 }
