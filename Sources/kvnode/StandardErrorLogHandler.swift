@@ -33,10 +33,8 @@ struct StandardErrorLogHandler: LogHandler {
         if let provided = metadataProvider?.get() { all.merge(provided) { $1 } }
         if let own = event.metadata { all.merge(own) { $1 } }
         let fields = all.ordered { $0.key < $1.key }.map { ($0.key, $0.value.description) }
-        switch format {
-        case .text: StandardError.write(text(event, fields))
-        case .json: StandardError.write(json(event, fields))
-        }
+        // Messages and fields quote clients, who must not control the reader's terminal or forge a line.
+        StandardError.write(EscapedText.line(format == .text ? text(event, fields) : json(event, fields)) + "\n")
     }
 
     private func text(_ event: LogEvent, _ fields: [(String, String)]) -> String {
@@ -44,11 +42,10 @@ struct StandardErrorLogHandler: LogHandler {
         var line =
             "\(timestamp()) \(level)\(String(repeating: " ", count: max(0, 8 - level.utf8.count))) \(event.message)"
         for (name, value) in fields {
-            let isPlain = !value.isEmpty && value.utf8.allSatisfy { $0 > 32 && $0 != UInt8(ascii: "\"") && $0 != 127 }
-            line += isPlain ? " \(name)=\(value)" : " \(name)=\(jsonQuoted(value))"
+            let isPlain = !value.isEmpty && value.utf8.allSatisfy { $0 > 32 && $0 != UInt8(ascii: "\"") && $0 < 127 }
+            line += isPlain ? " \(name)=\(value)" : " \(name)=\(EscapedText.quoted(value))"
         }
-        return line.unicodeScalars.contains("\n")
-            ? line.split(separator: "\n").joined(separator: "\\n") + "\n" : line + "\n"
+        return line
     }
 
     private func json(_ event: LogEvent, _ fields: [(String, String)]) -> String {
@@ -62,7 +59,7 @@ struct StandardErrorLogHandler: LogHandler {
             $0.key("fields")
             $0.object { for (name, value) in fields { $0.field(name, value) } }
         }
-        return json.text + "\n"
+        return json.text
     }
 }
 
@@ -80,10 +77,4 @@ private func timestamp() -> String {
 private func padded(_ number: Int32, _ width: Int) -> String {
     let digits = String(number)
     return String(repeating: "0", count: max(0, width - digits.utf8.count)) + digits
-}
-
-private func jsonQuoted(_ text: String) -> String {
-    var json = JSONText(escapesDelete: false)
-    json.string(text)
-    return json.text
 }

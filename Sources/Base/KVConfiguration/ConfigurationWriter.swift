@@ -129,17 +129,7 @@ package enum ConfigurationWriter {
     private static func scalar(_ value: String, _ kind: SettingKind) -> String {
         switch kind {
         case .flag, .count, .bytes, .duration, .choice: return value
-        case .text, .address, .members:
-            var escaped = ""
-            for scalar in value.unicodeScalars {
-                switch scalar {
-                case "\"", "\\": escaped += "\\\(scalar)"
-                case _ where scalar.value < 32 || (127..<160).contains(scalar.value):
-                    escaped += "\\x" + (scalar.value < 16 ? "0" : "") + String(scalar.value, radix: 16)
-                default: escaped.unicodeScalars.append(scalar)
-                }
-            }
-            return "\"\(escaped)\""
+        case .text, .address, .members: return EscapedText.quoted(value)
         }
     }
 

@@ -1,3 +1,5 @@
+import KVBase
+
 /// A place in a configuration file, counted from 1 as editors do.
 package struct SourcePosition: Hashable, Comparable, Sendable {
     /// The line, counted from 1.
@@ -68,5 +70,5 @@ func quoted(_ text: String) -> String {
     for scalar in text.unicodeScalars.prefix(60) {
         shown += scalar.value < 32 || scalar == "\"" || scalar == "\\" ? scalar.escaped(asASCII: false) : String(scalar)
     }
-    return "\"\(shown)\(text.unicodeScalars.count > 60 ? "…" : "")\""
+    return "\"\(EscapedText.line(shown))\(text.unicodeScalars.count > 60 ? "…" : "")\""
 }

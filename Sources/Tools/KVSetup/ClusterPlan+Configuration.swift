@@ -100,10 +100,6 @@ extension ClusterPlan {
     private static func scalar(_ value: String) -> String {
         let isSimple = value.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "/._-".contains($0)) }
         if isSimple, !["", "-", "null"].contains(value.lowercased()) { return value }
-        let escaped = value.unicodeScalars.map { scalar in
-            if scalar == "\"" || scalar == "\\" { return "\\\(scalar)" }
-            return scalar.value < 0x20 ? "\\x" + hexadecimal(UInt64(scalar.value)).suffix(2) : String(scalar)
-        }
-        return "\"\(escaped.joined())\""
+        return EscapedText.quoted(value)
     }
 }

@@ -145,7 +145,9 @@ func writeJSON<Payload: Encodable>(_ payload: Payload, ok: Bool = true, error: E
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
     let data = try encoder.encode(Envelope(ok: ok, data: payload, error: error))
-    guard OutputChoice.current == .yaml else { return write(Array(data) + [UInt8(ascii: "\n")]) }
+    guard OutputChoice.current == .yaml else {
+        return write(Array(EscapedText.line(String(decoding: data, as: UTF8.self)).utf8) + [UInt8(ascii: "\n")])
+    }
     write(Array(YAMLText.text(try JSONDecoder().decode(DataNode.self, from: data)).utf8))
 }
 

@@ -70,8 +70,9 @@ enum YAMLText {
         case .flag(let value): value ? "true" : "false"
         case .integer(let value): String(value)
         case .natural(let value): String(value)
-        case .number(let value): String(value)
-        case .text(let value): quoted(value)
+        // YAML 1.1 reads 1e-05 as a string, because it has no decimal point.
+        case .number(let value): String(value).contains(".") ? String(value) : String(value).replacing("e", with: ".0e")
+        case .text(let value): EscapedText.quoted(value)
         case .list: "[]"
         case .object: "{}"
         }
@@ -81,26 +82,7 @@ enum YAMLText {
         let isPlain = !name.isEmpty && name.utf8.allSatisfy { (0x61...0x7a).contains($0) || (0x41...0x5a).contains($0) }
         // YAML 1.1 reads these words as Booleans or null.
         return isPlain && !["y", "n", "yes", "no", "on", "off", "true", "false", "null"].contains(name.lowercased())
-            ? name : quoted(name)
-    }
-
-    /// Quotes a string with JSON's escapes, which are also valid in YAML.
-    private static func quoted(_ text: String) -> String {
-        var out = "\""
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"": out += "\\\""
-            case "\\": out += "\\\\"
-            case "\n": out += "\\n"
-            case "\r": out += "\\r"
-            case "\t": out += "\\t"
-            case _ where scalar.value < 0x20 || (0x7f..<0xa0).contains(scalar.value) || scalar.value == 0xfeff:
-                let digits = String(scalar.value, radix: 16)
-                out += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-            default: out.unicodeScalars.append(scalar)
-            }
-        }
-        return out + "\""
+            ? name : EscapedText.quoted(name)
     }
 }
 
