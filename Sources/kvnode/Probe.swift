@@ -2,7 +2,6 @@ import ArgumentParser
 import Glibc
 import KVBase
 import KVConfiguration
-import KVPosix
 import KVTLS
 import NIOCore
 
@@ -17,6 +16,7 @@ enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
 
     /// The time for load balancers to stop routing to a node that is about to stop.
     private static let forgetSeconds: UInt32 = 3
+    private static let credentialBytesMax = 64 << 10
 
     /// Sends the probe.
     ///
@@ -49,10 +49,16 @@ enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
     static func authorization(inFile path: String) -> String? {
         // If the file is unreadable, send the probe without credentials. The node's error will say if they are
         // required.
-        guard let bytes = try? PosixFileSystem().readAll(path) else { return nil }
+        guard let file = fopen(path, "r") else { return nil }
+        defer { fclose(file) }
+        // The file may be a pipe, which has no size.
+        var bytes = [UInt8](repeating: 0, count: credentialBytesMax)
+        let count = fread(&bytes, 1, credentialBytesMax, file)
+        bytes.removeLast(credentialBytesMax - count)
         let line = String(decoding: SavedText.firstLine(bytes), as: UTF8.self)
         guard !line.isEmpty else { return nil }
-        return line.contains(":") ? "Basic \(Base64.encode(Array(line.utf8)))" : "Bearer \(line)"
+        return line.utf8.contains(UInt8(ascii: ":"))
+            ? "Basic \(Base64.encode(Array(line.utf8)))" : "Bearer \(line.filter { !$0.isWhitespace })"
     }
 
     private static func expectSuccess(_ answer: String) throws {

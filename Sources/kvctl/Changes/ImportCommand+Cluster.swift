@@ -37,7 +37,7 @@ struct ClusterSource: ParsableArguments {
     }
 
     /// Creates a client for the source cluster, with the timeouts of `base` but never its credentials.
-    func client(_ address: String, like base: KVClient.Configuration) throws -> KVClient {
+    func client(_ address: String, like base: KVClient.Configuration) async throws -> KVClient {
         var security = try SecurityOptions.parse([])
         (security.user, security.passwordFile, security.tls, security.ca) = (
             fromUser, fromPasswordFile, fromTls, fromCa
@@ -45,8 +45,8 @@ struct ClusterSource: ParsableArguments {
         var configuration = base
         configuration.endpoints = []
         configuration.httpEndpoints = try Self.endpoints(address)
-        configuration.credentials = try security.credentials(nil, [:])
         configuration.tls = try security.clientTLS(nil, [:])
+        await configuration.chooseCredentials(from: try security.credentials(nil, [:]))
         return KVClient(configuration)
     }
 
@@ -78,7 +78,7 @@ extension ImportCommand {
             throw ValidationError("an import from a cluster has no columns or lines, and only --follow can resume")
         }
         if server.follow || cluster.deleteOthers { try session.requireHTTP() }
-        let source = try cluster.client(address, like: patientConfiguration(session))
+        let source = try await cluster.client(address, like: patientConfiguration(session))
         let target = KVClient(patientConfiguration(session))
         let writer = MirrorWriter(
             source: source,

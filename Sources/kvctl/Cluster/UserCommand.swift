@@ -97,7 +97,7 @@ private struct UserAdd: AsyncParsableCommand {
         guard Set(grants.map(\.prefix)).count == grants.count else {
             throw ValidationError("a prefix is granted twice: combine its permissions, as in rw:app/")
         }
-        let password = noPassword ? nil : try newPassword(newPasswordFile)
+        let password = noPassword ? nil : try newPassword(newPasswordFile, for: name)
         try await change(global) { client in
             if ifMissing, try await client.users().contains(where: { $0.name == name }) { return }
             try await client.addUser(name, password: password, isAdministrator: admin)
@@ -123,7 +123,7 @@ private struct UserPassword: AsyncParsableCommand {
     var newPasswordFile: String?
 
     func run() async throws {
-        let password = try newPassword(newPasswordFile)
+        let password = try newPassword(newPasswordFile, for: name)
         try await change(global) { try await $0.setPassword(of: name, to: password) }
     }
 }

@@ -25,15 +25,15 @@ struct EtcdImportCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Read the client certificate's key from this file.", valueName: "file"))
     var fromKey: String?
     @Option(help: ArgumentHelp("Log in to the source as this user.", valueName: "name")) var fromUser: String?
-    @Option(help: ArgumentHelp("Read the source's password from this file.", valueName: "file"))
+    @Option(help: ArgumentHelp("Read the source's password, or name:password, from this file.", valueName: "file"))
     var fromPasswordFile: String?
     @Option(help: "Give up if a request to the source or the cluster keeps failing for this long.")
     var giveUpAfter = TimeSpan(.seconds(30))
 
     func validate() throws {
         guard cancel == (from == nil) else { throw ValidationError("pass either --from URL or --cancel") }
-        guard (fromUser == nil) == (fromPasswordFile == nil) else {
-            throw ValidationError("--from-user and --from-password-file need each other")
+        guard fromUser == nil || fromPasswordFile != nil else {
+            throw ValidationError("--from-user needs --from-password-file")
         }
         guard fromKey == nil || fromCert != nil else { throw ValidationError("--from-key needs --from-cert") }
         _ = try sourceURL()
@@ -98,7 +98,17 @@ struct EtcdImportCommand: AsyncParsableCommand {
             tls: usesTLS ? try SourceTLS(authorityFile: fromCa, certificateFile: fromCert, keyFile: fromKey) : nil,
             timeout: max(global.timeout.duration, giveUpAfter.duration / 3)
         )
-        let login = try fromPasswordFile.map { (name: fromUser ?? "", password: try firstLine(of: $0)) }
+        let login = try fromPasswordFile.map { file in
+            let login = try PasswordFile(at: file).login(as: fromUser)
+            guard let name = login.user else {
+                throw CtlFailure(
+                    .usage,
+                    "bad_request",
+                    "\(file) names no user; pass --from-user, or write name:password"
+                )
+            }
+            return (name: name, password: login.secret)
+        }
         let source = EtcdSource(login: login, patience: giveUpAfter.duration, gateway.post)
         let (job, signals) = (EtcdImport(source, acceptsChanges: force, target), StopSignals())
         var failure = CtlFailure(.error, "interrupted", "the import was interrupted")

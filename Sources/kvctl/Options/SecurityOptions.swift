@@ -1,6 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
+import KVBase
 import KVClient
 import SystemPackage
 
@@ -11,7 +12,7 @@ struct SecurityOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Read the password from this file's first line. If no user is given, that line must hold a token or name:password. Default: $KVCTL_PASSWORD or $KVCTL_TOKEN.",
+            "Read the password, name:password or a token from this file's first line. Default: $KVCTL_PASSWORD or $KVCTL_TOKEN.",
             valueName: "file"
         )
     )
@@ -33,45 +34,36 @@ struct SecurityOptions: ParsableArguments {
 
     /// Takes the credentials from flags, the environment or the context, in that order.
     ///
-    /// The context's password is never used for a different user.
-    func credentials(_ context: Contexts.Context?, _ environment: [String: String]) throws -> Credentials? {
+    /// The context's password is never used for a different user. An ambiguous file gives two candidates.
+    func credentials(_ context: Contexts.Context?, _ environment: [String: String]) throws -> [Credentials] {
         let name = user ?? environment["KVCTL_USER"]
-        if let passwordFile {
-            let line = try firstLine(of: passwordFile)
-            if let name = name ?? context?.user { return .password(user: name, password: line) }
-            // Also accept `user:password`, the format of the node's `auth.bootstrap_file`.
-            guard let colon = line.firstIndex(of: ":") else { return Self.token(line) }
-            return .password(user: String(line[..<colon]), password: String(line[line.index(after: colon)...]))
-        }
+        if let passwordFile { return try PasswordFile(at: passwordFile).credentials(as: name ?? context?.user) }
         if let secret = environment["KVCTL_PASSWORD"] ?? environment["KVCTL_TOKEN"] {
             let owner = name ?? (environment["KVCTL_PASSWORD"] == nil ? nil : context?.user)
-            return owner.map { .password(user: $0, password: secret) } ?? Self.token(secret)
+            return [Credentials(user: owner, secret: secret)]
         }
-        if let context, name == nil || name == context.user, let secret = try Self.secret(context) {
-            return context.user.map { .password(user: $0, password: secret) } ?? Self.token(secret)
+        if let context, name == nil || name == context.user, let found = try Self.credentials(of: context) {
+            return found
         }
         if let name = name ?? context?.user {
             throw ValidationError(
                 "no password was given for user '\(name)'; pass --password-file or set $KVCTL_PASSWORD"
             )
         }
-        return nil
+        return []
     }
 
-    /// Strips whitespace, which is never part of a token but is easily pasted along with it.
-    private static func token(_ text: String) -> Credentials { .token(text.filter { !$0.isWhitespace }) }
-
     /// Reads the secret from the file or variable that a context names.
-    private static func secret(_ context: Contexts.Context) throws -> String? {
+    private static func credentials(of context: Contexts.Context) throws -> [Credentials]? {
         if let file = context.passwordFile {
             try Contexts.requirePrivate(file)
-            return try firstLine(of: file)
+            return try PasswordFile(at: file).credentials(as: context.user)
         }
         guard let name = context.passwordVariable else { return nil }
         guard let value = ProcessInfo.processInfo.environment[name] else {
             throw ValidationError("the context takes the password from $\(name), which is not set")
         }
-        return value
+        return [Credentials(user: context.user, secret: value)]
     }
 
     /// The TLS settings; nil for plaintext.
@@ -95,26 +87,25 @@ func firstLine(of path: String) throws -> String {
 ///
 /// A password may end in a space, so the space is kept, with a warning.
 func secretLine(_ text: String, source: String) -> String {
-    let line = text.trimmingPrefix("\u{feff}").prefix { !$0.isNewline }
+    let line = String(decoding: SavedText.firstLine(Array(text.utf8)), as: UTF8.self)
     if line.last?.isWhitespace == true {
         write(
             "kvctl: warning: the first line of \(source) ends with whitespace, which counts as part of a password\n",
             to: .standardError
         )
     }
-    return String(line)
+    return line
 }
 
 /// Reads a non-empty password from a file, a hidden prompt, or the first line of a pipe.
-func newPassword(_ file: String?) throws -> String {
-    let password = try givenPassword(file)
+func newPassword(_ file: String?, for user: String) throws -> String {
+    let password = try file.map { try PasswordFile(at: $0).login(as: user).secret } ?? enteredPassword()
     // An empty password usually comes from an unset variable in a script.
     guard !password.isEmpty else { throw ValidationError("the new password is empty") }
     return password
 }
 
-private func givenPassword(_ file: String?) throws -> String {
-    if let file { return try firstLine(of: file) }
+private func enteredPassword() throws -> String {
     guard isatty(STDIN_FILENO) == 1 else { return secretLine(readLine() ?? "", source: "standard input") }
     guard let typed = getpass("New password: ").map({ String(cString: $0) }),
         let again = getpass("Again: ").map({ String(cString: $0) }), typed == again

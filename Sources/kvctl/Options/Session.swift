@@ -54,13 +54,13 @@ struct Session {
             httpEndpoints: httpEndpoints,
             requestTimeout: options.timeout.duration,
             connectTimeout: min(options.timeout.duration, .seconds(1)),
-            credentials: try options.security.credentials(context, variables),
             tls: try options.security.clientTLS(context, variables)
         )
         // Skip write sessions, because opening one would cost more than the command's single write. If the reply is
         // lost, kvctl exits with 4 (outcome unknown).
         configuration.repeatsWrites = false
         configuration.findsLeaders = false
+        await configuration.chooseCredentials(from: try options.security.credentials(context, variables))
         client = KVClient(configuration)
         connectionOptions = RESPConnection.Options(
             connectTimeout: configuration.connectTimeout,

@@ -33,17 +33,16 @@ struct RedisSourceOptions: ParsableArguments {
     func settings(from text: String, _ shared: ClusterSource, timeout: Duration) throws -> RedisConnector.Settings {
         var address = try RedisAddress(text)
         if let user = shared.fromUser { address.login.user = Array(user.utf8) }
-        let password = try shared.fromPasswordFile.map { Array(try firstLine(of: $0).utf8) } ?? address.login.password
-        address.login.password = password ?? ProcessInfo.processInfo.environment["REDISCLI_AUTH"].map { Array($0.utf8) }
+        if let file = shared.fromPasswordFile {
+            // Try the whole line first: Redis logs rejected names, and a name could be the start of a password.
+            let user = address.login.user.map { String(decoding: $0, as: UTF8.self) }
+            address.login = RedisLogin(trying: try PasswordFile(at: file).logins(as: user).reversed())
+        } else if address.login.password == nil {
+            address.login.password = ProcessInfo.processInfo.environment["REDISCLI_AUTH"].map { Array($0.utf8) }
+        }
         var settings = RedisConnector.Settings(address: address, masterName: fromMaster, timeout: timeout)
         if let file = fromSentinelPasswordFile {
-            let parts = try firstLine(of: file).utf8.split(
-                separator: UInt8(ascii: ":"),
-                maxSplits: 1,
-                omittingEmptySubsequences: false
-            )
-            let user = parts.count == 2 && !parts[0].isEmpty ? Array(parts[0]) : nil
-            settings.sentinelLogin = RedisLogin(user: user, password: parts.last.map { Array($0) })
+            settings.sentinelLogin = RedisLogin(trying: try PasswordFile(at: file).logins(as: nil))
         }
         guard address.usesTLS || shared.fromTls || shared.fromCa != nil || fromCert != nil else { return settings }
         let tls = try SourceTLS(authorityFile: shared.fromCa, certificateFile: fromCert, keyFile: fromKey)

@@ -55,8 +55,31 @@ import Testing
         let credentials = try withFile(Array(" kv1.abc  \n".utf8)) {
             try SecurityOptions.parse(["--password-file", $0]).credentials(nil, [:])
         }
-        let token: String? = if case .token(let token) = credentials { token } else { nil }
-        #expect(token == "kv1.abc")
+        #expect(credentials == [.token("kv1.abc")])
+    }
+
+    @Test func `every option accepts the bootstrap file, with or without a user`() throws {
+        try withFile(Array("ops:se:cret\n".utf8)) { path throws in
+            #expect(chmod(path, 0o600) == 0)
+            let expected = Credentials.password(user: "ops", password: "se:cret")
+            let forRedis = RedisLogin(user: Array("ops".utf8), password: Array("se:cret".utf8))
+            for user in [nil, "ops"] {
+                var options = try SecurityOptions.parse([])
+                #expect(try options.credentials(.init(user: user, passwordFile: path), [:]).first == expected)
+                (options.user, options.passwordFile) = (user, path)
+                #expect(try options.credentials(nil, [:]).first == expected)
+                var source = try ClusterSource.parse(["--from-password-file", path])
+                source.fromUser = user
+                let settings = try RedisSourceOptions.parse([]).settings(from: "redis://a:1", source, timeout: .zero)
+                #expect(settings.address.login.alternatives == [forRedis])
+            }
+            #expect(try newPassword(path, for: "ops") == "se:cret")
+        }
+    }
+
+    @Test(arguments: [nil, "ops", "app"])
+    func `a password with a colon is also tried whole`(user: String?) {
+        #expect(PasswordFile(line: "ops:secret").logins(as: user).last == .init(user: user, secret: "ops:secret"))
     }
 
     @Test(arguments: [

@@ -6,6 +6,16 @@ import KVClient
 struct RedisLogin: Equatable {
     var user: [UInt8]?
     var password: [UInt8]?
+    /// The other meanings of a password file, to try if the server rejects this login.
+    var alternatives: [RedisLogin] = []
+}
+
+extension RedisLogin {
+    init(trying logins: [PasswordFile.Login]) {
+        let all = logins.map { RedisLogin(user: $0.user.map { Array($0.utf8) }, password: Array($0.secret.utf8)) }
+        self = all.first ?? RedisLogin()
+        alternatives = Array(all.dropFirst())
+    }
 }
 
 /// A Redis server and its login, from `redis[s]://[user:password@]HOST[:PORT][/DATABASE]`.

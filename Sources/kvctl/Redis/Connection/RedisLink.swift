@@ -124,6 +124,7 @@ final class RedisLink {
         guard let password = login.password,
             case .error(let code, let message) = try ask("AUTH", (login.user.map { [$0] } ?? []) + [password])
         else { return nil }
+        for other in login.alternatives where try tryLogin(other) == nil { return nil }
         // The error for an unknown command quotes the arguments, which include the password.
         return failure(code, message.hasPrefix("unknown command") ? "unknown command" : message, of: "AUTH")
     }
