@@ -25,7 +25,7 @@ struct Session {
     let output: OutputChoice
     let endpoints: [Endpoint]
     let httpEndpoints: [Endpoint]
-    private let connectionOptions: RESPConnection.Options
+    let connectionOptions: RESPConnection.Options
 
     init(_ options: GlobalOptions) async throws {
         let environment = ProcessInfo.processInfo.environment

@@ -92,7 +92,8 @@ extension ImportCommand {
         if redis.verify { try session.requireHTTP() }
         _ = try await session.client.execute([Array("PING".utf8)], isRead: true)
         let target = BlockingTarget(client: KVClient(patientConfiguration(session)))
-        let (verifies, keyFormat, isTable) = (redis.verify, global.keyFormat, global.output == .table)
+        let room = redis.check ? await ClusterRoom(asking: session) : nil
+        let (keyFormat, isTable) = (global.keyFormat, global.output == .table)
         let outcome = await onOwnThread {
             Result<any InspectionReport, any Error> {
                 let source = try RedisSource(RedisConnector(settings: settings, whileWaiting: {}))
@@ -101,7 +102,9 @@ extension ImportCommand {
                     throw CtlFailure(.notAuthorised, "not_authorised", "\(problem); grant the user +cluster|nodes")
                 }
                 let scope = ImportScope(onlyDatabase: settings.address.database)
-                guard verifies else { return try SourceCheck(source, target, scope: scope, keyFormat: keyFormat).run() }
+                if let room {
+                    return try SourceCheck(source, target, scope: scope, keyFormat: keyFormat).run(against: room)
+                }
                 return try Verification(source, target, scope: scope, keyFormat: keyFormat, printsKeys: isTable).run()
             }
         }

@@ -31,13 +31,12 @@ struct LoadCommands {
 
     func adding(_ elements: ArraySlice<ValueElement>) -> [Command] {
         guard !elements.isEmpty else { return [] }
+        let name = type.loadingCommand
         switch type {
-        case .string: return [command("SET", elements.map(\.member))]
-        case .list: return [command("RPUSH", elements.map(\.member))]
-        case .set: return [command("SADD", elements.map(\.member))]
-        case .sortedSet: return [command("ZADD", elements.flatMap { [Array($0.scoreText.utf8), $0.member] })]
-        case .stream: return [command("XLOAD", elements.flatMap { [$0.member, $0.value] })]
-        case .hash: return [command("HSET", elements.flatMap { [$0.member, $0.value] })] + expiringFields(elements)
+        case .string, .list, .set: return [command(name, elements.map(\.member))]
+        case .sortedSet: return [command(name, elements.flatMap { [Array($0.scoreText.utf8), $0.member] })]
+        case .stream: return [command(name, elements.flatMap { [$0.member, $0.value] })]
+        case .hash: return [command(name, elements.flatMap { [$0.member, $0.value] })] + expiringFields(elements)
         }
     }
 
@@ -68,4 +67,18 @@ struct LoadCommands {
     }
 
     private static func word(_ number: some BinaryInteger) -> [UInt8] { Array(String(number).utf8) }
+}
+
+extension KeyType {
+    /// The Redis command that writes the elements of this type.
+    package var loadingCommand: String {
+        switch self {
+        case .string: "SET"
+        case .list: "RPUSH"
+        case .set: "SADD"
+        case .sortedSet: "ZADD"
+        case .stream: "XLOAD"
+        case .hash: "HSET"
+        }
+    }
 }

@@ -32,6 +32,8 @@ struct CheckReport: InspectionReport {
     /// The number of keys in each database.
     private(set) var databases: [String: Int] = [:]
     var leftOut: [LeftOut.Entry] = []
+    /// The limits of the cluster at which an import would stop.
+    var obstacles: [String] = []
     private(set) var refusedCommands: [Command] = []
     /// Notes on settings that the import does not carry over, and on checks that could not run.
     private(set) var notes: [String] = []
@@ -87,6 +89,10 @@ struct CheckReport: InspectionReport {
     }
 
     var failure: CtlFailure? {
+        if !obstacles.isEmpty {
+            let problem = "an import would stop at \(counted(obstacles.count, "limit")) of the cluster"
+            return CtlFailure(.partial, "partial", "\(problem); see docs/operations/from-redis.md")
+        }
         let counts = [
             (leftOut.reduce(0) { $0 + $1.count }, "item"), (refusedCommands.count { !$0.isAdministrative }, "command"),
         ]
@@ -120,6 +126,7 @@ struct CheckReport: InspectionReport {
                 "  \($0.name.uppercased().replacing("|", with: " ")) (\(counted(Int(clamping: $0.calls), "call")))\n"
             }
         }
+        text += section("An import would stop", obstacles.map { "  \($0).\n" })
         text += section("An import would leave out", leftOut.map(\.line))
         text += section("The cluster would refuse these commands", commands(areAdministrative: false))
         text += section("It would also refuse these commands for running Redis", commands(areAdministrative: true))

@@ -14,6 +14,8 @@ final class SourceCheck {
     private let keyFormat: KeyFormat
     private var report: CheckReport
     private var leftOut = LeftOut()
+    private var demands: [Database: ClusterRoom.Demand] = [:]
+    private var rights: WriteRights
     private var valueBytesMax = SourceCheck.defaultValueBytesMax
     /// The longest key that the cluster has accepted, and the shortest that it has refused.
     private var keyBytes = (accepted: 0, refused: Limits.keyBytesMax + 1)
@@ -21,9 +23,10 @@ final class SourceCheck {
     init(_ source: RedisSource, _ target: BlockingTarget, scope: ImportScope, keyFormat: KeyFormat) {
         (self.source, self.target, self.scope, self.keyFormat) = (source, target, scope, keyFormat)
         report = CheckReport(source: source.description)
+        rights = WriteRights(target)
     }
 
-    func run() throws -> CheckReport {
+    func run(against room: ClusterRoom) throws -> CheckReport {
         try readValueLimit()
         try checkCommands(try readStatistics())
         var (line, count) = (ProgressLine(unit: "keys"), 0)
@@ -38,6 +41,14 @@ final class SourceCheck {
             line.show(count: UInt64(count), position: 0)
         }
         report.leftOut = leftOut.entries
+        let findings = room.judge(demands)
+        report.obstacles = findings.obstacles
+        for note in findings.notes { report.note(note) }
+        try rights.flush()
+        if let key = rights.deniedKey {
+            report.obstacles.append("The user may not write the key \(keyFormat.show(stored: key)); grant that right")
+        }
+        if rights.isUnknown { report.note("The cluster refused EVAL_RO, so the user's right to write was not checked") }
         return report
     }
 
@@ -89,26 +100,42 @@ final class SourceCheck {
 
     private func check(_ value: DumpedValue) throws {
         let (name, database) = (value.key.name, value.key.database)
-        var (type, elements, bytes) = ("other", 0, name.count)
+        var (elements, bytes, longest) = (0, name.count, 0)
+        var type: KeyType?
         var reason: String?
         try value.forEachItem { item in
             guard case .part(let part) = item else {
                 reason = reason ?? LeftOut.reason(item)
                 return
             }
-            type = KeyType(part.type).rawValue
+            type = KeyType(part.type)
             for element in part.elements {
                 // The other elements of a stream describe its consumer groups.
                 if part.type != .stream || StreamID(text: element.member[...]) != nil { elements += 1 }
                 bytes += element.byteCount
-                guard max(element.member.count, element.value.count) > valueBytesMax else { continue }
-                reason = "a string or an element is over the cluster's limits.value_bytes of \(valueBytesMax)"
+                longest = max(longest, element.member.count, element.value.count)
             }
         }
-        report.add(key: shown(name, in: database), in: database, type: type, elements: elements, bytes: bytes)
-        if case .leftOut(let why) = scope.place(of: name, in: database) { reason = why }
+        if longest > valueBytesMax {
+            reason = "a string or an element is over the cluster's limits.value_bytes of \(valueBytesMax)"
+        }
+        let typeName = type?.rawValue ?? "other"
+        report.add(key: shown(name, in: database), in: database, type: typeName, elements: elements, bytes: bytes)
+        let place = scope.place(of: name, in: database)
+        if case .leftOut(let why) = place { reason = why }
         if try !accepts(name) { reason = Self.longKey }
-        if let reason { _ = leftOut.add(shown(name, in: database), because: reason) }
+        if let reason {
+            _ = leftOut.add(shown(name, in: database), because: reason)
+        } else if case .stored(let key) = place, let type {
+            demands[Database(of: key), default: ClusterRoom.Demand()]
+                .addKey(
+                    bytes: bytes,
+                    elements: elements,
+                    longestElementBytes: longest,
+                    expires: value.key.expiresAt != 0
+                )
+            try rights.check(key, type)
+        }
     }
 
     /// Whether the cluster accepts a key of this length.
