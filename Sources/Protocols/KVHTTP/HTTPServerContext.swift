@@ -145,7 +145,8 @@ struct HTTPServerContext: HTTPResponder {
         }
         if let response = try await operatorRoute(path, method, target, &endpoint) { return response }
         guard let found = Endpoint.allCases.first(where: { $0.rawValue == path && $0 != .unknown }) else {
-            throw HTTPFailure(.notFound, "not_found", "unknown path '\(path)'; keys are at /v1/kv/{key}")
+            let hint = settings.servesConsole ? ConsoleFiles.hint(at: path) : ""
+            throw HTTPFailure(.notFound, "not_found", "unknown path '\(path)'; keys are at /v1/kv/{key}\(hint)")
         }
         endpoint = found
         guard method == .get else { throw notAllowed("GET") }

@@ -36,6 +36,7 @@ private final class RecordingRunner: CommandRunner {
             #expect(policy.hasPrefix("default-src 'none';") && policy.contains("frame-ancestors 'none'"))
             #expect(!policy.contains("unsafe"))
             #expect(try await http.send(.get, "/", [.accept: "text/html", .userAgent: "Java/21"]).status == 404)
+            #expect(try await http.send(.get, "/").body.contains("for the console, open / in a browser"))
             for path in ["/console/", "/console/index.html", "/console/../main.js", "/console/none.js"] {
                 #expect(try await http.send(.get, path, Self.page).status == 404, "\(path)")
             }

@@ -34,6 +34,11 @@ enum ConsoleFiles {
         return files
     }()
 
+    /// The addition to an error at a path where people look for the console; empty for other paths.
+    static func hint(at path: some StringProtocol) -> String {
+        ["/", "/console", folder, folder + page].contains(String(path)) ? "; for the console, open / in a browser" : ""
+    }
+
     /// Responds with the requested console file; nil if there is none.
     ///
     /// At `/`, only browsers get the console. Other clients still get an error response, because they may depend on
