@@ -57,8 +57,12 @@ extension HTTPServerContext {
             }
             if session.isLocked {
                 guard Self.openPaths.contains(path) else {
+                    let hint = settings.servesConsole ? ConsoleFiles.hint(at: path) : ""
                     throw refused(
-                        ServiceError(.unauthenticated, "authentication required: send Basic or Bearer credentials"),
+                        ServiceError(
+                            .unauthenticated,
+                            "authentication required: send Basic or Bearer credentials\(hint)"
+                        ),
                         request
                     )
                 }
