@@ -30,6 +30,15 @@ private func checkOnOrOff(_ state: String) throws {
     guard ["on", "off"].contains(state) else { throw ValidationError("'\(state)': expected on or off") }
 }
 
+extension UserDescription {
+    /// Facts that the user's rules do not show at a glance.
+    fileprivate var remarks: [String] {
+        let keyspaces = (etcdKeyspaces ?? []).map { "reaches etcd keyspace \($0)" }
+        let unknown = unknownRules.map { shownText(Array($0.joined(separator: " ").utf8)) }
+        return keyspaces + (unknown.map { ["unknown to kv, so without effect: \($0)"] } ?? [])
+    }
+}
+
 private struct UserList: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
@@ -60,8 +69,9 @@ private struct UserList: AsyncParsableCommand {
             user.rules.map { shownText(Array($0.utf8)) } ?? (user.admin ? "" : grants),
         ].filter { !$0.isEmpty }
         let what = rights.isEmpty ? "no rights" : rights.joined(separator: "  ")
-        return "\(user.name)  \(what)  \(user.hasPassword ? "password" : "no password")"
-            + (user.tokens.isEmpty ? "\n" : "  tokens \(user.tokens.joined(separator: " "))\n")
+        let tokens = user.tokens.isEmpty ? [] : ["tokens \(user.tokens.joined(separator: " "))"]
+        let columns = [user.name, what, user.hasPassword ? "password" : "no password"] + tokens + user.remarks
+        return columns.joined(separator: "  ") + "\n"
     }
 }
 
@@ -71,7 +81,7 @@ private struct UserAdd: AsyncParsableCommand {
         abstract: "Create a user. The password is read from a prompt, a file or standard input."
     )
     @OptionGroup var global: GlobalOptions
-    @Argument(help: "Name the new user with letters, digits, '-', '.', '_' and '@'.") var name: String
+    @Argument(help: "Name the new user with letters, digits, '-', '.', '_', '@' and ':'.") var name: String
     @Flag(help: "Make the user an administrator, with all permissions.") var admin = false
     @Flag(help: "Let the user take backups, which hold all data and password hashes.") var backup = false
     @Flag(help: "Succeed without a change if the user already exists.") var ifMissing = false
@@ -254,13 +264,18 @@ private struct UserImport: AsyncParsableCommand {
     func run() async throws {
         try await global.perform(changing: .administration) { session in
             try session.requireHTTP()
-            let names = try await session.client.importUsers(try readInput(file))
+            let imported = try await session.client.importAndDescribeUsers(try readInput(file))
+            let names = imported.users
             if global.output == .json {
-                try writeJSON(["users": names])
+                try writeJSON(imported)
             } else {
                 write(
                     "imported \(names.count) \(names.count == 1 ? "user" : "users"): \(names.joined(separator: " "))\n"
                 )
+                for user in imported.details ?? [] {
+                    let remarks = (user.admin ? ["administrator"] : []) + user.remarks
+                    if !remarks.isEmpty { write(([user.name] + remarks).joined(separator: "  ") + "\n") }
+                }
             }
             return .ok
         }
