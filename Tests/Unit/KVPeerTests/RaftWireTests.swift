@@ -43,6 +43,10 @@ struct RaftWireTests {
             "2a160a140803100818012002280938404064500158216005"
         ),
         (
+            .heartbeatResponse(.init(readRound: 5, leaseNanoseconds: 0, isDiskSuspect: true)),
+            "2a100a0e0803100818012002280930016005"
+        ),
+        (
             .snapshot(.init(index: 70, term: 8, configuration: [9, 8, 7])),
             "2a120a1008031009180120022809300838467003090807"
         ),

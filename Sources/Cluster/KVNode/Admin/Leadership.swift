@@ -136,6 +136,11 @@ final class Leadership: @unchecked Sendable {
             let text = "the disk of node \(target) is full: as leader of group \(group.id) it would refuse writes"
             return .failure(ServiceError(.conflict, text))
         }
+        guard !group.hasSuspectDisk(on: target) else {
+            let text =
+                "a disk of node \(target) hangs or fails, so it cannot lead group \(group.id); see its alarms and its log"
+            return .failure(ServiceError(.conflict, text))
+        }
         guard cluster.couldLead(target, group) else {
             let text = "node \(target) cannot lead group \(group.id) before it has caught up"
             return .failure(

@@ -117,7 +117,7 @@ final class ClusterView: @unchecked Sendable {
     /// Whether a local replica may answer stale reads and scans while placement is on.
     func mayRead(_ group: GroupReplica) -> Bool {
         (isComplete(group) || group.isLeader) && group.stopReason == nil && group.quarantine == nil
-            && !group.mayBeReplaced
+            && !group.mayBeReplaced && !group.defersReads
     }
 
     /// Whether at least one data group is not fully replicated on every node.
@@ -174,7 +174,7 @@ final class ClusterView: @unchecked Sendable {
 
     /// Whether a node could immediately take over a group that this node leads.
     func couldLead(_ id: NodeID, _ group: GroupReplica) -> Bool {
-        isConnected(id) && group.shortfalls != nil && group.shortfall(on: id) == nil
+        isConnected(id) && group.shortfalls != nil && group.shortfall(on: id) == nil && !group.hasSuspectDisk(on: id)
     }
 
     /// The voter that is best suited to lead a group next.

@@ -33,7 +33,7 @@ struct KeyspaceLink: Sendable {
 
     /// The shard's state machine at this node, if it is in working order.
     var machine: ShardStateMachine<Tablet>? {
-        guard let replica, replica.stopReason == nil, !replica.isQuarantined else { return nil }
+        guard let replica, replica.stopReason == nil, !replica.isQuarantined, !replica.defersReads else { return nil }
         return router.groups.shardMachine(of: replica.id)?.machine(of: shard).flatMap { $0.isReleased ? nil : $0 }
     }
 

@@ -91,7 +91,12 @@ final class Alarms: @unchecked Sendable {
                 (.notFormed, "this node cannot serve until it has met every member: \(unmet)")
             )
         }
-        if lifecycle.isFormed, readinessWatch.isBehind, !lifecycle.isStopping, !lifecycle.participation.isRetired,
+        if let failure = host.disk.failure {
+            let text =
+                "\(failure.rawValue), so this node leaves its work to healthy nodes, if there are any: check the disk"
+            found.append((.diskFailing, text))
+        } else if lifecycle.isFormed, readinessWatch.isBehind, !lifecycle.isStopping,
+            !lifecycle.participation.isRetired,
             !groups.sorted.contains(where: cluster.isLeaderless)
         {
             found.append((.catchingUp, readinessWatch.behindText))
@@ -107,7 +112,7 @@ final class Alarms: @unchecked Sendable {
                 )
             )
         }
-        if health.writeStall.isLasting {
+        if health.writeStall.isLasting, host.disk.failure == nil {
             let text =
                 "writes are waiting for flushes or compactions on this node: check its disk, raise"
                 + " storage.threads.background, or reduce the load"

@@ -26,6 +26,8 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case moveGivenUp = "move_given_up"
     /// The log's disk has no room: this node takes no writes.
     case logDiskFull = "log_disk_full"
+    /// A disk has stopped completing operations, or its errors block a replica.
+    case diskFailing = "disk_failing"
     /// A tablet cannot flush, or its bytes are damaged.
     case tabletFailing = "tablet_failing"
     /// After a split, the disk has no room to rewrite a shard's SSTables without the rows of the other half.

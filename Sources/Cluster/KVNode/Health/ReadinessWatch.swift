@@ -7,6 +7,7 @@ import Logging
 ///
 /// A node stops being ready if its process was paused, a group had no leader for a second, or a leader reports it as
 /// behind. Its data may then be stale, so it must complete a read barrier in every group to become ready again.
+/// A node is also not ready while one of its disks hangs or fails.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ReadinessWatch: @unchecked Sendable {
@@ -20,6 +21,7 @@ final class ReadinessWatch: @unchecked Sendable {
     private let cluster: ClusterView
 
     private var readiness = Readiness()
+    private var diskFailure: DiskHealth.Problem?
 
     init(
         _ context: NodeContext,
@@ -40,7 +42,7 @@ final class ReadinessWatch: @unchecked Sendable {
     }
 
     var isReady: Bool {
-        lifecycle.isFormed && !isBehind && !lifecycle.isStopping && aloneAmongOthers.isEmpty
+        lifecycle.isFormed && !isBehind && !lifecycle.isStopping && aloneAmongOthers.isEmpty && host.disk.failure == nil
             && completeGroups.allSatisfy { $0.stopReason == nil && $0.quarantine == nil && !cluster.isLeaderless($0) }
     }
 
@@ -86,6 +88,19 @@ final class ReadinessWatch: @unchecked Sendable {
             }
         }
         if readiness.isToAsk { catchUp() }
+    }
+
+    /// Checks the disks; after a failure, the node must catch up before it is ready again.
+    func followDisks(of replicas: [GroupReplica], at now: UInt64) {
+        host.checkDisks(of: replicas, at: now)
+        guard host.disk.failure != diskFailure else { return }
+        diskFailure = host.disk.failure
+        if let diskFailure {
+            log.error("a disk hangs or fails", metadata: ["reason": "\(diskFailure.rawValue)"])
+        } else {
+            log.notice("the disks work again")
+            loseTouch("a disk had failed")
+        }
     }
 
     /// Marks the node as not ready until it has confirmed that its data is current.

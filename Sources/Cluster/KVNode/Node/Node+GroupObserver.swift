@@ -51,7 +51,7 @@ extension Node: GroupObserver {
 
     package func groupStepsAway(_ group: GroupReplica, to node: NodeID) {
         log.warning(
-            "transferring leadership: this node has a full or slow disk, a wrong clock, or an unhealthy replica",
+            "transferring leadership: this node has a full, slow or failing disk, a wrong clock, or an unhealthy replica",
             metadata: ["group": "\(group.id)", "to": "\(node)"]
         )
     }

@@ -71,6 +71,7 @@ extension Node {
             if awake.contains(where: { $0.isHeartbeatDue(with: count) }) {
                 for group in awake { group.joinHeartbeat(with: count) }
             }
+            readinessWatch.followDisks(of: awake, at: now)
             for group in awake { group.tick(count) }
             health.writeStall.observe(
                 isStalled: awake.contains { $0.isStorageBehind && $0.stopReason == nil },

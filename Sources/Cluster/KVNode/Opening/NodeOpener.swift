@@ -75,6 +75,7 @@ struct NodeOpener {
         let outbox = Outbox()
         let host = GroupHost(
             fileSystem: fileSystem,
+            diskActivity: environment.diskActivity,
             home: environment.home,
             readers: environment.readers,
             scanners: environment.scanners,
@@ -262,7 +263,7 @@ struct NodeOpener {
             )
         }
         return try NodeLog.open(
-            fileSystem,
+            environment.unwatchedFileSystem,
             directory: settings.logDirectory ?? settings.dataDirectory + "/log",
             identity: bytes,
             home: environment.home,

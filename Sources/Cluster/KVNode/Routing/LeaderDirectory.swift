@@ -96,11 +96,19 @@ final class LeaderDirectory: @unchecked Sendable {
     func noLeaderError(of group: GroupID) -> ServiceError {
         let placed = cluster.isScattered ? controller.state.voterNodes(of: group) : []
         let (voters, name) = placed.isEmpty ? (cluster.voterNodes, "members") : (placed, "voters of group \(group)")
+        let disk = groups[.controller]?.diskProblem.map { "; \($0)" } ?? ""
         return ServiceError(
             .noLeader,
             "no leader was found in time; this node reaches \(voters.count(where: cluster.isReachable)) of \(voters.count) \(name),"
-                + " a majority is \(voters.count / 2 + 1): see 'kvctl status'"
+                + " a majority is \(voters.count / 2 + 1)\(disk): see 'kvctl status'"
         )
+    }
+
+    /// The error for a request whose time ran out while it waited to be routed again; it has had no effect.
+    func unservedError(of group: GroupID) -> ServiceError {
+        guard let leader = reachableLeader(of: group) else { return noLeaderError(of: group) }
+        let text = "no leader served the request in time, although node \(leader) now leads group \(group)"
+        return ServiceError(.noLeader, "\(text); try again, and see the alarms in 'kvctl status'")
     }
 
     func notLeaderError(of group: GroupID) -> ServiceError {

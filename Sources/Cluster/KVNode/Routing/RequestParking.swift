@@ -76,7 +76,7 @@ final class RequestParking: @unchecked Sendable {
         var errors: [GroupID: ServiceError] = [:]
         while let request = parked.takeExpired(at: now) {
             let group = cluster.shardMap.locate(request.item.slot).group
-            let error = errors[group] ?? leaders.noLeaderError(of: group)
+            let error = errors[group] ?? leaders.unservedError(of: group)
             errors[group] = error
             request.origin.fail(error)
         }

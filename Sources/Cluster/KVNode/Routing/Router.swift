@@ -247,7 +247,7 @@ final class Router: @unchecked Sendable {
 
     @inline(__always)
     private func canReadStale(_ request: RoutedRequest, from group: GroupReplica, isRetry: Bool) -> Bool {
-        guard cluster.routesByPlacement else { return true }
+        guard cluster.routesByPlacement else { return !group.defersReads }
         guard cluster.mayRead(group) else { return false }
         return !(groups.mayHaveMovingShards || isRetry)
             || groups.shardMachine(of: group.id)?.serves(request.shard, request.epoch) == true
@@ -324,7 +324,7 @@ final class Router: @unchecked Sendable {
             let (shard, group, _) = cluster.shardMap.locate(item.slot)
             bytes.withUnsafeBytes { bytes in
                 if until <= now {
-                    origin.fail(leaders.noLeaderError(of: group))
+                    origin.fail(leaders.unservedError(of: group))
                 } else if cluster.routesByPlacement, parking.hasQueue(shard) {
                     parking.hold(bytes, item: item, origin: origin)
                 } else if hasDestination(item, in: group) {

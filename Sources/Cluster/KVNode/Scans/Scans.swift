@@ -8,7 +8,7 @@ import KVStorage
 /// Serves scans and counts of keys.
 ///
 /// A node reads its own tablets once they hold every write that was committed when the request came.
-/// If placement is on, `ScatteredQuery` divides the shards among the nodes.
+/// If placement is on or the node's disk fails, `ScatteredQuery` divides the shards among the nodes.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class Scans: @unchecked Sendable {
@@ -113,8 +113,21 @@ final class Scans: @unchecked Sendable {
                     self.query(scan, censusPrefix: censusPrefix, consistency, in: slots, until: deadline, completion)
                 }
             }
-            guard cluster.routesByPlacement else { return read(query, pinAllShards, finish) }
+            guard cluster.routesByPlacement || groups.data.contains(where: \.defersReads) else {
+                return readAllShards(query, finish)
+            }
             ScatteredQuery(query, at: self, finish).beginRound()
+        }
+    }
+
+    /// Runs a query on this node, or at the leaders if this node's disk fails meanwhile.
+    private func readAllShards(_ query: ShardQuery, _ completion: @escaping FindingsCompletion) {
+        read(query, pinAllShards) { [self] result in
+            guard case .failure = result else { return completion(result) }
+            home.perform { [self] in
+                guard groups.data.contains(where: { $0.avoidDisk() }) else { return completion(result) }
+                ScatteredQuery(query, at: self, completion).beginRound()
+            }
         }
     }
 

@@ -1,8 +1,16 @@
 package import KVEnvironment
+package import KVReplication
 
 /// The disk, threads, clock and randomness of a node, either real or simulated.
 package struct NodeEnvironment: Sendable {
-    package var fileSystem: any FileSystem
+    /// The file system for everything but the log; it records its operations in `diskActivity`.
+    package var fileSystem: any FileSystem {
+        get { WatchedFileSystem(unwatchedFileSystem, diskActivity) }
+        set { unwatchedFileSystem = newValue }
+    }
+    package let diskActivity = DiskActivity()
+    /// The file system for the log, which may have a disk of its own.
+    private(set) var unwatchedFileSystem: any FileSystem
     /// The scheduler that owns all of the node's mutable state.
     package var home: any Scheduler
     /// The thread that writes and syncs the log.
@@ -42,7 +50,7 @@ package struct NodeEnvironment: Sendable {
         clock: any Clock,
         randomness: any Randomness
     ) {
-        self.fileSystem = fileSystem
+        unwatchedFileSystem = fileSystem
         self.home = home
         self.logThread = logThread
         self.readers = readers

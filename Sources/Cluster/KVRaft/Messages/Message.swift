@@ -149,5 +149,7 @@ extension Message {
         package var isDiskFull = false
         /// Whether the follower accepts the leader's offer to sleep, and so will suspend its election timer.
         package var acceptsSleep = false
+        /// Whether a disk of the follower hangs or fails, so that the follower should not become the leader.
+        package var isDiskSuspect = false
     }
 }

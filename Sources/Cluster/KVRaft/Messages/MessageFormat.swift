@@ -118,6 +118,7 @@ extension Message.Payload {
             )
         case .heartbeatResponse(let response):
             return MessageFields(
+                logTerm: response.isDiskSuspect ? 1 : 0,
                 index: response.state.index,
                 commit: response.leaseNanoseconds,
                 isRejected: response.acceptsSleep,
@@ -205,7 +206,8 @@ extension MessageFields {
             leaseNanoseconds: commit,
             state: state,
             isDiskFull: isForced,
-            acceptsSleep: isRejected
+            acceptsSleep: isRejected,
+            isDiskSuspect: logTerm != 0
         )
     }
 }

@@ -9,6 +9,10 @@ package import KVShard
 /// SENDABLE: the references never change, and each referenced object documents its own threading rules.
 package final class GroupHost: @unchecked Sendable {
     package let fileSystem: any FileSystem
+    let diskActivity: DiskActivity
+    /// The latest input of `disk`.
+    var diskSample = DiskHealth.Sample()
+    package internal(set) var disk = DiskHealth()
     /// The scheduler that owns the state of all groups.
     package let home: any Scheduler
     /// Runs jobs that read blocks.
@@ -96,6 +100,7 @@ package final class GroupHost: @unchecked Sendable {
 
     package init(
         fileSystem: any FileSystem,
+        diskActivity: DiskActivity,
         home: any Scheduler,
         readers: any WorkerPool,
         scanners: any WorkerPool,
@@ -107,6 +112,7 @@ package final class GroupHost: @unchecked Sendable {
         turnEnd: TurnEnd
     ) {
         self.fileSystem = fileSystem
+        self.diskActivity = diskActivity
         self.home = home
         self.readers = readers
         self.scanners = scanners

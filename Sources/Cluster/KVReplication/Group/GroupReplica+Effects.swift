@@ -89,6 +89,8 @@ extension GroupReplica {
     }
 
     private var leadershipLost: ServiceError {
-        ServiceError(.noLeader, "leadership of group \(id) changed during the read; try again")
+        // A follower cannot ask the leader for a read index before it has logged the current term.
+        if host.disk.suspicion == .logHangs, let error = diskError(.unavailable) { return error }
+        return ServiceError(.noLeader, "leadership of group \(id) changed during the read; try again")
     }
 }

@@ -46,6 +46,7 @@ package final class GroupReplica: @unchecked Sendable {
     // Waiting requests.
     var proposals: Proposals
     var reads = PendingReads()
+    let workerReads = WorkerReads()
     var expiryReads = ExpiryReads()
     var barriers = Barriers()
     var executor = LeaderExecutor()
@@ -133,8 +134,10 @@ package final class GroupReplica: @unchecked Sendable {
         judgeOwnState()
         tickQuarantine()
         leaveLeadershipToFitterNode(now)
+        releaseRequestsFromDisk(at: now)
         if core.role == .leader, mayBeReplaced { expireHeldRequests(at: now) }
-        proposals.expire(at: now, unproposed: unproposedError)
+        if proposals.hasLateUnproposed(at: now) { proposals.expireUnproposed(at: now, with: unproposedError) }
+        proposals.expireLogged(at: now, cause: diskProblem)
         reads.expire(at: now)
         executor.expire(at: now)
         if locks.isActive, core.role == .leader { lockKeeper?.tick() }
@@ -152,11 +155,17 @@ package final class GroupReplica: @unchecked Sendable {
     /// This queries every tablet, so it runs once per tick or flush instead of once per write.
     func noteStorage() {
         let tablets = machine.activeTablets
-        let local = StoragePressure.Local(
+        var local = StoragePressure.Local(
             isDiskFull: host.log.isDiskFull || tablets.contains { $0.tablet.isDiskFull },
-            isBehind: tablets.contains { $0.tablet.pressure >= 1 } || Tablet.oweSpace(tablets.lazy.map(\.tablet)),
-            isReadOnly: tablets.contains { if case .readOnly = $0.tablet.state { true } else { false } }
+            isBehind: tablets.contains { $0.tablet.pressure >= 1 } || Tablet.oweSpace(tablets.lazy.map(\.tablet))
         )
+        for hosted in tablets {
+            switch hosted.tablet.state {
+            case .readOnly: (local.isReadOnly, local.hasFailedJob) = (true, true)
+            case .retrying: local.hasFailedJob = true
+            case .healthy, .diskFull, .damaged: break
+            }
+        }
         pressure.measured(local, in: core.peek { $0.configuration })
         if !isQuarantined {
             for hosted in tablets {
@@ -204,6 +213,7 @@ package final class GroupReplica: @unchecked Sendable {
         proposals.failAllWaiters()
         giveBack()
         for batch in reads.takeAll() { returnToRouter(batch) }
+        if mayHaveRequestsAtBadDisk { rerouteWorkerRequests() }
         observer?.groupStopped(self, reason: reason)
     }
 }

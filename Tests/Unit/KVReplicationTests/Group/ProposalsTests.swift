@@ -98,9 +98,10 @@ struct ProposalsTests {
         let entry = try filled(&proposals, tag: 1)
         proposals.wait(entry, index: 1, term: 1)
         add(&proposals, tag: 2)
-        proposals.expire(at: 100)
+        proposals.expireUnproposed(at: 100, with: ServiceError(.overloaded, "busy"))
+        proposals.expireLogged(at: 100)
         #expect(listener.heard == [1: .unknownOutcome, 2: .overloaded])
-        proposals.expire(at: 200)
+        proposals.expireLogged(at: 200)
         #expect(proposals.takeWaiter(at: 1, term: 1)?.origins == nil)
         #expect(proposals.bytes == 0)
     }

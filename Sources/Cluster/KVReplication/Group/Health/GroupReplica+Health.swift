@@ -51,6 +51,7 @@ extension GroupReplica {
             message.payload = .heartbeat(heartbeat)
         case .heartbeatResponse(var response):
             response.isDiskFull = isOwnDiskFull
+            response.isDiskSuspect = host.disk.suspicion != nil
             response.acceptsSleep = sleep.state == .willing
             if !isQuarantined, let own = health.newest {
                 response.state = .init(index: own.index, digest: own.digest)
@@ -78,6 +79,11 @@ extension GroupReplica {
         case .heartbeatResponse(let response) where core.role == .leader:
             if message.term == core.term { standings.heard(from: message.from, at: host.clock.monotonicNanoseconds) }
             pressure.followerReported(message.from, isDiskFull: response.isDiskFull)
+            pressure.followerReported(
+                message.from,
+                isDiskSuspect: response.isDiskSuspect,
+                at: host.clock.monotonicNanoseconds
+            )
             guard let sample = comparable(response.state, in: message) else { return }
             if health.reported(sample, by: message.from, own: replica, voters: core.configuration.voters) {
                 quarantine(difference(sample), isKept: true)

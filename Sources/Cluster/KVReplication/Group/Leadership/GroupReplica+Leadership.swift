@@ -46,7 +46,8 @@ extension GroupReplica {
                 node: node,
                 match: progress.match,
                 hasWrongClock: host.wrongClocks.contains(node),
-                isDiskFull: isDiskFull(on: node)
+                isDiskFull: isDiskFull(on: node),
+                isDiskSuspect: hasSuspectDisk(on: node)
             )
         }
         return leadership.successor(among: candidates)
@@ -55,11 +56,12 @@ extension GroupReplica {
     /// Whether a replica counts as active.
     ///
     /// Raft clears `isRecentlyActive` at each quorum check, so the flag is briefly false for healthy replicas. A leader
-    /// with a full disk refuses writes until it finds a successor, so it also accepts any replica that responded
-    /// recently.
+    /// with a full or failing disk cannot serve until it finds a successor, so it also accepts any replica that
+    /// responded recently.
     private func isActive(_ progress: ReplicaProgress) -> Bool {
         progress.isRecentlyActive
-            || (isOwnDiskFull && !standings.isSilent(progress.replica, at: host.clock.monotonicNanoseconds))
+            || ((isOwnDiskFull || host.disk.isAvoided)
+                && !standings.isSilent(progress.replica, at: host.clock.monotonicNanoseconds))
     }
 
     /// Whether this node's wall clock disagrees with the majority.
@@ -76,12 +78,13 @@ extension GroupReplica {
     package func eldestVoter(where isFit: (NodeID) -> Bool) -> NodeID? {
         let heard = Set(core.progress.filter(\.isRecentlyActive).map(\.replica)).union([replica])
         return core.configuration.voters.ordered().lazy.filter(heard.contains)
-            .compactMap { self.membership.node(of: $0) }.first(where: isFit)
+            .compactMap { self.membership.node(of: $0) }.first { isFit($0) && !hasSuspectDisk(on: $0) }
     }
 
     /// Transfers leadership if this replica is unfit to lead.
     ///
     /// A replica is unfit in these cases:
+    /// - A disk of its node hangs or fails (`DiskHealth`), and the successor's disks work.
     /// - Its log is stalled while a majority already holds the entries.
     /// - Its disk is full and the successor's is not.
     /// - A tablet is read-only, so no snapshot can be made.
@@ -92,14 +95,34 @@ extension GroupReplica {
     /// A failed log write needs no transfer: this replica stops, and the other replicas elect a leader.
     func leaveLeadershipToFitterNode(_ now: UInt64) {
         let limit = settings.slowDiskNanoseconds
+        if host.disk.isAvoided, isLeader, !isTransferring, leadership.mayStepAway(at: now, pauseNanoseconds: limit),
+            let node = successorWithHealthyDisk(at: now)
+        {
+            return stepAway(to: node, at: now)
+        }
         let isSlow = core.log.commit > core.durableIndex && durability.isStalled(longerThan: limit, at: now)
         let isStuck = handover.isAdoptionStalled(longerThan: limit, at: now)
         let isUnfit = isSlow || isOwnDiskFull || pressure.local.isReadOnly || isStuck
         guard isLeader, isUnfit || hasWrongClock, core.transferTarget == nil,
             leadership.mayStepAway(at: now, pauseNanoseconds: settings.slowDiskRestNanoseconds),
-            let node = successor(where: { isUnfit || !host.wrongClocks.contains($0) }),
+            let node = successor(where: { !hasSuspectDisk(on: $0) && (isUnfit || !host.wrongClocks.contains($0)) }),
             !isOwnDiskFull || !isDiskFull(on: node)
         else { return }
+        stepAway(to: node, at: now)
+    }
+
+    /// A voter that has caught up, and whose disks have worked for a while.
+    ///
+    /// If the load makes all disks stall in turn, there is no such voter, and leadership stays where it is.
+    func successorWithHealthyDisk(at now: UInt64) -> NodeID? {
+        let suspects = pressure.suspects(inLast: settings.slowDiskRestNanoseconds, at: now)
+        return successor { node in
+            !suspects.contains { membership.node(of: $0) == node } && shortfall(on: node) == nil
+                && !isDiskFull(on: node)
+        }
+    }
+
+    private func stepAway(to node: NodeID, at now: UInt64) {
         // If the target is no longer a voter, the next tick tries again.
         guard (try? transferLeadership(to: node)) != nil else { return }
         leadership.steppedAway(at: now)

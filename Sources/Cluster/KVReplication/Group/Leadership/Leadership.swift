@@ -10,6 +10,7 @@ struct Leadership {
         let match: LogIndex
         var hasWrongClock = false
         var isDiskFull = false
+        var isDiskSuspect = false
     }
 
     private(set) var electionsBegun: UInt64 = 0
@@ -61,11 +62,14 @@ struct Leadership {
     /// Chooses the next leader: the preferred candidate with the longest log.
     ///
     /// If possible, it avoids these nodes, in order of priority:
+    /// - A node whose disk hangs or fails.
     /// - The target of the last transfer, which may be unable to take over.
     /// - A node with a wrong clock, which would transfer leadership again.
     /// - A node with a full disk, which would refuse writes.
     func successor(among candidates: [Candidate]) -> NodeID? {
-        let preferences: [(Candidate) -> Bool] = [{ $0.node != lastTarget }, { !$0.hasWrongClock }, { !$0.isDiskFull }]
+        let preferences: [(Candidate) -> Bool] = [
+            { !$0.isDiskSuspect }, { $0.node != lastTarget }, { !$0.hasWrongClock }, { !$0.isDiskFull },
+        ]
         let best = preferences.reduce(candidates) { candidates, isPreferred in
             let preferred = candidates.filter(isPreferred)
             return preferred.isEmpty ? candidates : preferred

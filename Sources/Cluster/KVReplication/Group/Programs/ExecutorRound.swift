@@ -29,6 +29,8 @@ final class ExecutorRound: @unchecked Sendable {
     private(set) var changes: [ComputedChanges] = []
     /// How many entries with the coordinator's decisions were logged since the round began; home scheduler only.
     var overtakenCount: LogIndex = 0
+    /// Whether the programs were rerouted while the worker ran; home scheduler only.
+    var isAbandoned = false
     /// Whether the round's writes cannot be logged, so that all its requests must run again.
     private(set) var mustRunAgain = false
     /// Whether a decision has overtaken the round; nil once the worker has ended.
@@ -44,6 +46,10 @@ final class ExecutorRound: @unchecked Sendable {
     ) {
         self.shortage = shortage
         (self.programs, self.trial, self.millisecondsAhead) = (programs, trial, millisecondsAhead)
+    }
+
+    var hasUnreadableKey: Bool {
+        outcomes.contains { if case .failure(let error) = $0.answer { error.code == .corruption } else { false } }
     }
 
     var stamp: EntryStamp { trial.stamp }
@@ -122,5 +128,5 @@ final class ExecutorRound: @unchecked Sendable {
         return filled
     }
 
-    func failAll(_ error: ServiceError) { for program in programs { program.origin.fail(error) } }
+    func failAll(_ error: ServiceError) { for program in programs where !isAbandoned { program.origin.fail(error) } }
 }

@@ -42,6 +42,7 @@ extension GroupReplica {
             millisecondsAhead: millisecondsAhead,
             shortage: diskShortage
         )
+        executor.round = round
         round.trial.recordEvents(eventDemand)
         locks.bypass.note(round, beginningAt: host.clock.monotonicNanoseconds)
         host.readers.submit { [weak self, home = host.home, clock = host.clock, runner = host.programRunner] in
@@ -110,6 +111,9 @@ extension GroupReplica {
     }
 
     private func finish(_ round: ExecutorRound) {
+        if round.isAbandoned { return end(round, isValid: false, unfinished: []) }
+        // If this starts a transfer of leadership, the round becomes invalid and the next leader runs its programs.
+        if round.hasUnreadableKey { _ = avoidDisk() }
         if round.parted?.hasParts == true, mayPropose(round) { return renewLogging(of: round) }
         let isValid = mayPropose(round) && takesWrites
         end(round, isValid: isValid, unfinished: round.programs.dropFirst(isValid ? round.outcomes.count : 0))

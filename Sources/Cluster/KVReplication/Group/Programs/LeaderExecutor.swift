@@ -22,6 +22,8 @@ struct LeaderExecutor {
     /// Garbage collection and trim entries that were held back because they would invalidate the running round.
     private var postponed: [[UInt8]] = []
     private(set) var isRunning = false
+    /// The round that was last given to a worker, until it ends or is abandoned.
+    var round: ExecutorRound?
     /// The overlays with the previous round's writes, kept until that round's entry is applied.
     var lastTrial: GroupTrial<Tablet>?
     /// The number of programs in the previous round; nil if the next round must wait until that round is applied.
@@ -75,11 +77,18 @@ struct LeaderExecutor {
 
     /// Ends the round, requeues the unfinished programs at the front, and returns the postponed entries.
     mutating func endRound(unfinished: some Collection<HeldRequest>) -> [[UInt8]] {
-        (isRunning, logging) = (false, nil)
+        (isRunning, logging, round) = (false, nil, nil)
         waiting.insert(contentsOf: unfinished, at: 0)
         waitingBytes += unfinished.reduce(0) { $0 + $1.item.queuedBytes }
         defer { postponed = [] }
         return postponed
+    }
+
+    /// Takes the programs away from a round whose worker may never return; its results must not be logged.
+    mutating func abandonRound() -> [HeldRequest] {
+        guard logging == nil, let round = round.take() else { return [] }
+        round.isAbandoned = true
+        return round.programs
     }
 
     /// Abandons a round whose large write is only partly logged, and requeues its programs.

@@ -27,7 +27,8 @@ extension GroupReplica {
 
     /// Fails the requests that timed out while waiting for the `ViewLease` to be renewed.
     func expireHeldRequests(at now: UInt64) {
-        proposals.expire(at: now, unproposed: mayBeReplacedError)
+        proposals.expireUnproposed(at: now, with: mayBeReplacedError)
+        proposals.expireLogged(at: now)
         reads.expireHeld(at: now, mayBeReplacedError)
     }
 

@@ -67,6 +67,7 @@ extension GroupReplica {
             return
         }
         if let quarantineError { return completion(quarantineError) }
+        if let stuckFollowerError { return completion(stuckFollowerError) }
         if mayBeReplaced { return completion(mayBeReplacedError) }
         guard barriers.count < settings.barriersMax else {
             completion(

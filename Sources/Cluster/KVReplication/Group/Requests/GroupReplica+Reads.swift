@@ -97,10 +97,12 @@ extension GroupReplica {
                 lockKeeper?.hold([HeldRequest(request, origin)], as: .read, at: [place])
             }
         } catch {
-            origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
+            fail(HeldRequest(request, origin), unreadable: error)
         }
         return request.cost(replyBytes: bytes, of: settings.readBytesMax)
     }
+
+    private static let replicaIsGone = ServiceError(.unavailable, "the replica has stopped")
 
     private func serveFromDisk(
         _ held: HeldRequest,
@@ -117,22 +119,26 @@ extension GroupReplica {
         // Long reads run in the `scanners` pool. They must not occupy the `readers` pool, which is needed to apply
         // entries.
         let workers = held.mayReadManyRows ? host.scanners : host.readers
+        let ticket = workerReads.begin(held)
         host.answerGate.submit(to: workers, home: host.home) { [limited] in
             DiskAnswer.sized { try DiskAnswer(held, limited, loggedTime: loggedTime, wallTime: now ?? loggedTime) }
-        } deliver: { [weak self] answer in
+        } deliver: { [weak self, workerReads] answer in
             if isAlone { largeReads.leave() }
+            guard workerReads.end(ticket) else { return }
             if let self, let shards = self.machine as? ShardGroupMachine, !shards.serves(held.shard, held.epoch) {
                 // The shard was frozen, and perhaps released, during the read, so the result is invalid.
                 return held.withRequest { self.observer?.shardMoves($0.bytes, item: $0.item, origin: origin) }
             }
             switch answer {
-            case .failure(let error): origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
+            case .failure(let error):
+                guard let self else { return origin.fail(Self.replicaIsGone) }
+                fail(held, unreadable: error)
             case .success(let answer) where answer.needsMemory:
                 guard !isAlone else {
                     origin.fail(working.exceeded)
                     break
                 }
-                guard let self else { return origin.fail(ServiceError(.unavailable, "the replica has stopped")) }
+                guard let self else { return origin.fail(Self.replicaIsGone) }
                 largeReads.enter { self.serveFromDisk(held, reader, loggedTime, at: position, now: now, isAlone: true) }
             case .success(var answer):
                 guard self?.admitsReply(of: answer.byteCount, to: held) != false else { break }
@@ -165,12 +171,15 @@ extension GroupReplica {
         guard case .readOn(let number) = try? Request(request.bytes).body, let rest = longReplies.take(number) else {
             return origin.fail(LongReplies.lost)
         }
+        let held = HeldRequest(request, origin)
+        let ticket = workerReads.begin(held)
         host.answerGate.submit(to: host.scanners, home: host.home) {
             DiskAnswer.sized { try DiskAnswer(rest) }
-        } deliver: { [weak self] answer in
+        } deliver: { [weak self, workerReads] answer in
+            guard workerReads.end(ticket) else { return }
             guard let self else { return origin.fail(LongReplies.lost) }
             switch answer {
-            case .failure(let error): origin.fail(ServiceError(.corruption, "the key cannot be read: \(error)"))
+            case .failure(let error): fail(held, unreadable: error)
             case .success(var answer):
                 keepRest(of: &answer, rest.reader, loggedTime: rest.loggedTime)
                 _ = answer.deliver(to: origin, readAt: nil, momentShift, isOfTransaction: false)

@@ -58,11 +58,12 @@ extension GroupReplica {
         for request: HeldRequest,
         now: UInt64?
     ) {
-        let origin = request.origin
+        let (origin, ticket) = (request.origin, workerReads.begin(request))
         host.answerGate.submit(to: view.hasManyReads ? host.scanners : host.readers, home: host.home) {
             let part = Result { try view.read(continuing: begun, now: now) }
             return (answer: part, bytes: (try? part.get())?.replies.count ?? 0)
-        } deliver: { [weak self] (part: Result<GroupView.Part?, any Error>) in
+        } deliver: { [weak self, workerReads] (part: Result<GroupView.Part?, any Error>) in
+            guard workerReads.end(ticket) else { return }
             guard let self, let shards = machine as? ShardGroupMachine else { return origin.fail(Self.viewIsGone) }
             defer { askForTurn() }
             guard view.isServed(by: shards) else {
@@ -70,7 +71,7 @@ extension GroupReplica {
                 return request.withRequest { self.observer?.shardMoves($0.bytes, item: $0.item, origin: origin) }
             }
             switch part {
-            case .failure(let error): origin.fail(ServiceError(.corruption, "a key cannot be read: \(error)"))
+            case .failure(let error): fail(request, unreadable: error)
             case .success(nil): expiryReads.append(request)
             case .success(let part?):
                 if admitsReply(of: part.replies.count, to: request) { send(part, of: view, keptAs: id, to: origin) }

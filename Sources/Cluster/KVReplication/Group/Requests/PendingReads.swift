@@ -211,7 +211,7 @@ struct PendingReads {
         return batches
     }
 
-    /// Removes and returns all reads, because the replica has stopped or is quarantined.
+    /// Removes and returns all reads, because the replica has stopped, is quarantined, or waits for its disk.
     mutating func takeAll() -> [Batch] {
         let batches = confirmed.map(\.batch)
         confirmed = []

@@ -282,33 +282,25 @@ struct Proposals {
         return nil
     }
 
-    /// Fails the writes whose deadline has passed.
+    /// Fails the logged writes whose deadline has passed with "outcome unknown", since they may still take effect.
     ///
-    /// Logged writes fail with "outcome unknown", since they may still take effect. Writes that are not logged yet fail
-    /// with the error passed in `unproposed`, which defaults to "overloaded".
-    mutating func expire(at now: UInt64, unproposed: ServiceError? = nil) {
-        expireFilling(at: now, unproposed)
+    /// If no `cause` is known, the error says that no majority has confirmed them.
+    mutating func expireLogged(at now: UInt64, cause: String? = nil) {
         for position in waiters.indices {
             guard waiters[position].deadline <= now else { break }
             guard waiters[position].origins != nil else { continue }
-            fail(waiters[position])
+            fail(waiters[position], cause: cause)
             waiters[position].origins = nil
         }
     }
 
-    private mutating func expireFilling(at now: UInt64, _ error: ServiceError?) {
-        while let first = filling.first, let origin = first.origins.first, origin.deadline <= now {
-            filling.removeFirst()
+    func hasLateUnproposed(at now: UInt64) -> Bool { filling.first?.origins.first?.deadline ?? .max <= now }
+
+    /// Fails the writes whose deadline has passed before they were logged.
+    mutating func expireUnproposed(at now: UInt64, with error: ServiceError) {
+        while hasLateUnproposed(at: now), let first = filling.popFirst() {
             forget(bytes: first.bytes)
-            for origin in first.origins {
-                origin.fail(
-                    error
-                        ?? ServiceError(
-                            .overloaded,
-                            "storage is behind with flushing and compaction; try again, or reduce the load"
-                        )
-                )
-            }
+            for origin in first.origins { origin.fail(error) }
         }
     }
 
@@ -320,14 +312,9 @@ struct Proposals {
         }
     }
 
-    private func fail(_ waiter: Waiter) {
-        for origin in waiter.origins ?? [] {
-            origin.fail(
-                ServiceError(
-                    .unknownOutcome,
-                    "no majority confirmed the write in time; it may or may not take effect: read before a retry"
-                )
-            )
-        }
+    private func fail(_ waiter: Waiter, cause: String? = nil) {
+        let problem = cause.map { "the write timed out because, \($0)" } ?? "no majority confirmed the write in time"
+        let error = ServiceError(.unknownOutcome, "\(problem); it may or may not take effect: read before a retry")
+        for origin in waiter.origins ?? [] { origin.fail(error) }
     }
 }

@@ -41,14 +41,4 @@ extension GroupReplica {
         locks.queue.relocate(by: locate)
         if !locks.queue.isIdle { locks.noteChange() }
     }
-
-    /// The error for writes that time out before they are logged.
-    ///
-    /// It is nil if flushes have merely fallen behind, in which case the default error applies.
-    var unproposedError: ServiceError? {
-        if let diskShortage { return diskShortage.error }
-        guard isPausedForSplit else { return nil }
-        let cause = hasAppliedItsTerm ? "is splitting a shard" : "has a new leader, which is still catching up"
-        return ServiceError(.overloaded, "group \(id) \(cause), so nothing was done; try again")
-    }
 }

@@ -25,6 +25,9 @@ struct LogDurability {
         progressedAt = now
     }
 
+    /// When the log last made progress; nil if no write is in flight.
+    var waitingSince: UInt64? { writesInFlight > 0 ? progressedAt : nil }
+
     /// Whether writes are in flight and none has finished for longer than `nanoseconds`.
     func isStalled(longerThan nanoseconds: UInt64, at now: UInt64) -> Bool {
         writesInFlight > 0 && now > progressedAt + nanoseconds

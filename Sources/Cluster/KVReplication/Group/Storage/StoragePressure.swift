@@ -10,6 +10,8 @@ struct StoragePressure {
         var isBehind = false
         /// Whether any tablet is read-only; such a tablet cannot add SSTables until its disk works again.
         var isReadOnly = false
+        /// Whether any tablet is read-only, or must retry a flush or compaction.
+        var hasFailedJob = false
     }
 
     private(set) var local = Local()
@@ -19,6 +21,9 @@ struct StoragePressure {
     private(set) var leaderRefusesWrites = false
     /// The replicas that last reported a full disk; used only on the leader.
     private(set) var fullReplicas: Set<ReplicaID> = []
+    /// The replicas that last reported a disk that hangs or fails; used only on the leader.
+    private(set) var suspectReplicas: Set<ReplicaID> = []
+    private var lastSuspectAt: [ReplicaID: UInt64] = [:]
     private var didRefuseLastWrite = false
 
     /// Records the local storage state and recomputes `isFull`.
@@ -33,9 +38,23 @@ struct StoragePressure {
         if isDiskFull { fullReplicas.insert(replica) } else { fullReplicas.remove(replica) }
     }
 
+    mutating func followerReported(_ replica: ReplicaID, isDiskSuspect: Bool, at now: @autoclosure () -> UInt64) {
+        if isDiskSuspect {
+            suspectReplicas.insert(replica)
+            lastSuspectAt[replica] = now()
+        } else if !suspectReplicas.isEmpty {
+            suspectReplicas.remove(replica)
+        }
+    }
+
+    /// The replicas that have reported a suspect disk in the last `nanoseconds`.
+    func suspects(inLast nanoseconds: UInt64, at now: UInt64) -> [ReplicaID] {
+        lastSuspectAt.compactMap { now < $0.value + nanoseconds ? $0.key : nil }
+    }
+
     mutating func leaderReported(refusesWrites: Bool) { leaderRefusesWrites = refusesWrites }
 
-    mutating func forgetFollowers() { fullReplicas = [] }
+    mutating func forgetFollowers() { (fullReplicas, suspectReplicas, lastSuspectAt) = ([], [], [:]) }
 
     /// Whether too few replicas have free disk space to form a quorum; used only on the leader.
     func lacksQuorum(in configuration: Configuration) -> Bool {

@@ -16,7 +16,7 @@ extension GroupReplica {
 
     var isAtRest: Bool {
         !hasWritesInFlight && durability.writesInFlight == 0 && reads.count == 0 && barriers.count == 0
-            && pipeline.count == 0
+            && pipeline.count == 0 && !host.disk.isAvoided
             && !pressure.isFull && !isStorageBehind && !pipeline.isInstalling && !isQuarantined
             && core.transferTarget == nil
             && !core.peek { $0.hasUntoldCommit }
