@@ -21,6 +21,7 @@ final class SimulatedCluster: @unchecked Sendable {
         var node: Node?
         var home: SimulatedScheduler?
         var logThread: SimulatedScheduler?
+        var tableDisk: SimulatedTableDisk?
         /// How long the next job of the reader pool takes, if it is to be slow.
         var slowReadNanoseconds: UInt64?
         /// The Redis listener of the latest process, if the run has Redis sessions.
@@ -312,6 +313,13 @@ final class SimulatedCluster: @unchecked Sendable {
         host.domain = domain
         host.home = home
         host.logThread = logThread
+        host.tableDisk = SimulatedTableDisk(
+            host.disk,
+            options.dataDirectory,
+            environment.diskActivity,
+            readers: readers,
+            writers: background
+        )
         return environment
     }
 
@@ -415,6 +423,7 @@ final class SimulatedCluster: @unchecked Sendable {
             host.node = nil
             host.home = nil
             host.logThread = nil
+            host.tableDisk = nil
             host.listener = nil
             host.disk.observer = nil
             network.detach(host.id)

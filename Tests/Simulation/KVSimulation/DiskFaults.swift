@@ -35,6 +35,10 @@ package struct DiskFaults: Sendable {
     package var readErrorProbability = 0.0
     /// The file with this path cannot be read.
     package var unreadable: String?
+    /// All reads fail in paths with this prefix.
+    package var unreadablePrefix: String?
+    /// All modifying operations fail in paths with this prefix.
+    package var unwritablePrefix: String?
     /// The probability that a read returns fewer bytes than are available.
     package var shortReadProbability = 0.0
     /// The probability that a non-blocking read finds its bytes in the page cache.

@@ -300,7 +300,9 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
     func willRead(_ operation: FileError.Operation, _ path: String) throws(FileError) {
         try checkRunning(operation, path)
         readCount += 1
-        let isPlanned = readCount == faults.failReadAt || path == faults.unreadable
+        let isPlanned =
+            readCount == faults.failReadAt || path == faults.unreadable
+            || faults.unreadablePrefix.map(path.hasPrefix) == true
         guard isPlanned || randomness.chance(faults.readErrorProbability) else { return }
         statistics.errorsInjected += 1
         statistics.readErrors += 1
@@ -353,7 +355,9 @@ package final class SimulatedFileSystem: FileSystem, @unchecked Sendable {
         try checkRunning(operation, path)
         operationCount += 1
         observer?(operationCount, operation, path)
-        let isPlanned = operationCount == faults.failAt || operationCount >= faults.failFrom ?? .max
+        let isPlanned =
+            operationCount == faults.failAt || operationCount >= faults.failFrom ?? .max
+            || faults.unwritablePrefix.map(path.hasPrefix) == true
         guard isPlanned || randomness.chance(faults.errorProbability) else { return }
         statistics.errorsInjected += 1
         throw FileError(operation, path: path, reason: faults.reason)

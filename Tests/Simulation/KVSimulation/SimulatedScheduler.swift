@@ -100,6 +100,8 @@ package final class SimulatedWorkerPool: WorkerPool, @unchecked Sendable {
     ///
     /// 0 unless set.
     package var jobCost: () -> UInt64 = { 0 }
+    /// If set, it gets each job that is due, and the pool does not run that job.
+    package var intercept: ((@escaping @Sendable () -> Void) -> Void)?
 
     private let world: SimulatedWorld
     private let domain: SimulatedDomain
@@ -116,6 +118,7 @@ package final class SimulatedWorkerPool: WorkerPool, @unchecked Sendable {
 
     private func run(_ job: @escaping @Sendable () -> Void) {
         guard domain.admits(again: { [self] in run(job) }) else { return }
+        if let intercept { return intercept(job) }
         world.runAsCurrent(self, job)
     }
 }

@@ -2,7 +2,8 @@ package import KVBase
 package import KVController
 package import KVNode
 import KVReplication
-import KVRequests
+package import KVRequests
+import KVService
 package import KVSimulation
 
 /// A simulated cluster with placement on, in which only the caller's faults happen.
@@ -151,6 +152,27 @@ package final class PlacedCluster: @unchecked Sendable {
 
     /// Resumes a frozen process.
     package func resume(_ id: NodeID) { cluster.host(id).domain?.resume() }
+
+    /// Breaks the disk that holds a node's tables, while its log keeps working; nil repairs the disk.
+    package func setTableDiskFault(_ fault: TableDiskFault?, at id: NodeID) { cluster.host(id).tableDisk?.set(fault) }
+
+    /// Makes a node's next write of the log take this long.
+    package func stallLog(of id: NodeID, for duration: Duration) {
+        cluster.host(id).logThread?.delayNextJob(byNanoseconds: UInt64(duration / .nanoseconds(1)))
+    }
+
+    /// Sends a script to a leader, where it computes for this long.
+    package func startScript(reading key: String, at id: NodeID, for duration: Duration) throws {
+        let host = cluster.host(id)
+        host.slowReadNanoseconds = UInt64(duration / .nanoseconds(1))
+        try node(id).submit(Self.script(reading: key), to: GatheringSink(count: 1) { _ in })
+        try wait("the script begins", seconds: 1) { host.slowReadNanoseconds == nil }
+    }
+
+    /// A script that reads one key; it needs `usesApplications`.
+    package static func script(reading key: String) -> RequestBatch {
+        RequestBatch([.get(key)]).asProgram(isCommitted: true)
+    }
 
     /// Cuts the links between these nodes and all others.
     package func isolate(_ ids: [NodeID]) {
