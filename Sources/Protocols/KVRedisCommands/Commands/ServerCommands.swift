@@ -82,7 +82,7 @@ private let entries: [Command] = [
     Command(
         "command",
         -1,
-        [.loading],
+        [.loading, .allowedInScripts],
         categories: [.connection],
         subcommands: commandSubcommands,
         "Describes commands."
