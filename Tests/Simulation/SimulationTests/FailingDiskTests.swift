@@ -112,9 +112,10 @@ struct FailingDiskTests {
         #expect(try stage.placed.leader(of: stage.group) != stage.leader)
     }
 
-    @Test func `a scan that meets a read error goes to a healthy replica`() throws {
+    @Test(arguments: [TableDiskFault.readsHang, .readsFail])
+    func `a scan that meets a broken disk goes to a healthy replica`(_ fault: TableDiskFault) throws {
         let stage = try Stage()
-        stage.placed.setTableDiskFault(.readsFail, at: stage.leader)
+        stage.placed.setTableDiskFault(fault, at: stage.leader)
         let page = try stage.placed.ask(stage.leader) {
             $0.scan(ScanRequest(prefix: Array("data-".utf8)), completion: $1)
         }

@@ -77,6 +77,7 @@ extension Node {
                 isStalled: awake.contains { $0.isStorageBehind && $0.stopReason == nil },
                 at: now
             )
+            scans.releaseHungQueries()
             coordinator.tick(now: now)
             lockResolver.tick(now: now)
             sessionKeeper.tick(now: now)

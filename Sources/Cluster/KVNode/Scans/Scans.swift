@@ -4,13 +4,14 @@ import KVReplication
 import KVRequests
 import KVShard
 import KVStorage
+import Synchronization
 
 /// Serves scans and counts of keys.
 ///
 /// A node reads its own tablets once they hold every write that was committed when the request came.
 /// If placement is on or the node's disk fails, `ScatteredQuery` divides the shards among the nodes.
 ///
-/// SENDABLE: touched on the home scheduler only.
+/// SENDABLE: touched on the home scheduler only, except for `running`.
 final class Scans: @unchecked Sendable {
     /// A callback that receives the result of a query; it may be called on any thread.
     typealias FindingsCompletion = @Sendable (Result<ShardFindings, ServiceError>) -> Void
@@ -32,6 +33,9 @@ final class Scans: @unchecked Sendable {
     private let host: GroupHost
     private let memory: MemoryGate?
     private let router: Router
+    /// The queries that workers are reading, by number; a worker removes its query before it answers.
+    private let running = Mutex<[UInt64: FindingsCompletion]>([:])
+    private var lastNumber: UInt64 = 0
 
     init(
         _ context: NodeContext,
@@ -136,6 +140,22 @@ final class Scans: @unchecked Sendable {
         read(query, pinAvailableShards, completion)
     }
 
+    // MARK: A disk that hangs
+
+    /// Ends the queries whose workers wait for the disk, so that they are repeated at other nodes.
+    func releaseHungQueries() {
+        guard host.disk.failure == .readsHang,
+            let error = groups.data.first(where: \.defersReads)?.diskError(.unavailable)
+        else { return }
+        let queries = running.withLock { exchange(&$0, with: [:]) }
+        for number in queries.keys.ordered() { queries[number]?(.failure(error)) }
+    }
+
+    /// Runs a job that needs no disk on a worker, or immediately if the disk may be blocking all workers.
+    func compute(_ job: @escaping @Sendable () -> Void) {
+        if host.disk.failure == .readsHang { job() } else { environment.scanners.submit(job) }
+    }
+
     // MARK: Reading
 
     /// Runs a query on a worker.
@@ -154,10 +174,15 @@ final class Scans: @unchecked Sendable {
         pin(query) { [self] pinned in
             let shards: [PinnedShard<Tablet>]
             do throws(ServiceError) { shards = try pinned.get() } catch { return completion(.failure(error)) }
+            lastNumber += 1
+            let number = lastNumber
+            running.withLock { $0[number] = completion }
             environment.scanners.submit { [self] in
+                var clock = ScanClock(now: shown - min(shown, query.overdueMilliseconds))
+                let result = Result { try query.run(over: shards, clock: &clock) }
+                guard running.withLock({ $0.removeValue(forKey: number) != nil }) else { return }
                 do {
-                    var clock = ScanClock(now: shown - min(shown, query.overdueMilliseconds))
-                    let findings = try query.run(over: shards, clock: &clock)
+                    let findings = try result.get()
                     if clock.overdue.isEmpty { return completion(.success(findings)) }
                     logTime(for: clock.overdue) { [self] in read(query, pin, isRepeat: true, completion) }
                 } catch {

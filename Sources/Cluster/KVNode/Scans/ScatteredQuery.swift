@@ -73,7 +73,7 @@ final class ScatteredQuery: @unchecked Sendable {
                 let total = ShardQuery(scan: nil, consistency: part.consistency, shards: part.shards)
                 return scans.home.perform { [self] in ask(source, total, answered) }
             }
-            scans.environment.scanners.submit {
+            scans.compute {
                 let findings: Result<ShardFindings, ServiceError> = result.flatMap { payload in
                     guard let findings = try? ShardFindings(decoding: payload),
                         Set(part.shards).isSuperset(of: findings.shards)
@@ -116,7 +116,7 @@ final class ScatteredQuery: @unchecked Sendable {
 
     private func finish() {
         if parts.count == 1 { return completion(.success(parts[0])) }
-        scans.environment.scanners.submit { [self, parts] in
+        scans.compute { [self, parts] in
             let (findings, isCutShort) = query.merge(parts)
             guard isCutShort, isShortened else { return completion(.success(findings)) }
             // Retry with the full row limit, because the keys are spread unevenly (for example, they share a hash tag).

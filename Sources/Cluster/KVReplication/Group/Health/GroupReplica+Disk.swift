@@ -1,7 +1,7 @@
 package import KVBase
 import KVEnvironment
 import KVRaft
-import KVRequests
+package import KVRequests
 
 // Keeps requests away from a disk that hangs or fails. See "Failing disks" in docs/design/core.md.
 
@@ -90,7 +90,7 @@ extension GroupReplica {
         host.disk.suspicion.map { "on \(node(of: replica).map { "node \($0)" } ?? "this node"), \($0.rawValue)" }
     }
 
-    func diskError(_ code: ServiceError.Code) -> ServiceError? {
+    package func diskError(_ code: ServiceError.Code) -> ServiceError? {
         diskProblem.map { ServiceError(code, "\($0); try again or use another node, and check that disk") }
     }
 }

@@ -101,6 +101,10 @@ struct RoundServer {
                     guard group?.heldLocks.contains(where: { $0 == (fetch.shard, lock.round) }) == true else {
                         return fetch.origin.complete(Reply(.conditionFailed))
                     }
+                    // The coordinator repeats the query, and then reaches the next leader.
+                    if case .failure = grant, group?.avoidDisk() == true {
+                        return fetch.origin.complete(Reply(.conditionFailed))
+                    }
                     Self.send(grant, room, to: fetch.origin)
                 }
             }
