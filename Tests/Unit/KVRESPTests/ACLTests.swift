@@ -138,6 +138,8 @@ import Testing
         #expect(try eval(start + "return redis.acl_check_cmd('DEL', 'a')", "0", on: client) == "$-1\r\n")
         #expect(try eval("return 1", "1", "w", on: client) == Self.keyDenied + "\r\n")
         #expect(try admin.ask("ACL LOG").contains("reason command context lua object del username u"))
+        let entry = try admin.ask("HELLO 3;ACL LOG 1")
+        #expect(entry.contains("%10 count :1 reason ") && entry.contains(" age-seconds ,0.0 client-info "))
     }
 
     @Test func `a blocked command ends when its user loses the command`() throws {

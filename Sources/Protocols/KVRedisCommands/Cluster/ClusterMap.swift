@@ -140,6 +140,9 @@ struct ClusterMap: Sendable {
             "cluster_known_nodes:\(nodes.count)", "cluster_size:\(masters.count { !$0.ranges.isEmpty })",
             "cluster_current_epoch:\(epoch)",
             "cluster_my_epoch:\(epoch)",
+            // There is no cluster bus, but clients expect its counters.
+            "cluster_stats_messages_sent:0", "cluster_stats_messages_received:0",
+            "total_cluster_links_buffer_limit_exceeded:0",
         ].map { $0 + "\r\n" }.joined()
     }
 

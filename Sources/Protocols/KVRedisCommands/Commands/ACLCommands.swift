@@ -134,22 +134,26 @@ struct ACLCommands: CommandHandlers {
                 let age = Double(now - min(now, entry.updatedAt)) / 1_000
                 let texts = [
                     ("reason", entry.denial.reason.rawValue), ("context", entry.context.rawValue),
-                    ("object", entry.denial.object), ("username", entry.user), ("age-seconds", String(age)),
-                    ("client-info", entry.client),
+                    ("object", entry.denial.object), ("username", entry.user),
                 ]
-                let numbers = [
-                    ("count", UInt64(entry.count)), ("entry-id", entry.id), ("timestamp-created", entry.createdAt),
-                    ("timestamp-last-updated", entry.updatedAt),
-                ]
-                output.writeMapHead(texts.count + numbers.count, isRESP3: isRESP3)
-                for (name, number) in numbers {
+                func write(_ name: String, _ number: UInt64) {
                     output.writeBulk(name)
                     output.writeNumber(Int64(clamping: number))
                 }
+                // Keep Redis's order and types, for clients that read the fields by position.
+                output.writeMapHead(10, isRESP3: isRESP3)
+                write("count", UInt64(entry.count))
                 for (name, text) in texts {
                     output.writeBulk(name)
                     output.writeBulk(text)
                 }
+                output.writeBulk("age-seconds")
+                if isRESP3 { output.writeString(",\(age)\r\n") } else { output.writeBulk(String(age)) }
+                output.writeBulk("client-info")
+                output.writeBulk(entry.client)
+                write("entry-id", entry.id)
+                write("timestamp-created", entry.createdAt)
+                write("timestamp-last-updated", entry.updatedAt)
             }
         }
     }
