@@ -230,4 +230,13 @@ import Testing
         #expect(RequestBatch(waiting: [probe, probe], .stale)?.items.count == 2)
         #expect(RequestBatch(waiting: [probe, Array(probe.prefix(3))], .stale) == nil)
     }
+
+    @Test mutating func `a client that leaves during its first look causes no read of an empty key`() throws {
+        add(Self.order(1))
+        add(Self.order(2), finds: nil)
+        _ = queues.takeEffects()
+        queues.end(try ticket(2), with: .nothing)
+        let effects = queues.takeEffects()
+        #expect(effects == [.answer(try ticket(2), .success(.nothing))])
+    }
 }

@@ -44,7 +44,9 @@ final class ElementCounter: @unchecked Sendable {
     /// Fewer keys are simply read, because a barrier delays the reads by a round of heartbeats.
     private static let keysMin = 8
     /// If the local replica is further behind, the keys are read at the leader.
-    private static let patienceNanoseconds: UInt64 = 100_000_000
+    ///
+    /// A node that is merely busy must not reach this limit, because the reads would make it busier.
+    private static let patienceNanoseconds: UInt64 = 1_000_000_000
 
     private let router: Router
     private var barriers: [GroupID: Barrier] = [:]

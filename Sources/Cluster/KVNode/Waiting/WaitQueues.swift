@@ -407,7 +407,11 @@ struct WaitQueues {
         let (place, mayHoldElements) = (waiter.place, waiter.state != .waiting)
         for source in waiter.order.sources {
             Self.remove(place, probe: source.probe, from: &queues[source.key])
-            if mayHoldElements { probeSoon(source.queueID) }
+            guard mayHoldElements, let queue = queue(source.queueID) else { continue }
+            // A waiter that was only looking has kept nobody from a key in which no element was found.
+            if waiter.state != .looking || queue.isFilled || queue.isProbing || queue.hasYielding {
+                probeSoon(source.queueID)
+            }
         }
     }
 
