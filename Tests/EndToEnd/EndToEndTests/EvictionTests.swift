@@ -54,9 +54,9 @@ extension EndToEnd {
 
         @Test func `is not emptied by a change of policy alone`() throws {
             try TestCluster.run { cluster in
-                let client = try connect(cluster, 1, database: 0)
-                let change = ["CONFIG", "SET", "maxmemory-policy-db0", "default"]
-                let rules = ["maxmemory-policy-db0", "noeviction", "maxmemory-policy", "allkeys-lru"]
+                let client = try connect(cluster, 1, database: 1)
+                let change = ["CONFIG", "SET", "maxmemory-policy-db1", "default"]
+                let rules = ["maxmemory-policy-db1", "noeviction", "maxmemory-policy", "allkeys-lru"]
                 #expect(try client.ask("CONFIG", "SET", "maxmemory", "\(Self.limit)") == .ok)
                 #expect(try cluster.askUntilServed(1, ["CONFIG", "SET"] + rules) == .ok)
                 try write("kept", 150, to: client)
