@@ -123,6 +123,9 @@ struct WaitQueues {
 
         /// The index at which `place` is, or would be inserted.
         private func index(of place: Place) -> Int {
+            // Most waiters join at the back and leave at the front.
+            guard let last = places.last, !(last < place) else { return places.count }
+            guard places[0] < place else { return 0 }
             var (low, high) = (0, places.count)
             while low < high {
                 if places[(low + high) / 2] < place { low = (low + high) / 2 + 1 } else { high = (low + high) / 2 }

@@ -123,30 +123,10 @@ struct BlockingCommands: CommandHandlers {
         guard mayWait else {
             return runWithoutWaiting(command, [Array(String(keys.count).utf8)] + keys + options, spans: spans, write)
         }
-        let sources = self.sources(command, keys: keys, options: options)
+        let packed = shared.packing.elementsMax(for: command)
+        let pop = PopSources.Pop(command: command, packedElementsMax: packed, options: options, keys: keys)
+        let sources = loop.popSources.sources(of: pop)
         session.blocking.begin(arguments) { session.blocking.wait($0, for: sources, milliseconds: milliseconds, write) }
-    }
-
-    /// Encodes the requests that count and pop each key; they share their buffers, because there may be hundreds.
-    private func sources(_ pop: CollectionCommand, keys: [[UInt8]], options: [[UInt8]]) -> [BlockingRequest.Source] {
-        let probe: CollectionCommand = pop == .lmpop ? .llen : .zcard
-        let (probeMax, popMax) = (shared.packing.elementsMax(for: probe), shared.packing.elementsMax(for: pop))
-        // The pop's arguments are `1 key options…`, and the empty word stands for the key.
-        let words: [[UInt8]] = [Array("1".utf8), []] + options
-        let ends: [Int] = words.reduce(into: [0]) { $0.append($0[$0.count - 1] + $1.count) }
-        var requests = RequestBatch()
-        return Array(words.joined()).withUnsafeBytes { bytes in
-            keys.map { key in
-                requests.removeAll()
-                key.withUnsafeBytes { key in
-                    requests.collection(probe, count: 1, tag: 0, packedElementsMax: probeMax) { _ in key }
-                    requests.collection(pop, count: words.count, tag: 0, packedElementsMax: popMax) { index in
-                        index == 1 ? key : UnsafeRawBufferPointer(rebasing: bytes[ends[index]..<ends[index + 1]])
-                    }
-                }
-                return BlockingRequest.Source(key: key, requests)
-            }
-        }
     }
 
     /// BLMOVE and BRPOPLPUSH.

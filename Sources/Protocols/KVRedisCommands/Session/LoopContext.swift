@@ -26,6 +26,7 @@ final class LoopContext: @unchecked Sendable {
     let scriptBuffers = ScriptBuffers()
     /// An empty batch whose memory the next script for a leader reuses.
     var scriptBatch = RequestBatch()
+    var popSources = PopSources()
     private let operations: [OperationMetrics]
     private let isCounting: Bool
     private let slowLog: SlowLog
