@@ -91,6 +91,10 @@ extension Node: GroupObserver {
 
     package func isRunning(_ round: RoundID) -> Bool { coordinator.isRunning(round) }
 
+    package var coordinatorHeedsFullDisks: Bool {
+        cluster.connected.values.allSatisfy { $0.featureLevel > FeatureLevel.etcd }
+    }
+
     package func entryApplied(_ group: GroupReplica, _ entry: Entry) {
         onApply?(group.id, AppliedEntry(entry), entry.payload)
     }

@@ -202,6 +202,8 @@ package protocol GroupObserver: AnyObject {
     func passToCoordinator(_ request: RoutedRequest, origin: Origin) -> Bool
     /// Whether this node's coordinator is still working on the given round.
     func isRunning(_ round: RoundID) -> Bool
+    /// False while an older node, which ignores the report of a full disk in a grant, could be the coordinator.
+    var coordinatorHeedsFullDisks: Bool { get }
 }
 
 extension GroupObserver {
@@ -223,6 +225,7 @@ extension GroupObserver {
     }
     package func passToCoordinator(_ request: RoutedRequest, origin: Origin) -> Bool { false }
     package func isRunning(_ round: RoundID) -> Bool { false }
+    package var coordinatorHeedsFullDisks: Bool { true }
 
     /// The default implementation, which reports that the source group has not frozen the shard yet.
     package func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource { .awaited }

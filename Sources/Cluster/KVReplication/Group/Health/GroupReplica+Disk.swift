@@ -10,7 +10,8 @@ extension GroupHost {
     package func checkDisks(of replicas: [GroupReplica], at now: UInt64) {
         diskSample = diskActivity.sample()
         for replica in replicas where replica.stopReason == nil {
-            if let since = replica.durability.waitingSince {
+            // A log that waits for space does not hang, and its node must keep serving reads.
+            if !log.isDiskFull, let since = replica.durability.waitingSince {
                 diskSample.logWrite = min(since, diskSample.logWrite ?? .max)
             }
             if replica.pressure.local.hasFailedJob { diskSample.hasFailedJob = true }

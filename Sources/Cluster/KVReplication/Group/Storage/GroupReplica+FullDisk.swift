@@ -29,8 +29,20 @@ extension GroupReplica {
         guard core.transferTarget == nil else { return true }
         return switch request.item.operation {
         // The leader executor and the coordinator judge a request by what it wrote, after it has run.
-        case .program, .across, .coordinated, .round: true
+        case .program, .across, .coordinated: true
+        case .round:
+            observer?.coordinatorHeedsFullDisks == true || RoundCommand(request: request.bytes)?.unlocks == true
         default: SpaceUse(of: request.bytes).fits(room)
+        }
+    }
+}
+
+extension RoundCommand {
+    /// Whether the step is needed to free locks, and must therefore be accepted from any coordinator.
+    fileprivate var unlocks: Bool {
+        switch step {
+        case .finish, .resolve: true
+        default: false
         }
     }
 }
