@@ -99,7 +99,14 @@ func secretLine(_ text: String, source: String) -> String {
 
 /// Reads a non-empty password from a file, a hidden prompt, or the first line of a pipe.
 func newPassword(_ file: String?, for user: String) throws -> String {
-    let password = try file.map { try PasswordFile(at: $0).login(as: user).secret } ?? enteredPassword()
+    let saved = try file.map { try PasswordFile(at: $0) }
+    let password = try saved?.login(as: user).secret ?? enteredPassword()
+    if let saved, saved.line != password {
+        write(
+            "kvctl: warning: the file starts with '\(user):', so only the rest is the new password\n",
+            to: .standardError
+        )
+    }
     // An empty password usually comes from an unset variable in a script.
     guard !password.isEmpty else { throw ValidationError("the new password is empty") }
     return password
