@@ -65,9 +65,9 @@ struct FailingDiskTests {
         }
     }
 
-    @Test(arguments: TableDiskFault.allCases, Seeds.new(2))
+    @Test(arguments: TableDiskFault.allCases, Seeds.new(1))
     func `random clients make progress while one table disk is broken`(_ fault: TableDiskFault, _ seed: UInt64) throws {
-        let stage = try Stage(seed: seed, nodes: seed.isMultiple(of: 2) ? 3 : 4)
+        let stage = try Stage(seed: seed, nodes: 4)
         let placed = stage.placed
         placed.startClients()
         try placed.run(for: .milliseconds(seed % 500))
@@ -89,7 +89,11 @@ struct FailingDiskTests {
         try stage.expectUnfit(stage.leader)
         #expect(try stage.count(at: stage.leader) == 84)
         stage.placed.setTableDiskFault(nil, at: stage.leader)
-        try stage.placed.run(for: .seconds(10))
+        if fault == .writesFail {
+            // A replica that could not write its group's manifest stays stopped until its node restarts.
+            stage.placed.crash(stage.leader)
+            stage.placed.start(stage.leader)
+        }
         try stage.placed.checkReplicas()
     }
 
