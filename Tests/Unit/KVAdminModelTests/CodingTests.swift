@@ -16,7 +16,10 @@ struct CodingTests {
     /// The compiler does not catch a missing coding key if the property has a default value.
     @Test func `every stored property has a coding key, unless only the server uses it`() throws {
         let reports: [(any Encodable, serverOnly: Set<String>)] = try [
-            (decode(NodeStatus.self, #"{"removed":true,"locations":[{}]}"#), ["slotRanges", "addresses"]),
+            (
+                decode(NodeStatus.self, #"{"removed":true,"locations":[{}],"evictionRulesSinceMs":1}"#),
+                ["slotRanges", "addresses"]
+            ),
             (decode(NodeStatus.Storage.self), ["dataBytes", "expiredKeys", "evictedKeys"]),
             (decode(NodeStatus.GroupLocation.self), ["voterCount"]),
             (decode(NodeStatus.Group.self), []),

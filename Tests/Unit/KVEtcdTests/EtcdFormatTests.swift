@@ -51,7 +51,7 @@ import Testing
 
     @Test func `requests name their operation, slot and feature level`() {
         let cases: [(EtcdCommand, String)] = [
-            (.leases, "05 00 0201 00 00 06"), (.renew(lease: 7), "2c 00 0201 00 00 0307"),
+            (.leases, "05 00 0201 00 00 06"), (.renew(lease: 7), "2c 00 0201 00 01 0307"),
             (.revoke(lease: 7), "2c 00 0201 00 01 0407"),
         ]
         for (command, text) in cases {
