@@ -23,6 +23,9 @@ package protocol ClusterService: AnyObject, Sendable {
         completion: @escaping @Sendable (ServiceError?) -> Void
     )
 
+    /// Finds out whether this node and all connected nodes support a feature level, which need not be in use yet.
+    func checkSupport(of level: UInt8, completion: @escaping @Sendable (Bool) -> Void)
+
     /// Registers the handler for the requests that other nodes send to `service`.
     func serve(_ service: String, with handler: @escaping Handler)
 

@@ -30,6 +30,10 @@ final class ClusterServices: ClusterService, @unchecked Sendable {
         completion: @escaping @Sendable (ServiceError?) -> Void
     ) { context.home.perform { [self] in records.change(name, edit, completion) } }
 
+    func checkSupport(of level: UInt8, completion: @escaping @Sendable (Bool) -> Void) {
+        context.home.perform { [self] in completion(cluster.supports(level)) }
+    }
+
     func serve(_ service: String, with handler: @escaping Handler) {
         context.home.perform { [self] in add(service, with: handler) }
     }

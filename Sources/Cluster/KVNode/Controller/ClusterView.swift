@@ -221,9 +221,11 @@ final class ClusterView: @unchecked Sendable {
     var hasLargeWrites: Bool { featureLevel >= FeatureLevel.largeWrites }
 
     /// Whether requests may span groups; the first such request raises the feature level if necessary.
-    var hasCoordinator: Bool {
-        let level = FeatureLevel.transactions
-        return featureLevel >= level
+    var hasCoordinator: Bool { supports(FeatureLevel.transactions) }
+
+    /// Whether a feature level is in use, or this node and all connected nodes support it.
+    func supports(_ level: UInt8) -> Bool {
+        featureLevel >= level
             || (settings.featureLevel >= level && connected.values.allSatisfy { $0.featureLevel >= level })
     }
 

@@ -8,7 +8,7 @@ import Synchronization
 
 /// Signs and verifies the tokens of `Authenticate`, which every node accepts; thread-safe.
 ///
-/// A token is `user:credential version:terms:HMAC`; see docs/formats/etcd.md. The first login stores the signing key in
+/// A token is `user:credential version:expiry:HMAC`; see docs/formats/etcd.md. The first login stores the signing key in
 /// a record of group 0. Backups omit that record.
 final class LoginTokens: Sendable {
     struct Login {
@@ -18,10 +18,8 @@ final class LoginTokens: Sendable {
     }
 
     private static let recordName = "etcd-token-key"
-    /// The low bits of the terms hold the expiry, and the others the password's stamp.
-    ///
-    /// They share one number, because older nodes would refuse a token with another field.
-    private static let expiryBits: UInt64 = 33
+    /// Nodes below this feature level refuse a token whose signature covers a password.
+    private static let levelOfPasswords: UInt8 = 13
 
     let lifetimes: TokenLifetimes
     /// The time in seconds since 1970.
@@ -42,6 +40,17 @@ final class LoginTokens: Sendable {
         with password: LoginPassword,
         completion: @escaping @Sendable (Result<String, EtcdError>) -> Void
     ) {
+        guard let cluster else { return issue(for: user, boundTo: password, completion) }
+        cluster.checkSupport(of: Self.levelOfPasswords) { [self] isSupported in
+            issue(for: user, boundTo: isSupported ? password : nil, completion)
+        }
+    }
+
+    private func issue(
+        for user: Principal,
+        boundTo password: LoginPassword?,
+        _ completion: @escaping @Sendable (Result<String, EtcdError>) -> Void
+    ) {
         if let token = token(for: user, password) { return completion(.success(token)) }
         cluster?.change(record: Self.recordName) {
             $0.isEmpty ? Self.randomKey() : $0
@@ -58,35 +67,34 @@ final class LoginTokens: Sendable {
     func verify(_ token: String, passwords: (_ user: String) -> [LoginPassword]) -> Login? {
         let key = key.withLock { $0 }
         let parts = token.split(separator: ":", omittingEmptySubsequences: false).dropLast()
-        guard parts.count >= 3, !key.isEmpty,
-            isEqualInConstantTime(Array(Self.signed(parts.joined(separator: ":"), key).utf8), Array(token.utf8)),
-            let version = UInt64(parts[parts.count - 2]), let terms = UInt64(parts[parts.count - 1])
+        guard parts.count >= 3, !key.isEmpty, let version = UInt64(parts[parts.count - 2]),
+            let end = UInt64(parts[parts.count - 1])
         else { return nil }
         let user = Principal(parts.dropLast(2).joined(separator: ":"), credentialVersion: version)
-        let (stamp, end) = terms.quotientAndRemainder(dividingBy: 1 << Self.expiryBits)
-        // An older node's token has no stamp. Extending that token could keep it alive after its password.
-        guard stamp != 0 else { return Login(user: user, lifetime: .init(endSeconds: end)) }
-        let lifetime = TokenLifetimes.Token(id: Self.number(Digest.sha256(Array(token.utf8))), endSeconds: end)
-        return passwords(user.name).first { Self.stamp(of: $0, user, key) == stamp }
-            .map { Login(user: user, password: $0, lifetime: lifetime) }
+        func isSigned(with password: LoginPassword?) -> Bool {
+            let expected = Self.signed(parts.joined(separator: ":"), password, key)
+            return isEqualInConstantTime(Array(expected.utf8), Array(token.utf8))
+        }
+        guard let password = passwords(user.name).first(where: isSigned) else {
+            // Extending a token that names no password could keep it alive after its password.
+            return isSigned(with: nil) ? Login(user: user, lifetime: .init(endSeconds: end)) : nil
+        }
+        let id = Self.number(Digest.sha256(Array(token.utf8)))
+        return Login(user: user, password: password, lifetime: .init(id: id, endSeconds: end))
     }
 
     /// Returns nil if the cluster has no signing key yet.
-    private func token(for user: Principal, _ password: LoginPassword) -> String? {
+    private func token(for user: Principal, _ password: LoginPassword?) -> String? {
         let key = key.withLock { $0 }
         guard !key.isEmpty else { return nil }
-        let terms = Self.stamp(of: password, user, key) << Self.expiryBits | (now() + TokenLifetimes.idleSeconds)
-        return Self.signed("\(user.name):\(user.credentialVersion):\(terms)", key)
+        let end = now() + TokenLifetimes.idleSeconds
+        return Self.signed("\(user.name):\(user.credentialVersion):\(end)", password, key)
     }
 
-    /// A nonzero number that tells a user's passwords apart, but reveals nothing about them without the key.
-    private static func stamp(of password: LoginPassword, _ user: Principal, _ key: [UInt8]) -> UInt64 {
-        let subject: [UInt8] = [0] + password.secretBytes + Array(user.name.utf8)
-        return max(1, number(Digest.hmac(subject, key: key)) >> expiryBits)
-    }
-
-    private static func signed(_ claim: String, _ key: [UInt8]) -> String {
-        "\(claim):\(Base64.encodeURLSafe(Digest.hmac(Array(claim.utf8), key: key)))"
+    private static func signed(_ claim: String, _ password: LoginPassword?, _ key: [UInt8]) -> String {
+        // No user's name starts with a zero byte, so the two kinds of token cannot be confused.
+        let prefix: [UInt8] = password.map { [0] + $0.secretBytes } ?? []
+        return "\(claim):\(Base64.encodeURLSafe(Digest.hmac(prefix + claim.utf8, key: key)))"
     }
 
     private static func number(_ digest: [UInt8]) -> UInt64 { digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
