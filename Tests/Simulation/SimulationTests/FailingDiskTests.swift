@@ -126,6 +126,32 @@ struct FailingDiskTests {
         #expect(try page.get().rows.count == Stage.keys)
     }
 
+    @Test(arguments: [false, true])
+    func `a long stale reply stays with the replica that began it`(beginsElsewhere: Bool) throws {
+        let stage = try Stage()
+        let (placed, reader, key) = (stage.placed, stage.followers[0], Array("{data-0}set".utf8))
+        func ask(_ add: (inout RequestBatch) -> Void) throws -> OwnedReply {
+            var batch = RequestBatch()
+            add(&batch)
+            return try placed.submit(batch, at: reader)[0].get()
+        }
+        func failOneRead() throws {
+            placed.setTableDiskFault(.readsFail, at: reader)
+            try stage.expectRead(at: reader, .stale)
+            placed.setTableDiskFault(nil, at: reader)
+        }
+        let members = LargeCollectionRun.members.map { Array($0.utf8) }
+        for start in stride(from: 0, to: members.count, by: 1_000) {
+            _ = try ask { $0.collection(.sadd, [key] + members[start..<start + 1_000], tag: 0) }
+        }
+        try placed.run(for: .seconds(5))
+        if beginsElsewhere { try failOneRead() }
+        let cursor = try ask { $0.collection(.smembers, [key], tag: 0, consistency: .stale) }.integer
+        try #require(cursor != 0)
+        if beginsElsewhere { try placed.run(for: .seconds(10)) } else { try failOneRead() }
+        #expect(try ask { $0.readOn(cursor, Slot(key: key), tag: 0, consistency: .stale) }.value?.isEmpty == false)
+    }
+
     @Test func `a read fails if no replica can read its tables`() throws {
         let stage = try Stage()
         for id in stage.placed.running { stage.placed.setTableDiskFault(.readsFail, at: id) }

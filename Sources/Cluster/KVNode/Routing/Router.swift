@@ -247,6 +247,10 @@ final class Router: @unchecked Sendable {
 
     @inline(__always)
     private func canReadStale(_ request: RoutedRequest, from group: GroupReplica, isRetry: Bool) -> Bool {
+        // Only the replica that began a long reply has its snapshot, even if a new read would now go elsewhere.
+        if request.item.operation == .readOn {
+            return group.canContinue(request) || group.isLeader || request.item.isForwarded
+        }
         guard cluster.routesByPlacement else { return !group.defersReads }
         guard cluster.mayRead(group) else { return false }
         return !(groups.mayHaveMovingShards || isRetry)

@@ -33,7 +33,7 @@ package import KVBase
 //   clear databases   u16 one bit for each database
 //   coordinated  request               a program, across or a claim with keys of several groups; slot 0; never logged
 //   round        see RoundCommand      a step of a round of transactions across groups; only nodes send it
-//   etcd read, etcd write   u8 only removes data · EtcdCommand
+//   etcd read, etcd write   u8 needs no room · EtcdCommand
 //   advance time –                     internal: only a group's leader may issue this and the following operations
 //   sweep        varint version
 //   sweep record –                     the key is the record's row key without its first byte

@@ -163,6 +163,11 @@ extension GroupReplica {
         answer.continues(as: number)
     }
 
+    /// Whether this replica sent the earlier parts of the long reply that a `readOn` request continues.
+    package func canContinue(_ request: RoutedRequest) -> Bool {
+        if case .readOn(let number) = try? Request(request.bytes).body { longReplies.contains(number) } else { false }
+    }
+
     /// Answers with the next part of a long reply, read from the same snapshot as its first part.
     private func readOn(_ request: RoutedRequest, origin: Origin) {
         if case .readOn(let number) = try? Request(request.bytes).body, number < 0 {

@@ -35,6 +35,8 @@ struct LongReplies {
         open[number] = (rest, now + Self.idleNanosecondsMax)
     }
 
+    func contains(_ number: Int64) -> Bool { open[number] != nil || views.find(number) != nil }
+
     mutating func take(_ number: Int64) -> Rest? { open.removeValue(forKey: number)?.rest }
 
     mutating func expire(at now: UInt64) {
