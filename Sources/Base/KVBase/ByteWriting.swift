@@ -1,28 +1,42 @@
 // Encodes little-endian fixed-width numbers and LEB128 varints. All binary formats use these functions.
 
 extension [UInt8] {
+    /// Appends bytes with one check of the capacity.
+    ///
+    /// SAFETY: `fill` receives uninitialized memory, and must write all of it.
+    @inlinable @inline(__always)
+    package mutating func append(byteCount: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
+        guard byteCount > 0 else { return }
+        append(addingCapacity: byteCount) { span in
+            span.withUnsafeMutableBufferPointer { memory, count in
+                fill(UnsafeMutableRawBufferPointer(memory))
+                count = byteCount
+            }
+        }
+    }
+
     /// Appends the little-endian bytes of a fixed-width number.
     @inlinable
     package mutating func append<T: FixedWidthInteger>(littleEndian value: T) {
-        Swift.withUnsafeBytes(of: value.littleEndian) { append(contentsOf: $0) }
+        append(byteCount: MemoryLayout<T>.size) { memory in
+            Swift.withUnsafeBytes(of: value.littleEndian) { memory.copyMemory(from: $0) }
+        }
     }
 
     /// Appends an unsigned LEB128 number: seven bits a byte, low bits first, 1 to 10 bytes.
     @inlinable
     package mutating func append(varint value: UInt64) {
-        var rest = value
-        while rest >= 0x80 {
-            append(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
-        }
-        append(UInt8(truncatingIfNeeded: rest))
+        guard value >= 0x80 else { return append(UInt8(truncatingIfNeeded: value)) }
+        append(byteCount: varintSize(value)) { _ = $0.store(varint: value) }
     }
 
     /// Appends a varint length and then the bytes.
     @inlinable
     package mutating func append(lengthPrefixed bytes: UnsafeRawBufferPointer) {
-        append(varint: UInt64(bytes.count))
-        append(contentsOf: bytes)
+        append(byteCount: varintSize(UInt64(bytes.count)) + bytes.count) { memory in
+            let start = memory.store(varint: UInt64(bytes.count))
+            UnsafeMutableRawBufferPointer(rebasing: memory[start...]).copyMemory(from: bytes)
+        }
     }
 
     /// Appends a varint length and then the bytes.
@@ -38,6 +52,23 @@ extension [UInt8] {
     package mutating func store(littleEndian value: UInt32, at offset: Int) {
         precondition(offset >= 0 && offset + 4 <= count, "offset \(offset) outside \(count) bytes")
         withUnsafeMutableBytes { $0.storeBytes(of: value.littleEndian, toByteOffset: offset, as: UInt32.self) }
+    }
+}
+
+extension UnsafeMutableRawBufferPointer {
+    /// Writes a varint, and returns the offset after it.
+    ///
+    /// SAFETY: the caller must have checked that `varintSize(value)` bytes fit.
+    @inlinable @inline(__always)
+    package func store(varint value: UInt64, at start: Int = 0) -> Int {
+        var (rest, offset) = (value, start)
+        while rest >= 0x80 {
+            self[offset] = UInt8(truncatingIfNeeded: rest) | 0x80
+            offset &+= 1
+            rest >>= 7
+        }
+        self[offset] = UInt8(truncatingIfNeeded: rest)
+        return offset &+ 1
     }
 }
 

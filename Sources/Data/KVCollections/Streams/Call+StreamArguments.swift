@@ -66,7 +66,15 @@ extension Call {
 
     // MARK: The reply
 
-    func reply(id: StreamID) throws { try reply(Bytes(text: id.description)) }
+    func reply(id: StreamID) throws {
+        let count = CellWriter.size(ofDecimal: id.milliseconds) + 1 + CellWriter.size(ofDecimal: id.sequence)
+        let text = CellWriter.make(count: count) { writer in
+            writer.write(decimal: id.milliseconds)
+            withUnsafeBytes(of: UInt8(ascii: "-")) { writer.write($0) }
+            writer.write(decimal: id.sequence)
+        }
+        try reply(text[...])
+    }
 
     /// Replies with a number, or with null.
     func reply(count: Int64?) { reply(count.map(ResultToken.integer) ?? .null) }

@@ -37,8 +37,9 @@ enum StreamSection: UInt8 {
 
     /// The key prefix for this section and the given group and consumer numbers.
     func prefix(_ numbers: UInt64...) -> [UInt8] {
-        var prefix = [rawValue]
+        var prefix: [UInt8] = []
         prefix.reserveCapacity(48)
+        prefix.append(rawValue)
         for number in numbers { prefix.append(varint: number) }
         return prefix
     }
@@ -259,8 +260,8 @@ struct RecordReader {
 
 extension [UInt8] {
     /// Returns this key prefix with `id` appended.
-    func with(_ id: StreamID) -> [UInt8] {
-        var key = self
+    consuming func with(_ id: StreamID) -> [UInt8] {
+        var key = consume self
         key.append(littleEndian: id.milliseconds.byteSwapped)
         key.append(littleEndian: id.sequence.byteSwapped)
         return key

@@ -1,3 +1,5 @@
+import KVBase
+
 /// Writes the varints and fields of a page into memory of a known size.
 ///
 /// Appending to an array checks its capacity and uniqueness for every piece, which costs more than copying a page.
@@ -15,8 +17,9 @@ struct CellWriter {
     /// An array of exactly `count` bytes, all of which `fill` must write.
     @inline(__always)
     static func make(count: Int, _ fill: (inout CellWriter) -> Void) -> [UInt8] {
-        var bytes = [UInt8](repeating: 0, count: count)
-        bytes.withUnsafeMutableBytes { memory in
+        // The initializers that take a count look up the array's metadata on every call.
+        var bytes: [UInt8] = []
+        bytes.append(byteCount: count) { memory in
             var writer = CellWriter(memory)
             fill(&writer)
             precondition(writer.offset == count, "a part of a page was not written")
@@ -30,14 +33,14 @@ struct CellWriter {
     @inline(__always)
     static func size(ofField count: Int) -> Int { size(of: UInt64(count)) + count }
 
-    static func size(ofDecimal number: Int) -> Int {
+    static func size(ofDecimal number: some FixedWidthInteger) -> Int {
         var (size, rest) = (number < 0 ? 2 : 1, number.magnitude)
         while rest >= 10 { (size, rest) = (size + 1, rest / 10) }
         return size
     }
 
     /// Writes a number as text.
-    mutating func write(decimal number: Int) {
+    mutating func write(decimal number: some FixedWidthInteger) {
         let end = offset + Self.size(ofDecimal: number)
         precondition(end <= bytes.count, "a page is too short")
         var rest = number.magnitude
@@ -53,14 +56,7 @@ struct CellWriter {
     @inline(__always)
     mutating func write(_ number: UInt64) {
         precondition(Self.size(of: number) <= bytes.count - offset, "a page is too short")
-        var rest = number
-        while rest >= 0x80 {
-            bytes[offset] = UInt8(truncatingIfNeeded: rest) | 0x80
-            offset &+= 1
-            rest >>= 7
-        }
-        bytes[offset] = UInt8(truncatingIfNeeded: rest)
-        offset &+= 1
+        offset = bytes.store(varint: number, at: offset)
     }
 
     @inline(__always)

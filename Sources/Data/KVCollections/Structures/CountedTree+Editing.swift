@@ -116,10 +116,17 @@ extension CountedTree {
                     try replace(old, with: new, in: &$0, height - 1, &$1)
                 }
             }
+            _ = try edit(child, at: cell, of: &page, height, &space) { try remove(old, from: &$0, height - 1, &$1) }
+        } else {
+            _ = try remove(old, from: &page, height, &space)
         }
-        _ = try edit(&page, height, .element(old), &space) { try Self.remove(old, from: &$0, at: $1) }
         _ = try edit(&page, height, .element(new), &space) { Self.insert(new, into: &$0, at: $1) }
         return Edit(growth: 0)
+    }
+
+    private func remove(_ element: Bytes, from page: inout Page, _ height: Int, _ space: inout PageSpace) throws -> Edit
+    {
+        try edit(&page, height, .element(element), &space) { try Self.remove(element, from: &$0, at: $1) }
     }
 
     private mutating func edit(

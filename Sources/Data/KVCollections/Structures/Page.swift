@@ -158,7 +158,7 @@ struct Page {
         if growth > 0 {
             let needed = size + growth
             bytes.reserveCapacity(needed <= bytes.capacity ? needed : needed + min(needed / 4, Self.spareBytesMax))
-            bytes.append(contentsOf: repeatElement(0, count: growth))
+            bytes.append(byteCount: growth) { $0.initializeMemory(as: UInt8.self, repeating: 0) }
         }
         bytes.withUnsafeMutableBytes { bytes in
             if growth != 0, let base = bytes.baseAddress {

@@ -190,9 +190,10 @@ package struct RequestBatch: Sendable {
         _ key: UnsafeRawBufferPointer,
         _ tag: UInt64,
         _ consistency: Consistency,
+        in slot: Slot? = nil,
         joinsPrevious: Bool = false
     ) {
-        let slot = Slot(key: key)
+        let slot = slot ?? Slot(key: key)
         if joinsPrevious { joins = true }
         items.append(
             Item(
@@ -207,9 +208,10 @@ package struct RequestBatch: Sendable {
                 redirects: redirects
             )
         )
-        bytes.append(operation.rawValue)
-        bytes.append(flags.rawValue)
-        bytes.append(littleEndian: slot.rawValue)
+        bytes.append(byteCount: 4) { header in
+            (header[0], header[1]) = (operation.rawValue, flags.rawValue)
+            header.storeBytes(of: slot.rawValue.littleEndian, toByteOffset: 2, as: UInt16.self)
+        }
         bytes.append(lengthPrefixed: key)
         if key.hasDatabasePrefix { requireForLast(FeatureLevel.applications) }
     }
@@ -235,14 +237,7 @@ package struct RequestBatch: Sendable {
         tag: UInt64,
         _ fields: (inout [UInt8]) -> Void
     ) {
-        begin(operation, flags, key, tag, .linearizable)
-        let last = items.count - 1
-        if items[last].slot != slot {
-            items[last].slot = slot
-            let offset = Int(items[last].offset) + 2
-            bytes[offset] = UInt8(truncatingIfNeeded: slot.rawValue)
-            bytes[offset + 1] = UInt8(truncatingIfNeeded: slot.rawValue >> 8)
-        }
+        begin(operation, flags, key, tag, .linearizable, in: slot)
         fields(&bytes)
         end()
     }
