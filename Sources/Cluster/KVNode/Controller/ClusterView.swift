@@ -22,8 +22,9 @@ final class ClusterView: @unchecked Sendable {
     /// The map includes a planned split as soon as a local replica has applied the split, so that requests need not
     /// wait for group 0 to record it.
     private(set) var shardMap: ShardMap {
-        didSet { servingGroups = Set(shardMap.owners.map(\.group)) }
+        didSet { (slots, servingGroups) = (SlotDirectory(shardMap), Set(shardMap.owners.map(\.group))) }
     }
+    private(set) var slots: SlotDirectory
     /// The groups that own shards.
     private(set) var servingGroups: Set<GroupID> = []
     /// Whether routing must allow for groups that have no replica on this node.
@@ -49,6 +50,7 @@ final class ClusterView: @unchecked Sendable {
         self.groups = groups
         self.peers = peers
         shardMap = controller.state.shardMap ?? initialShardMap
+        slots = SlotDirectory(shardMap)
         servingGroups = Set(shardMap.owners.map(\.group))
     }
 

@@ -84,10 +84,8 @@ final class HeavyWrites {
 
     private func hasLongElements(_ slot: Slot, at router: Router) -> Bool {
         if !recent.isEmpty, recent.bytes(in: slot, now: router.clock.monotonicNanoseconds) > 0 { return true }
-        let shard = router.cluster.shardMap.shard(of: slot)
-        return router.groups.shardMachine(of: router.cluster.shardMap.owner(of: shard).group)?.hasLongElements(
-            in: shard
-        ) ?? true
+        let (shard, group, _) = router.cluster.slots.map.locate(slot)
+        return router.groups.shardMachine(of: group)?.hasLongElements(in: shard) ?? true
     }
 
     private func weight(of batch: RequestBatch, on scale: inout WriteScale, at router: Router) -> Int {
@@ -113,8 +111,8 @@ final class HeavyWrites {
                 let certain = scale.certainBytes
                 weight += scale.add(request) { key in
                     let slot = Slot(key: key)
-                    let shard = router.cluster.shardMap.shard(of: slot)
-                    let machine = router.groups.shardMachine(of: router.cluster.shardMap.owner(of: shard).group)
+                    let (shard, group, _) = router.cluster.slots.map.locate(slot)
+                    let machine = router.groups.shardMachine(of: group)
                     let stored = machine?.storedValue(of: key, in: shard) ?? .assumed(Self.remoteValueBytes)
                     guard !recent.isEmpty else { return stored }
                     return stored.after(writeOf: recent.bytes(in: slot, now: router.clock.monotonicNanoseconds))

@@ -120,37 +120,44 @@ final class Router: @unchecked Sendable {
         {
             return OrderedReads.route(copy batch, to: sink, at: self)
         }
-        if batch.joins, let rest = routingJoinedReads(copy batch, to: sink) { return routePastGate(rest, to: sink) }
+        guard batch.joins else { return batch.items.withUnsafeBufferPointer { routeEach($0, of: batch, to: sink) } }
+        routeJoined(batch, to: sink)
+    }
+
+    /// Routes a batch in which some requests must be atomic together.
+    @inline(never)
+    private func routeJoined(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
+        if let rest = routingJoinedReads(copy batch, to: sink) { return routePastGate(rest, to: sink) }
         if let rest = batch.withoutOutgrown({ sink.complete($0, .failed(RequestBatch.outgrownError(bytes: $1))) }) {
             return routePastGate(rest, to: sink)
         }
         if let undivided = withoutDivided(batch, to: sink) { return routePastGate(undivided, to: sink) }
-        if batch.joins { countMultiSlotRequests(in: batch.items) }
+        countMultiSlotRequests(in: batch.items)
         var items = batch.items
-        if batch.joins, controller.state.hasFurtherGroups { items.joinByGroup { cluster.shardMap.locate($0).group } }
-        routeEach(items[...], of: batch, to: sink)
+        if controller.state.hasFurtherGroups { items.joinByGroup { cluster.shardMap.locate($0).group } }
+        items.withUnsafeBufferPointer { routeEach($0, of: batch, to: sink) }
     }
 
     /// Routes some reads of a batch, which may be joined.
     func routeReads(_ reads: ArraySlice<RequestBatch.Item>, of batch: RequestBatch, to sink: any ReplySink) {
-        guard batch.joins else { return routeEach(reads, of: batch, to: sink) }
+        guard batch.joins else { return reads.withUnsafeBufferPointer { routeEach($0, of: batch, to: sink) } }
         let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
         JoinedReads.route(reads, of: batch, to: sink, deadline: deadline, at: self)
     }
 
     private func routeEach(
-        _ items: ArraySlice<RequestBatch.Item>,
+        _ items: UnsafeBufferPointer<RequestBatch.Item>,
         of batch: borrowing RequestBatch,
         to sink: any ReplySink
     ) {
         let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
-        let (map, first) = (cluster.shardMap, takeArrivals(items.count))
+        let (slots, first) = (cluster.slots, takeArrivals(items.count))
         batch.bytes.withUnsafeBytes { bytes in
             // Retaining a replica is slow, because it has weak references, so consecutive requests share one lookup.
             var (id, group) = (GroupID?.none, GroupReplica?.none)
             for (arrival, item) in zip(first..., items) {
-                let start = Int(item.offset)
-                let (request, owner) = map.address(.init(rebasing: bytes[start..<(start + Int(item.length))]), item)
+                let range = Int(item.offset)..<Int(item.offset) + Int(item.length)
+                let (request, owner) = slots.map.address(.init(rebasing: bytes[range]), item)
                 if owner != id { (id, group) = (owner, groups[owner]) }
                 let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: arrival)
                 route(request, to: owner, group, origin: origin, isRetry: false)
@@ -169,7 +176,7 @@ final class Router: @unchecked Sendable {
 
     /// Routes one request; the caller must then call `turnEnd.ask()`.
     func route(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, isRetry: Bool = false) {
-        let (request, owner) = cluster.shardMap.address(bytes, item)
+        let (request, owner) = cluster.slots.map.address(bytes, item)
         route(request, to: owner, groups[owner], origin: origin, isRetry: isRetry)
     }
 

@@ -284,7 +284,8 @@ package final class ShardGroupMachine: GroupStateMachine {
             return .done
         }
         if machine.isLocked(request.item.slot), heedsLocks(request.item) { return .locked }
-        let decoded = try Request(request.bytes)
+        // The batch has already checked a GET's slot, and a GET has nothing else to check.
+        let decoded = try Request(request.bytes, from: request.item.operation == .get ? .logged : .submitted)
         let progress = try machine.reader.read(
             decoded,
             loggedTime: loggedTime,

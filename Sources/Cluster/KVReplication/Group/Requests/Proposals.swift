@@ -26,8 +26,9 @@ struct Proposals {
         /// limit.
         var isOfRounds = false
 
+        /// It is `mutating` only because the compiler would otherwise copy the entry and retain its arrays.
         @inline(__always)
-        func isFull(at bytesMax: Int) -> Bool {
+        mutating func isFull(at bytesMax: Int) -> Bool {
             entry.size >= bytesMax || transactions >= transactionsMax || isOfRounds
         }
 
@@ -43,8 +44,6 @@ struct Proposals {
         }
 
         /// Adds the request and returns true if the entry has room, or if the request joins the previous one.
-        ///
-        /// The check is made here because calling `isFull` from outside would copy the entry and retain its arrays.
         @inline(__always)
         mutating func add(_ request: RoutedRequest, origin: Origin, unlessFullAt bytesMax: Int) -> Bool {
             guard request.item.joinsPrevious || !isFull(at: bytesMax) else { return false }
@@ -212,7 +211,7 @@ struct Proposals {
     /// The caller must then add the write with `add(_:origin:)`.
     mutating func weigh(_ request: RoutedRequest, _ stored: (UnsafeRawBufferPointer) -> WriteScale.Stored) {
         let mayBegin = !request.item.joinsPrevious
-        if filling.last.map({ mayBegin && $0.isFull(at: entryBytesMax) }) ?? true { beginEntry() }
+        if filling.isEmpty || mayBegin && filling[filling.count - 1].isFull(at: entryBytesMax) { beginEntry() }
         let added = scale.add(request.bytes, stored)
         if mayBegin, weight > 0, added > 0, weight + added > Self.entryWeightMax {
             beginEntry()
