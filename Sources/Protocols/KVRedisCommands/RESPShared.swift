@@ -142,7 +142,7 @@ package final class RESPShared: Sendable {
         slowNanoseconds = Atomic(settings.slowNanoseconds)
         requestsInFlightMax = Atomic(settings.requestsInFlightMax)
         heldBytes = ByteBudget(bytesMax: settings.inputBytesTotalMax, partOf: settings.buffers)
-        // If there is a reply budget, `QueuedOutput` counts unread replies against that budget. This keeps the buffer
+        // If there is a reply budget, the connections count unread replies against that budget. This keeps the buffer
         // budget free for incoming requests.
         unreadBytes = ByteBudget(
             bytesMax: min(settings.outputBytesTotalMax, settings.replies?.unread.bytesMax ?? .max),

@@ -61,7 +61,7 @@ struct Authorization: SessionPart {
         case .free: false
         case .grants: entry.flags.contains(.admin) && refuseAdministrative(index)
         case .locked: refusesBeforeLogin(index, entry)
-        case .selectors: refusesBySelectors(index, arguments)
+        case .selectors: refusesBySelectors(index, entry, arguments)
         }
     }
 
@@ -82,9 +82,10 @@ struct Authorization: SessionPart {
     }
 
     @inline(never)
-    private func refusesBySelectors(_ index: Int, _ arguments: Arguments) -> Bool {
+    private func refusesBySelectors(_ index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
         // As in Redis, a malformed command gets its own error, which the dispatcher sends next.
-        guard shared.table.commands[index].isWellFormed(arguments),
+        guard entry.accepts(argumentCount: arguments.count),
+            !entry.flags.contains(.container) || shared.table.commands[index].hasSubcommand(for: arguments),
             let message = refusal(of: index, arguments, session.transaction.isOpen ? .multi : .toplevel)
         else { return false }
         session.dispatcher.rejectOrAbort(index, "NOPERM \(message)")
@@ -140,10 +141,9 @@ struct Authorization: SessionPart {
 }
 
 extension Command {
-    /// Whether the subcommand, if any, exists, and the number of arguments is right.
-    fileprivate func isWellFormed(_ arguments: Arguments) -> Bool {
-        guard accepts(argumentCount: arguments.count) else { return false }
-        return subcommands.isEmpty || arguments.count == 1
+    /// Whether the subcommand, if any, exists and has the right number of arguments.
+    fileprivate func hasSubcommand(for arguments: Arguments) -> Bool {
+        subcommands.isEmpty || arguments.count == 1
             || subcommand(arguments[1])?.accepts(argumentCount: arguments.count) == true
     }
 }

@@ -21,22 +21,29 @@ struct Denial: Equatable, Sendable {
 }
 
 /// Decides whether a user's selectors allow a command, from what the command table says about it.
-struct RuleCheck: Sendable {
+final class RuleCheck: Sendable {
+    /// A class, because reading a `Command` from an array would retain each of its fields.
+    private final class Entry: Sendable {
+        let command: Command
+        /// The command's number in the catalog.
+        let number: Int
+
+        init(_ command: Command, number: Int) { (self.command, self.number) = (command, number) }
+    }
+
     static let shared = RuleCheck(commandTable)
     private static let objectBytesMax = 256
 
     /// Every command, each followed by its subcommands.
     let catalog: CommandCatalog
-    private let commands: [Command]
-    /// The number of each command in the catalog, by its index in the table.
-    private let numbers: [Int]
+    /// The commands, by their index in the table.
+    private let commands: [Entry]
 
     private init(_ table: CommandTable) {
-        commands = table.commands
         var next = 0
-        numbers = table.commands.map { command in
+        commands = table.commands.map { command in
             defer { next += 1 + command.subcommands.count }
-            return next
+            return Entry(command, number: next)
         }
         let entries = table.described.map {
             // KV.SESSION is allowed unless a rule names it, because it only wraps other commands, which get their own
@@ -51,26 +58,42 @@ struct RuleCheck: Sendable {
     ///
     /// The key arguments are names in `database`. For stored keys, pass database 0.
     func denial(of index: Int, _ arguments: Arguments, in database: Database, by permit: Permit) -> Denial? {
-        let command = commands[index]
-        guard !command.flags.contains(.open) else { return nil }
-        var (number, name, keys) = (numbers[index], command.name, command.keys)
-        if !command.subcommands.isEmpty, arguments.count > 1 {
-            // No rule can allow an unknown subcommand, which a script may try.
-            guard let part = command.indexOfSubcommand(arguments[1]) else {
-                return Denial(reason: .command, object: name)
+        let entry = commands[index]
+        guard !entry.command.flags.contains(.open) else { return nil }
+        guard !entry.command.subcommands.isEmpty, arguments.count > 1 else {
+            return denial(entry, entry.number, entry.command.keys, arguments, in: database, by: permit) {
+                entry.command.name
             }
-            let subcommand = command.subcommands[part]
-            (number, name, keys) = (number + 1 + part, "\(name)|\(subcommand.name)", subcommand.keys)
         }
+        // No rule can allow an unknown subcommand, which a script may try.
+        guard let part = entry.command.indexOfSubcommand(arguments[1]) else {
+            return Denial(reason: .command, object: entry.command.name)
+        }
+        let subcommand = entry.command.subcommands[part]
+        return denial(entry, entry.number + 1 + part, subcommand.keys, arguments, in: database, by: permit) {
+            "\(entry.command.name)|\(subcommand.name)"
+        }
+    }
+
+    /// Checks the command or subcommand that has `number` in the catalog.
+    private func denial(
+        _ entry: Entry,
+        _ number: Int,
+        _ keys: CommandKeys,
+        _ arguments: Arguments,
+        in database: Database,
+        by permit: Permit,
+        name: () -> String
+    ) -> Denial? {
         var denial: Denial?
         for selector in permit.selectors where selector.allows(command: number) {
             let found =
-                keyDenial(command, keys, arguments, in: database, by: selector)
-                ?? channelDenial(command, arguments, by: selector)
+                keyDenial(entry.command, keys, arguments, in: database, by: selector)
+                ?? channelDenial(entry.command, arguments, by: selector)
             guard let found else { return nil }
             denial = denial ?? found
         }
-        return denial ?? Denial(reason: .command, object: name)
+        return denial ?? Denial(reason: .command, object: name())
     }
 
     private func keyDenial(

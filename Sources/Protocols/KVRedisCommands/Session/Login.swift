@@ -33,10 +33,13 @@ struct Login: SessionPart {
 
     /// Starts the timer that closes an unauthenticated connection, unless the timer is already running.
     func startTimeout() {
-        guard state.timer == nil, service.isLocked else { return }
+        guard state.timer == nil, !session.isClosed, service.isLocked else { return }
         let timeout = TimeAmount.nanoseconds(Int64(shared.settings.authenticationTimeout / .nanoseconds(1)))
-        state.timer = ConnectionTimer(on: loop.eventLoop, in: timeout) { [weak session] in session?.login.timerFired() }
+        state.timer = ConnectionTimer(on: loop.eventLoop, in: timeout) { timerFired() }
     }
+
+    /// Cancels the timer, which would otherwise keep a closed session alive.
+    func stopTimeout() { state.timer.take()?.cancel() }
 
     /// Checks a password; the client's next commands wait for the result.
     ///
@@ -74,8 +77,7 @@ struct Login: SessionPart {
     func become(_ principal: Principal?) {
         session.authorization.begin(as: principal)
         session.subscriber.notePermissions()
-        state.timer?.cancel()
-        state.timer = nil
+        stopTimeout()
         info.names.withLock { $0.user = principal?.name ?? AccessUser.defaultName }
     }
 

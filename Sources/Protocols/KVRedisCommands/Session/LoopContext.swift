@@ -31,7 +31,8 @@ final class LoopContext: @unchecked Sendable {
     private let isCounting: Bool
     private let slowLog: SlowLog
     private let wallClock: @Sendable () -> UInt64
-    private let findClient: (UInt64) -> ClientInfo?
+    /// The listener, while there are `runs`; a weak reference would slow down all its reference counting.
+    private var listener: RESPShared?
     private var dirty: [RedisSession] = []
     private var spare: [RedisSession] = []
     private var runs: [Run] = []
@@ -45,7 +46,6 @@ final class LoopContext: @unchecked Sendable {
         isCounting = shared.isCounting
         slowLog = shared.slowLog
         wallClock = shared.settings.now
-        findClient = { [weak shared] in shared?.clientInfo(withID: $0) }
     }
 
     /// The uptime in nanoseconds; the clock is read only once per turn of the event loop.
@@ -71,6 +71,7 @@ final class LoopContext: @unchecked Sendable {
         if last >= 0, runs[last].command == command, runs[last].outcome == outcome, runs[last].startedAt == startedAt {
             runs[last].count += 1
         } else {
+            if runs.isEmpty { listener = session.shared }
             runs.append(
                 Run(command: command, outcome: outcome, startedAt: startedAt, count: 1, client: session.info.id)
             )
@@ -108,6 +109,7 @@ final class LoopContext: @unchecked Sendable {
         }
         if hasSlowRun { logSlowRuns(now: now) }
         runs.removeAll(keepingCapacity: true)
+        listener = nil
     }
 
     /// Adds the last slow runs of the turn to the slow log; any earlier ones would only be pushed out again.
@@ -117,7 +119,9 @@ final class LoopContext: @unchecked Sendable {
         let time = wallClock()
         var (id, client) = (UInt64?.none, SlowLog.Client(nil))
         for run in runs.filter({ slowLog.isSlow(nanoseconds: elapsed($0)) }).suffix(slowLog.lengthMax) {
-            if run.client != id { (id, client) = (run.client, SlowLog.Client(findClient(run.client))) }
+            if run.client != id {
+                (id, client) = (run.client, SlowLog.Client(listener?.clientInfo(withID: run.client)))
+            }
             let microseconds = elapsed(run) / 1_000
             slowLog.add(
                 .init(at: time, microseconds: microseconds, command: run.command, count: run.count, client: client)

@@ -13,6 +13,8 @@ package import NIOCore
 ///
 /// The session itself owns only the client's options and its lifecycle. See `SessionPart` for all other state.
 ///
+/// Avoid weak references to a session, because the first one slows down all its reference counting.
+///
 /// SENDABLE: used only on its event loop, except for constants and the `ReplySink` methods, which use locks.
 package final class RedisSession: ReplySink, @unchecked Sendable {
     private enum Ending {
@@ -130,12 +132,12 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     /// disconnect.
     package var wantsInput: Bool { !isClosing && (!reader.isPaused || blocking.isBlocked) }
 
-    /// Buffers the input and runs all complete commands.
+    /// Runs all complete commands, and copies the rest of the input.
     ///
     /// A closing session discards the input.
     package func receive(_ bytes: ByteBuffer) {
         shared.receivedBytes.add(UInt64(bytes.readableBytes))
-        if !isClosing { reader.read(bytes) }
+        if !isClosing { bytes.withUnsafeReadableBytes(reader.read) }
     }
 
     /// Submits the requests of the commands received so far.
@@ -275,6 +277,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     package func transportClosed() {
         guard !isClosed else { return }
         (isClosed, isClosing, transport) = (true, true, nil)
+        login.stopTimeout()
         reader.discardInput()
         pipeline.discardRequests()
         blocking.interrupt(nil)

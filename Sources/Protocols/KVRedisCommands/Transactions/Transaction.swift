@@ -27,7 +27,9 @@ struct Transaction: CommandHandlers {
     var onlyReads: Bool { state.queue?.onlyReads == true }
     var watchedCount: Int { state.watch.count }
     /// The approximate memory of the queued commands and the watched keys.
-    var byteCount: Int { (state.queue?.byteCount ?? 0) + state.watch.byteCount }
+    var byteCount: Int { isOpen ? queuedBytes + state.watch.byteCount : state.watch.byteCount }
+    /// Not inlined, because reading the queue copies the whole state, even if no transaction is open.
+    private var queuedBytes: Int { @inline(never) get { state.queue?.byteCount ?? 0 } }
 
     /// Makes the next EXEC fail, if a transaction is open.
     func markRefused() { state.queue?.isRefused = true }

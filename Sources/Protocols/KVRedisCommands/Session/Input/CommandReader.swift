@@ -7,7 +7,10 @@ import NIOCore
 struct CommandReader: SessionPart {
     final class State {
         fileprivate var parser: RequestParser
+        /// The bytes of commands that are incomplete or must wait.
         fileprivate var input = ByteBuffer()
+        /// The size of the transport's buffer while commands run directly from there.
+        fileprivate var borrowedBytes = 0
         fileprivate var isProcessing = false
         fileprivate var isPaused = false
         /// Whether the client must back off because the node was overloaded.
@@ -28,24 +31,29 @@ struct CommandReader: SessionPart {
     var isPaused: Bool { state.isPaused }
     var isProcessing: Bool { state.isProcessing }
     var inputHasEnded: Bool { state.inputHasEnded }
-    var inputBytes: Int { state.input.readableBytes }
-    var inputCapacity: Int { state.input.capacity }
+    var inputBytes: Int { state.input.readableBytes + state.borrowedBytes }
+    var inputCapacity: Int { state.input.capacity + state.borrowedBytes }
     /// When an incomplete command began to arrive, in nanoseconds of uptime; nil if there is none.
     var partSince: UInt64? { state.partSince }
 
-    func read(_ bytes: ByteBuffer) {
-        if state.input.readableBytes == 0 {
-            state.input = bytes
-        } else {
-            if state.input.readerIndex > 64 * 1024 { state.input.discardReadBytes() }
-            state.input.writeImmutableBuffer(bytes)
+    func read(_ bytes: UnsafeRawBufferPointer) {
+        if state.input.readableBytes == 0, !state.isPaused, mayProcess() {
+            state.borrowedBytes = bytes.count
+            let (consumed, end) = runCommands(in: bytes)
+            state.borrowedBytes = 0
+            if consumed < bytes.count, !session.isClosing {
+                state.input.writeBytes(UnsafeRawBufferPointer(rebasing: bytes[consumed...]))
+            }
+            return endProcessing(at: end, hasProgressed: consumed > 0)
         }
+        if state.input.readerIndex > 64 * 1024 { state.input.discardReadBytes() }
+        state.input.writeBytes(bytes)
         if !state.isPaused { process() } else if session.blocking.blockedSequence != nil { boundInputWhileBlocked() }
     }
 
     func noteEndOfInput() { state.inputHasEnded = true }
 
-    func discardInput() { state.input = ByteBuffer() }
+    func discardInput() { (state.input, state.borrowedBytes) = (ByteBuffer(), 0) }
 
     func resume() {
         state.isPaused = false
@@ -62,59 +70,67 @@ struct CommandReader: SessionPart {
         }
     }
 
-    /// Runs the fully received commands in order, and stops at the first command that has to wait.
+    /// Whether commands may run now; pauses a client that must read its replies or back off.
+    private func mayProcess() -> Bool {
+        guard !session.isClosed, !state.isProcessing else { return false }
+        if session.hasMuchUnread || state.isResting { state.isPaused = true }
+        return !state.isPaused
+    }
+
+    /// Runs the commands that are buffered.
     private func process() {
-        guard !session.isClosed, !state.isProcessing else { return }
-        state.isProcessing = true
-        defer { state.isProcessing = false }
-        guard !session.hasMuchUnread, !state.isResting else {
-            state.isPaused = true
-            return
-        }
-        session.dispatcher.beginBurst()
-        var end: RequestParser.Step = .incomplete
-        let consumed = state.input.withUnsafeReadableBytes { all in
-            var consumed = 0
-            while !session.isClosing {
-                guard session.pipeline.hasRoom(isAtEnd: consumed == all.count) else {
-                    state.isPaused = true
-                    break
-                }
-                let bytes = UnsafeRawBufferPointer(rebasing: all[consumed...])
-                end = state.parser.parse(bytes)
-                let isTaken: Bool
-                let size: Int
-                switch end {
-                case .incomplete, .malformed: return consumed
-                case .oversized(let reason):
-                    (size, isTaken) = (0, session.dispatcher.refuseOversized(reason))
-                    if isTaken { state.parser.skipCommand() }
-                case .skipped(let count): (size, isTaken) = (count, true)
-                case .command(let count):
-                    size = count
-                    isTaken = state.parser.ranges.isEmpty || run(parsed: bytes)
-                case .inlineCommand(let count):
-                    size = count
-                    isTaken = state.parser.inlineBytes.withUnsafeBytes { run(parsed: $0) }
-                }
-                state.parser.reset()
-                guard isTaken else {
-                    state.isPaused = true
-                    break
-                }
-                consumed += size
-                session.pipeline.submitIfFull()
-            }
-            return consumed
-        }
-        if session.isClosing {
-            state.input = ByteBuffer()
-        } else if consumed == state.input.readableBytes {
+        guard mayProcess() else { return }
+        let (consumed, end) = state.input.withUnsafeReadableBytes(runCommands)
+        if session.isClosing || consumed == state.input.readableBytes {
             state.input = ByteBuffer()
         } else {
             state.input.moveReaderIndex(forwardBy: consumed)
         }
-        if consumed > 0 || state.partSince == nil {
+        endProcessing(at: end, hasProgressed: consumed > 0)
+    }
+
+    /// Runs complete commands in order, until one has to wait; `endProcessing` must follow.
+    private func runCommands(in all: UnsafeRawBufferPointer) -> (consumed: Int, end: RequestParser.Step) {
+        state.isProcessing = true
+        session.dispatcher.beginBurst()
+        var end: RequestParser.Step = .incomplete
+        var consumed = 0
+        while !session.isClosing {
+            guard session.pipeline.hasRoom(isAtEnd: consumed == all.count) else {
+                state.isPaused = true
+                break
+            }
+            let bytes = UnsafeRawBufferPointer(rebasing: all[consumed...])
+            end = state.parser.parse(bytes)
+            let isTaken: Bool
+            let size: Int
+            switch end {
+            case .incomplete, .malformed: return (consumed, end)
+            case .oversized(let reason):
+                (size, isTaken) = (0, session.dispatcher.refuseOversized(reason))
+                if isTaken { state.parser.skipCommand() }
+            case .skipped(let count): (size, isTaken) = (count, true)
+            case .command(let count):
+                size = count
+                isTaken = state.parser.ranges.isEmpty || run(parsed: bytes)
+            case .inlineCommand(let count):
+                size = count
+                isTaken = state.parser.inlineBytes.withUnsafeBytes { run(parsed: $0) }
+            }
+            state.parser.reset()
+            guard isTaken else {
+                state.isPaused = true
+                break
+            }
+            consumed += size
+            session.pipeline.submitIfFull()
+        }
+        return (consumed, end)
+    }
+
+    private func endProcessing(at end: RequestParser.Step, hasProgressed: Bool) {
+        defer { state.isProcessing = false }
+        if hasProgressed || state.partSince == nil {
             state.partSince = state.input.readableBytes > 0 ? session.dispatcher.current.startedAt : nil
         }
         if case .malformed(let text) = end { session.dispatcher.refuse("Protocol error: \(text)") }
@@ -125,7 +141,7 @@ struct CommandReader: SessionPart {
         }
         boundInput()
         session.memory.charge()
-        if consumed > 0 { session.statistics.noteBurst() }
+        if hasProgressed { session.statistics.noteBurst() }
         if state.isPaused { session.pipeline.submitBatch() }
     }
 
@@ -135,9 +151,9 @@ struct CommandReader: SessionPart {
     func rest() {
         guard !state.isResting else { return }
         state.isResting = true
-        loop.eventLoop.assumeIsolated().scheduleTask(in: Self.restTime) { [weak session] in
-            session?.readerState.isResting = false
-            session?.markDirty()
+        loop.eventLoop.assumeIsolated().scheduleTask(in: Self.restTime) {
+            state.isResting = false
+            session.markDirty()
         }
     }
 
