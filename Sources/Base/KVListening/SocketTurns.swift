@@ -22,12 +22,11 @@ package final class SocketTurns: @unchecked Sendable {
     private static let current = ThreadSpecificVariable<SocketTurns>()
     /// How long a loop may run tasks before it must poll its sockets again.
     private static let slice = TimeAmount.milliseconds(2)
-    private static let pauseMin = TimeAmount.microseconds(20)
-    private static let pauseMax = TimeAmount.milliseconds(1)
 
     /// When the current time slice for tasks ends; nil if no task has run since the last poll.
     private var sliceEnd: NIODeadline?
     private var held = CircularBuffer<@Sendable () -> Void>()
+    private var signal: PollSignal?
 
     /// The current loop's instance if tasks must wait for the next poll, or nil if a task may run now.
     ///
@@ -39,7 +38,7 @@ package final class SocketTurns: @unchecked Sendable {
 
     /// Runs a task after the next poll, and after all tasks that are already held.
     package func hold(on loop: any EventLoop, _ task: @escaping @Sendable () -> Void) {
-        if held.isEmpty { resume(on: loop, after: Self.pauseMin) }
+        if held.isEmpty { resumeAfterPoll(on: loop) }
         held.append(task)
     }
 
@@ -50,13 +49,16 @@ package final class SocketTurns: @unchecked Sendable {
         return false
     }
 
-    private func resume(on loop: any EventLoop, after pause: TimeAmount) {
-        loop.scheduleTask(in: pause) { [self] in
-            // The timer may fire before the loop has polled. In that case, wait again for longer.
-            guard sliceEnd == nil else { return resume(on: loop, after: min(pause * 2, Self.pauseMax)) }
-            while !isSliceOver(), let task = held.popFirst() { task() }
-            if !held.isEmpty { resume(on: loop, after: Self.pauseMin) }
-        }
+    private func resumeAfterPoll(on loop: any EventLoop) {
+        signal = signal ?? PollSignal(on: loop) { [weak self] in self?.resume(on: loop) }
+        if signal?.raise() == true { return }
+        // Without a signal, a pause also lets the loop poll.
+        loop.scheduleTask(in: .milliseconds(1)) { self.resume(on: loop) }
+    }
+
+    private func resume(on loop: any EventLoop) {
+        while !isSliceOver(), let task = held.popFirst() { task() }
+        if !held.isEmpty { resumeAfterPoll(on: loop) }
     }
 }
 
