@@ -125,7 +125,8 @@ let tree: [[Module]] = [
         Module("KVJSON", .library, ["KVBase"]),
         Module("KVPosix", .library, ["CMemory", "KVBase", "KVEnvironment"]),
         Module("KVTelemetry", .library, ["KVBase", "Logging"]),
-        Module("KVListening", .library, ["KVTelemetry", "Logging", "NIOCore", "NIOPosix"])
+        Module("KVListening", .library, ["KVTelemetry", "Logging", "NIOCore", "NIOPosix"]),
+        Module("KVSockets", .library, ["CEpoll", "KVListening", "NIOCore", "NIOPosix"])
     ),
     folder(
         "Sources/Storage",
@@ -223,8 +224,8 @@ let tree: [[Module]] = [
             "KVRESP",
             .library,
             [
-                "KVAccess", "KVListening", "KVRedisCommands", "KVRequests", "KVService", "KVTelemetry", "Logging",
-                "NIOCore", "NIOPosix",
+                "KVAccess", "KVListening", "KVRedisCommands", "KVRequests", "KVService", "KVSockets", "KVTelemetry",
+                "Logging", "NIOCore",
             ]
         ),
         Module("KVTLS", .library, ["KVListening", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS"])
@@ -327,6 +328,8 @@ let tree: [[Module]] = [
         ),
         // An object store in memory, whose calls fail on demand.
         Module("KVFakeObjectStore", .library, ["KVObjectStore"]),
+        // A connection without a socket.
+        Module("KVFakeStream", .library, ["KVSockets", "NIOCore"]),
         Module("KVLinearizability", .library),
         // A tablet on the simulated disk, with a model of what it should hold.
         Module("KVTabletHarness", .library, ["KVBase", "KVEnvironment", "KVSimulation", "KVStorage"]),
@@ -337,8 +340,8 @@ let tree: [[Module]] = [
             "kvguard",
             .executable,
             [
-                "CCallgrind", "KVBase", "KVEnvironment", "KVNode", "KVRESP", "KVRedisCommands", "KVReplication",
-                "KVRequests", "KVSimulation", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
+                "CCallgrind", "KVBase", "KVEnvironment", "KVFakeStream", "KVNode", "KVRESP", "KVRedisCommands",
+                "KVReplication", "KVRequests", "KVSimulation", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
             ]
         )
     ),
@@ -442,7 +445,7 @@ let tree: [[Module]] = [
             [
                 "KVAccess", "KVAdminModel", "KVBase", "KVFakeService", "KVRESP", "KVRedisCommands", "KVRedisFormat",
                 "KVRequests", "KVService", "KVTelemetry", "KVTestSupport", "Logging", "NIOCore", "NIOEmbedded",
-                "NIOPosix",
+                "NIOPosix", "KVFakeStream",
             ]
         ),
         Module("KVRaftTests", .test, ["KVBase", "KVRaft", "KVTestSupport"]),
@@ -547,7 +550,7 @@ let tree: [[Module]] = [
                 "KVArchive",
                 "KVAccess", "KVSetup",
                 "KVAdminModel", "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment",
-                "KVEtcd", "KVObjectStore",
+                "KVEtcd", "KVFakeStream", "KVObjectStore",
                 "KVFakeService", "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESP", "KVRESPReader",
                 "KVRaft", "KVRedisCommands", "KVRedisFormat", "KVReplication", "KVRequests", "KVScript", "KVService",
                 "KVShard", "KVSimulation", "KVStandalone", "KVStorage", "KVTelemetry", "KVTransport", "Logging",

@@ -32,11 +32,7 @@ package struct SharedSocket: Sendable {
     private static func copies(of channel: any Channel, _ count: Int) throws -> [CInt] {
         let copies = try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable {
             (socket: NIOBSDSocket.Handle) in
-            try (0..<count).map { _ in
-                let copy = fcntl(socket, F_DUPFD_CLOEXEC, 0)
-                guard copy >= 0 else { throw IOError(errnoCode: errno, reason: "fcntl") }
-                return copy
-            }
+            try (0..<count).map { _ in try checkedCall("fcntl", fcntl(socket, F_DUPFD_CLOEXEC, 0)) }
         }
         return copies ?? []
     }

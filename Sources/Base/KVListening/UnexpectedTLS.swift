@@ -21,7 +21,10 @@ package final class UnexpectedTLS: ChannelInboundHandler, RemovableChannelHandle
             self.setting = setting
         }
 
-        fileprivate func say(_ client: SocketAddress?) {
+        /// Logs the warning if a connection's first bytes start a TLS handshake.
+        package func check(_ firstBytes: ByteBuffer, from client: SocketAddress?) {
+            // 0x16 marks a handshake record, and 0x03 is the major version byte of all TLS versions.
+            guard firstBytes.readableBytesView.starts(with: [0x16, 0x03]) else { return }
             let text =
                 "a client tried TLS on a plaintext port: turn \(setting) on, or have the client connect without TLS"
             notices.log(text, from: client)
@@ -33,10 +36,7 @@ package final class UnexpectedTLS: ChannelInboundHandler, RemovableChannelHandle
     package init(_ notice: Notice) { self.notice = notice }
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        // 0x16 marks a handshake record, and 0x03 is the major version byte of all TLS versions.
-        if Self.unwrapInboundIn(data).readableBytesView.prefix(2).elementsEqual([0x16, 0x03]) {
-            notice.say(context.remoteAddress)
-        }
+        notice.check(Self.unwrapInboundIn(data), from: context.remoteAddress)
         context.fireChannelRead(data)
         context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
     }

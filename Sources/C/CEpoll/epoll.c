@@ -2,9 +2,13 @@
 #include "CEpoll.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
 #include <time.h>
+#include <unistd.h>
 
 int kv_epoll_create(void) { return epoll_create1(EPOLL_CLOEXEC); }
 
@@ -38,4 +42,36 @@ int kv_epoll_wait(int set, struct kv_ready *ready, int count, int64_t nanosecond
         ready[place].writable = (events[place].events & (EPOLLOUT | EPOLLHUP | EPOLLERR)) != 0;
     }
     return found;
+}
+
+_Static_assert(KV_READABLE == EPOLLIN && KV_WRITABLE == EPOLLOUT, "the conditions must be epoll's");
+_Static_assert(KV_BROKEN == (EPOLLERR | EPOLLHUP) && KV_INPUT_ENDED == EPOLLRDHUP, "the conditions must be epoll's");
+
+int kv_epoll_set(int set, int descriptor, uint32_t conditions, int is_new) {
+    struct epoll_event event = {.events = conditions, .data.u64 = descriptor};
+    return epoll_ctl(set, is_new ? EPOLL_CTL_ADD : EPOLL_CTL_MOD, descriptor, &event);
+}
+
+void kv_epoll_remove(int set, int descriptor) { epoll_ctl(set, EPOLL_CTL_DEL, descriptor, 0); }
+
+int kv_epoll_poll(int set, struct kv_event *events) {
+    struct epoll_event found[KV_EVENTS_MAX];
+    int count = epoll_wait(set, found, KV_EVENTS_MAX, 0);
+    for (int place = 0; place < count; place++) {
+        events[place] = (struct kv_event){(int)found[place].data.u64, found[place].events};
+    }
+    return count < 0 ? 0 : count;
+}
+
+int kv_endless_input(void) {
+    int descriptor = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK | EFD_SEMAPHORE);
+    if (descriptor >= 0) eventfd_write(descriptor, UINT64_MAX - 1);
+    return descriptor;
+}
+
+int kv_redirect(int descriptor, int source) { return dup3(source, descriptor, O_CLOEXEC); }
+
+int kv_accept(int listener, void *peer) {
+    socklen_t size = sizeof(struct sockaddr_storage);
+    return accept4(listener, (struct sockaddr *)peer, &size, SOCK_CLOEXEC | SOCK_NONBLOCK);
 }

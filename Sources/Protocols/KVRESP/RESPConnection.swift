@@ -1,106 +1,74 @@
 import KVListening
 import KVRedisCommands
 import KVRequests
+import KVSockets
 import KVTelemetry
 import NIOCore
 
-/// Connects a channel to a `RedisSession`.
+/// Connects a `ByteStream` to a `RedisSession`.
 ///
-/// While the session is paused, the handler stops reading, so that TCP holds the client back. The handler also pauses
-/// the session if the client leaves too many replies unread.
-final class RESPConnection: ChannelDuplexHandler, SessionTransport {
-    typealias InboundIn = ByteBuffer
-    typealias InboundOut = Never
-    typealias OutboundIn = Never
-    typealias OutboundOut = ByteBuffer
-
+/// While the session is paused, the connection stops reading, so that TCP holds the client back. It also pauses the
+/// session if the client leaves too many replies unread.
+final class RESPConnection: ByteStreamOwner, SessionTransport {
     private enum Phase {
         case open
         /// A final error was sent; further input is read and dropped.
         case lingering
-        /// All commands are answered, but the channel still has replies to write.
+        /// All commands are answered, but the stream still has replies to write.
         case flushing
+        case closed
     }
 
     let session: RedisSession
-    private var context: ChannelHandlerContext?
-    /// Writes directly to the socket; nil if the channel uses TLS or is not backed by a socket.
-    private var socketWriter: SocketWriter?
+    private let stream: any ByteStream
+    /// Checks the first bytes on a plaintext port; nil after them.
+    private var unexpectedTLS: UnexpectedTLS.Notice?
     private var phase = Phase.open
-    private var isReadHeld = false
     /// Bytes received after the decision to close.
     private var droppedBytes = 0
     private var progress = WriteProgress()
+    private lazy var stalls = StallWatch()
 
-    init(_ session: RedisSession, _ socketWriter: SocketWriter?) {
-        self.session = session
-        self.socketWriter = socketWriter
+    init(_ session: RedisSession, _ stream: any ByteStream, _ unexpectedTLS: UnexpectedTLS.Notice?) {
+        (self.session, self.stream, self.unexpectedTLS) = (session, stream, unexpectedTLS)
     }
 
     private var shared: RESPShared { session.shared }
-    private var bufferedBytes: Int? { try? context?.channel.syncOptions?.getOption(.bufferedWritableBytes) }
 
-    // MARK: Channel events
+    // MARK: Input and output
 
-    func handlerAdded(context: ChannelHandlerContext) {
-        self.context = context
-        session.backlog.isWritable = context.channel.isWritable
-    }
-
-    func handlerRemoved(context: ChannelHandlerContext) {
-        self.context = nil
-        socketWriter = nil
-        // Report the close here as well, because NIO does not call `channelInactive` for a channel that never became
-        // active.
-        session.transportClosed()
-    }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        let bytes = Self.unwrapInboundIn(data)
+    func streamReceived(_ bytes: ByteBuffer) {
+        unexpectedTLS.take()?.check(bytes, from: stream.remoteAddress)
         if session.isClosing { droppedBytes += bytes.readableBytes }
         session.receive(bytes)
-        if isLingering, droppedBytes > shared.settings.lingerBytesMax { close() }
-    }
-
-    func channelReadComplete(context: ChannelHandlerContext) { session.endBurst() }
-
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        guard let event = event as? ChannelEvent, event == .inputClosed else {
-            return context.fireUserInboundEventTriggered(event)
+        session.endBurst()
+        if isLingering {
+            if droppedBytes > shared.settings.lingerBytesMax { close() }
+        } else if !session.wantsInput {
+            stream.setReading(false)
         }
-        if isLingering { close() } else { session.endInput() }
     }
 
-    func channelInactive(context: ChannelHandlerContext) {
+    func streamInputEnded() { if isLingering { close() } else { session.endInput() } }
+
+    func streamClosed() {
+        phase = .closed
         session.transportClosed()
+        countQueued()
         forgetUnread()
-        context.fireChannelInactive()
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // After a reset or a broken pipe, the client cannot receive an error.
-        close()
-    }
-
-    func send(_ bytes: ByteBuffer) {
-        if let socketWriter {
-            socketWriter.write(bytes)
-        } else {
-            context?.writeAndFlush(Self.wrapOutboundOut(bytes), promise: nil)
-        }
-    }
+    func send(_ bytes: ByteBuffer) { stream.send(bytes) }
 
     // MARK: Backpressure
 
-    func read(context: ChannelHandlerContext) {
-        if isLingering || session.wantsInput { context.read() } else { isReadHeld = true }
-    }
+    func resumeReading() { stream.setReading(true) }
 
-    func resumeReading() { if exchange(&isReadHeld, with: false) { context?.read() } }
-
-    func channelWritabilityChanged(context: ChannelHandlerContext) {
-        session.backlog.isWritable = context.channel.isWritable
-        guard session.backlog.isWritable else { return }
+    func streamQueueChanged() {
+        countQueued()
+        guard session.backlog.isWritable != stream.isWritable else { return }
+        session.backlog.isWritable = stream.isWritable
+        guard stream.isWritable else { return }
         forgetUnread()
         progress.noteWritable()
         session.resumeOutput()
@@ -111,17 +79,27 @@ final class RESPConnection: ChannelDuplexHandler, SessionTransport {
     /// A full socket alone does not count, because many clients send a whole pipeline before they read any reply.
     func isCongested(adding bytes: Int) -> Bool {
         let backlog = session.backlog
-        // A channel stays writable until it holds 1 MiB. With many stalled clients that adds up, so pause earlier if
+        // A stream stays writable until it holds 1 MiB. With many stalled clients that adds up, so pause earlier if
         // memory is short.
         if backlog.queuedBytes > 0, shared.settings.replies?.unread.isHalfUsed == true { return true }
         guard !backlog.isWritable else { return false }
         return backlog.unreadBytes + bytes >= shared.settings.unreadBytesMax || shared.unreadBytes.isHalfUsed
     }
 
-    /// Adjusts the count of bytes that wait for the socket; `bytes` is negative when the queue shrinks.
-    func noteQueued(bytes: Int) {
-        session.backlog.queuedBytes += bytes
-        if session.backlog.queuedBytes == 0, session.isWaiting { session.markDirty() }
+    /// Charges the queued bytes to the node's budget for replies, and disconnects a stalled client if that runs short.
+    private func countQueued() {
+        guard let budget = shared.settings.replies else { return }
+        let bytes = stream.queuedBytes
+        _ = budget.unread.add(bytes - exchange(&session.backlog.queuedBytes, with: bytes))
+        guard bytes > 0 else { return session.isWaiting ? session.markDirty() : () }
+        stalls.watch(on: stream.eventLoop) { [stream] in
+            stream.queuedBytes > 0 ? stream.deliveredBytes : nil
+        } onStall: { [self] in
+            // The session may have been paused while memory was short, with its client still sending a pipeline.
+            guard budget.needsRoom else { return session.markDirty() }
+            shared.timeouts["slow_reader"]?.add()
+            close()
+        }
     }
 
     func countUnread(_ bytes: Int) {
@@ -131,7 +109,7 @@ final class RESPConnection: ChannelDuplexHandler, SessionTransport {
     }
 
     func recountUnread() {
-        if let waiting = bufferedBytes, waiting < session.backlog.unreadBytes { lowerUnread(to: waiting) }
+        if stream.queuedBytes < session.backlog.unreadBytes { lowerUnread(to: stream.queuedBytes) }
     }
 
     private func forgetUnread() {
@@ -151,41 +129,35 @@ final class RESPConnection: ChannelDuplexHandler, SessionTransport {
 
     /// The metric label of the timeout that the client has exceeded, or nil.
     func exceededTimeout(_ timeouts: ClientTimeouts, now: UInt64) -> String? {
-        guard let channel = context?.channel, channel.isActive else { return nil }
-        guard channel.isWritable, phase != .flushing else {
-            return timeouts.exceeded(stalledFor: progress.noteStall(waitingBytes: bufferedBytes ?? .max, now: now))
+        guard phase != .closed else { return nil }
+        guard stream.isWritable, phase != .flushing else {
+            return timeouts.exceeded(stalledFor: progress.noteStall(waitingBytes: stream.queuedBytes, now: now))
         }
         progress.noteWritable()
         return timeouts.exceeded(by: session.activity, lastStallAt: progress.lastStallAt, now: now)
     }
 
-    func close() { context?.close(promise: nil) }
+    func close() { stream.close() }
 
     func finish(lingering: Bool) {
-        guard let context else { return }
-        if lingering, phase == .open { linger(context) } else { closeWhenWritten(context) }
-    }
-
-    /// Closes once the socket has taken all replies; closing immediately would drop those that the channel has queued.
-    private func closeWhenWritten(_ context: ChannelHandlerContext) {
-        guard bufferedBytes ?? 0 > 0 else { return close() }
+        guard phase == .open else { return }
+        if lingering { return linger() }
+        // With nothing queued, do not wait for a TLS handshake that may never end.
+        guard stream.queuedBytes > 0 else { return close() }
         phase = .flushing
         session.stopOutput()
-        context.writeAndFlush(Self.wrapOutboundOut(ByteBuffer())).assumeIsolated().whenComplete { _ in self.close() }
+        stream.closeWhenSent()
     }
 
     /// Shuts down the output, and drops input until the client closes, takes too long or sends too much.
     ///
     /// Closing with unread input would reset the connection, and the client might never see the error.
-    private func linger(_ context: ChannelHandlerContext) {
+    private func linger() {
         phase = .lingering
-        let promise = context.eventLoop.makePromise(of: Void.self)
-        promise.futureResult.assumeIsolated().whenFailure { [self] _ in close() }
-        context.close(mode: .output, promise: promise)
-        guard context.channel.isActive else { return }
-        let timeout = TimeAmount.nanoseconds(Int64(shared.settings.lingerTimeout / .nanoseconds(1)))
-        ConnectionTimer(on: context.eventLoop, in: timeout) { [weak session] in session?.closeNow() }
-        isReadHeld = false
-        context.read()
+        ConnectionTimer(on: stream.eventLoop, in: TimeAmount(shared.settings.lingerTimeout)) { [weak self] in
+            self?.close()
+        }
+        stream.setReading(true)
+        stream.closeOutput()
     }
 }

@@ -3,18 +3,18 @@ import KVListening
 package import KVRedisCommands
 package import KVRequests
 package import KVService
+package import KVSockets
 package import KVTelemetry
 package import Logging
 package import NIOCore
-import NIOPosix
 import Synchronization
 
 /// Accepts Redis connections, and gives each one a `RedisSession`.
 ///
-/// A connection stays on the event loop that accepted it. The limits are in `RESPSettings`. Thread-safe.
+/// A connection stays on one event loop. The limits are in `RESPSettings`. Thread-safe.
 package final class RESPServer: Sendable {
     /// Adds TLS to a new connection.
-    package typealias Securing = @Sendable (any Channel) throws -> Void
+    package typealias Securing = SecuredStream.Securing
 
     private static let cutOffPatience = TimeAmount.milliseconds(100)
 
@@ -22,7 +22,7 @@ package final class RESPServer: Sendable {
     private let unexpectedTLS: UnexpectedTLS.Notice
     /// Nil if clients connect without TLS.
     private let secure: Securing?
-    private let listeners = Mutex<[any Channel]>([])
+    private let listeners = Mutex<[SocketListener]>([])
     private let timeoutTask = Mutex<RepeatedTask?>(nil)
 
     /// Creates a server that is not listening yet.
@@ -59,24 +59,18 @@ package final class RESPServer: Sendable {
     /// - Throws: the system's error if the address cannot be bound.
     @discardableResult
     package func start(on group: any EventLoopGroup, host: String, port: Int) async throws -> SocketAddress {
-        let bootstrap = ServerBootstrap(group: group)
-            .serverChannelOption(.backlog, value: 1_024)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer { [shared] in AcceptPause.add(to: $0, shared.logger, shared.acceptFailures) }
-            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .childChannelOption(.allowRemoteHalfClosure, value: true)
-            .childChannelOption(
-                .writeBufferWaterMark,
-                value: ChannelOptions.Types.WriteBufferWaterMark(low: 256 << 10, high: 1 << 20)
-            )
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try self.adopt(channel) }
-            }
-        let channel = try await bootstrap.bind(host: host, port: port).get()
-        listeners.withLock { $0.append(channel) }
+        let listener = try await SocketListener(
+            host: host,
+            port: port,
+            on: group,
+            keepAliveDelay: shared.settings.keepAliveDelay,
+            policy: AcceptPolicy(shared.logger, shared.acceptFailures),
+            handler: adopt
+        )
+        listeners.withLock { $0.append(listener) }
         enforceTimeouts()
-        if shared.settings.isRedirecting { followStatus(on: channel.eventLoop) }
-        guard let address = channel.localAddress else { throw ChannelError.unknownLocalAddress }
+        if shared.settings.isRedirecting { followStatus(on: listener.eventLoop) }
+        let address = listener.address
         shared.logger.info(
             shared.settings.sentinel == nil ? "serving the Redis protocol" : "serving as a Redis sentinel",
             metadata: .keys([.address: "\(address)"])
@@ -118,10 +112,7 @@ package final class RESPServer: Sendable {
     ///
     /// Connections that are still open after `stopDeadline` are closed by force.
     package func stop() async {
-        for listener in listeners.withLock({ exchange(&$0, with: []) }) {
-            // An error is harmless here, because the listener may already be closed.
-            try? await listener.close()
-        }
+        for listener in listeners.withLock({ exchange(&$0, with: []) }) { await listener.stop() }
         await shared.stopScripts()
         let deadline = shared.settings.stopDeadline
         let amount = TimeAmount.nanoseconds(Int64(deadline / .nanoseconds(1)))
@@ -154,41 +145,19 @@ package final class RESPServer: Sendable {
         }
     }
 
-    /// Serves the Redis protocol on a channel; call it on the channel's event loop.
-    package func adopt(_ channel: any Channel) throws {
-        try KeepAlive.start(on: channel, after: shared.settings.keepAliveDelay)
-        if let secure {
-            try secure(channel)
-        } else {
-            try channel.pipeline.syncOperations.addHandler(UnexpectedTLS(unexpectedTLS))
+    /// Serves the Redis protocol on a stream that is not open yet; call it on the stream's event loop.
+    package func adopt(_ accepted: any ByteStream) {
+        let stream: any ByteStream = secure.map { SecuredStream(accepted, secure: $0) } ?? accepted
+        let remote = stream.remoteAddress.map(Self.text) ?? "?"
+        let local = stream.localAddress.map(Self.text) ?? "?"
+        guard let session = shared.admit(on: stream.eventLoop, remoteAddress: remote, localAddress: local) else {
+            stream.open(for: nil)
+            stream.send(ByteBuffer(string: "-ERR max number of clients reached\r\n"))
+            return stream.closeWhenSent()
         }
-        let remote = channel.remoteAddress.map(Self.text) ?? "?"
-        let local = channel.localAddress.map(Self.text) ?? "?"
-        guard let session = shared.admit(on: channel.eventLoop, remoteAddress: remote, localAddress: local) else {
-            let line = ByteBuffer(string: "-ERR max number of clients reached\r\n")
-            channel.writeAndFlush(line).assumeIsolated().whenComplete { _ in channel.close(promise: nil) }
-            return
-        }
-        let writer = secure == nil ? SocketWriter(channel) : nil
-        let connection = RESPConnection(session, writer)
-        if let budget = shared.settings.replies {
-            let output = QueuedOutput(countsAll: writer != nil) { [weak connection] in
-                _ = budget.unread.add($0)
-                connection?.noteQueued(bytes: $0)
-            } evicts: { [shared, weak connection] in
-                guard budget.needsRoom else {
-                    // Wake the session: it may have been paused while memory was short, with its client still sending a
-                    // pipeline.
-                    connection?.session.markDirty()
-                    return false
-                }
-                shared.timeouts["slow_reader"]?.add()
-                return true
-            }
-            try channel.pipeline.syncOperations.addHandler(output, position: .first)
-        }
-        try channel.pipeline.syncOperations.addHandler(connection)
+        let connection = RESPConnection(session, stream, secure == nil ? unexpectedTLS : nil)
         session.open(on: connection)
+        stream.open(for: connection)
         session.startLoginTimeout()
     }
 

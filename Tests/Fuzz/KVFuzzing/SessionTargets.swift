@@ -1,6 +1,7 @@
 import KVBase
 import KVConfiguration
 import KVFakeService
+import KVFakeStream
 import KVTelemetry
 import Logging
 import NIOCore
@@ -20,24 +21,23 @@ enum SessionTargets {
     static func converse(_ bytes: UnsafeRawBufferPointer) {
         let service = FakeService()
         service.startChanges()
-        let channel = EmbeddedChannel()
+        let loop = EmbeddedEventLoop()
+        let stream = FakeStream(on: loop)
         let server = RESPServer(
             service: service,
             settings: RESPSettings(node: NodeID(1), softwareVersion: "0") { service.now },
             metrics: MetricRegistry(),
             logger: Logger(label: "fuzz") { _ in SwiftLogNoOpLogHandler() }
         )
-        do {
-            try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
-            try server.adopt(channel)
-            try channel.writeInbound(ByteBuffer(bytes: bytes))
-            channel.embeddedEventLoop.run()
-            while let part = try channel.readOutbound(as: ByteBuffer.self) { consume(part) }
-        } catch {
-            // The server closed the channel, as it does to refuse a client.
+        server.adopt(stream)
+        // Two reads, so that a command can start in the borrowed bytes and continue in the session's buffer.
+        for part in [bytes[..<(bytes.count / 2)], bytes[(bytes.count / 2)...]] {
+            stream.receive(ByteBuffer(bytes: part))
+            loop.run()
         }
         // Clean up as if the client had disconnected.
-        _ = try? channel.finish(acceptAlreadyClosed: true)
+        stream.close()
+        try? loop.syncShutdownGracefully()
     }
 
     @Sendable static func sessions() -> [[UInt8]] {

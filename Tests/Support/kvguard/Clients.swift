@@ -18,26 +18,25 @@ final class Clients: @unchecked Sendable {
     var plantsAllocations = false
 
     private let home: VirtualThread
-    private let channels: [CheckingChannel]
+    private let clients: [CheckingClient]
     private let pipeline: Int
     private var bursts: [Burst] = []
     private var waitingCount = 0
     private var planted: Planted?
 
-    init(of host: GuardedCluster.Host, connections: Int, pipeline: Int) throws {
+    init(of host: GuardedCluster.Host, connections: Int, pipeline: Int) {
         self.pipeline = pipeline
         home = host.home
-        channels = (0..<connections).map { _ in CheckingChannel(on: host.loop) }
-        for channel in channels {
-            channel.onAnswered = { [self] in waitingCount -= 1 }
-            try host.server.adopt(channel)
-            channel.pipeline.syncOperations.fireChannelActive()
+        clients = (0..<connections).map { _ in CheckingClient(on: host.loop) }
+        for client in clients {
+            client.onAnswered = { [self] in waitingCount -= 1 }
+            host.server.adopt(client.stream)
         }
     }
 
     /// Encodes the requests that `finish` will send, and their expected replies.
     func prepare(_ exchanges: [Exchange]) {
-        precondition(exchanges.count.isMultiple(of: channels.count * pipeline), "the last round would be incomplete")
+        precondition(exchanges.count.isMultiple(of: clients.count * pipeline), "the last round would be incomplete")
         bursts = stride(from: 0, to: exchanges.count, by: pipeline).map { start in
             var burst = Burst()
             for exchange in exchanges[start..<start + pipeline] {
@@ -51,20 +50,20 @@ final class Clients: @unchecked Sendable {
     /// Runs all prepared rounds.
     /// - Throws: `GuardError` if a reply is wrong or missing.
     func finish() throws {
-        for first in stride(from: 0, to: bursts.count, by: channels.count) {
-            waitingCount = channels.count
+        for first in stride(from: 0, to: bursts.count, by: clients.count) {
+            waitingCount = clients.count
             home.execute { [self] in send(from: first) }
             let isAnswered = home.time.run { waitingCount == 0 }
-            for channel in channels {
-                if let problem = channel.problem { throw GuardError(problem) }
+            for client in clients {
+                if let problem = client.problem { throw GuardError(problem) }
             }
             guard isAnswered else { throw GuardError("\(waitingCount) connections got no complete reply") }
         }
     }
 
     private func send(from first: Int) {
-        for (index, channel) in zip(first..., channels) {
-            channel.send(bursts[index].requests, expecting: bursts[index].replies)
+        for (index, client) in zip(first..., clients) {
+            client.send(bursts[index].requests, expecting: bursts[index].replies)
             if plantsAllocations { for _ in 0..<pipeline { plantAllocation() } }
         }
     }

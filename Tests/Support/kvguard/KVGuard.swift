@@ -39,12 +39,12 @@ enum KVGuard {
         let (leader, follower) = try cluster.roles()
         let keys = Scenario.keyCount
 
-        let filler = try Clients(of: leader, connections: 1, pipeline: 64)
+        let filler = Clients(of: leader, connections: 1, pipeline: 64)
         filler.prepare((0..<keys).compactMap(scenario.workload.creating))
         try filler.finish()
         if scenario.missesCache { try cluster.compact(leader) }
 
-        let clients = try Clients(
+        let clients = Clients(
             of: scenario.isAtFollower ? follower : leader,
             connections: scenario.connections,
             pipeline: scenario.pipeline

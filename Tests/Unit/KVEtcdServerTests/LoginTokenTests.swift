@@ -40,7 +40,9 @@ private final class Records: ClusterService {
         completion(nil)
     }
 
-    func checkSupport(of level: UInt8, completion: @escaping @Sendable (Bool) -> Void) { completion(!hasOlderNode.withLock { $0 }) }
+    func checkSupport(of level: UInt8, completion: @escaping @Sendable (Bool) -> Void) {
+        completion(!hasOlderNode.withLock { $0 })
+    }
 
     func serve(_ service: String, with handler: @escaping Handler) {}
     func call(_ service: String, on node: NodeID, _ question: [UInt8], completion: @escaping Completion) {}

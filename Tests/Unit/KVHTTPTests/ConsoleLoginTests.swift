@@ -30,7 +30,7 @@ private final class Network: Sendable {
 
         func checkSupport(of level: UInt8, completion: @escaping @Sendable (Bool) -> Void) { completion(true) }
 
-    func serve(_ service: String, with handler: @escaping Handler) {
+        func serve(_ service: String, with handler: @escaping Handler) {
             network.handlers.withLock { $0[node] = handler }
         }
 

@@ -49,7 +49,7 @@ import Testing
     @Test func `a change at another node is seen by the next call`() throws {
         let (harness, other) = (try loaded(), try RESPHarness())
         _ = try other.call("FUNCTION", "LOAD", Self.library("elsewhere", "calls", returning: 9))
-        let connection = try other.channel.pipeline.syncOperations.handler(type: RESPConnection.self)
+        let connection = try other.channel.connection()
         store(try connection.session.shared.functions.withLock { $0.catalog }.encoded(), in: harness)
         #expect(try harness.call("FCALL", "calls", "0") == ":9\r\n")
         #expect(try harness.call("FCALL", "add", "0") == "-ERR Function not found\r\n")

@@ -17,7 +17,7 @@ import Testing
     private func later(_ seconds: UInt64) -> UInt64 { NIODeadline.now().uptimeNanoseconds + seconds * 1_000_000_000 }
 
     private func connection(of harness: RESPHarness) throws -> RESPConnection {
-        try harness.channel.pipeline.syncOperations.handler(type: RESPConnection.self)
+        try harness.channel.connection()
     }
 
     @Test func `an idle client is disconnected at its timeout, and not before`() throws {

@@ -113,7 +113,7 @@ import Testing
     }
 
     @Test func `a monitor that falls behind is disconnected`() throws {
-        let connection = try harness.channel.pipeline.syncOperations.handler(type: RESPConnection.self)
+        let connection = try harness.channel.connection()
         let line = [UInt8](repeating: 0x2b, count: 1 << 20)
         for _ in 0..<(Monitors.backlogBytesMax / line.count + 2) {
             connection.session.shared.oversight.monitors.send(line)

@@ -51,7 +51,7 @@ import Testing
 
     @Test func `MSET is one joined run of requests`() throws {
         let harness = try RESPHarness()
-        let connection = try harness.channel.pipeline.syncOperations.handler(type: RESPConnection.self)
+        let connection = try harness.channel.connection()
         let ranges = [(0, 4), (4, 1), (5, 1), (6, 1), (7, 1)].map { ArgumentRange(offset: $0.0, count: $0.1) }
         try Array("mseta1b2".utf8).withUnsafeBytes { bytes in
             try ranges.withUnsafeBufferPointer { ranges in

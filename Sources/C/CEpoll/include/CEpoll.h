@@ -21,4 +21,34 @@ int kv_epoll_watch(int set, int descriptor, uint64_t tag, int is_new, int writin
 /// Waits at most so many nanoseconds, without end where negative; how many of `ready` were filled, or -1.
 int kv_epoll_wait(int set, struct kv_ready *ready, int count, int64_t nanoseconds);
 
+/// The conditions of a descriptor. `KV_BROKEN` is always reported.
+#define KV_READABLE 0x001u
+#define KV_WRITABLE 0x004u
+#define KV_BROKEN 0x018u
+#define KV_INPUT_ENDED 0x2000u
+
+#define KV_EVENTS_MAX 1024
+
+struct kv_event {
+    int descriptor;
+    uint32_t conditions;
+};
+
+/// Watches a descriptor for exactly these conditions; 0 or -1.
+int kv_epoll_set(int set, int descriptor, uint32_t conditions, int is_new);
+
+void kv_epoll_remove(int set, int descriptor);
+
+/// Fills up to `KV_EVENTS_MAX` events of `kv_epoll_set` without waiting, and returns their number.
+int kv_epoll_poll(int set, struct kv_event *events);
+
+/// A new descriptor from which every read gets eight bytes, or -1.
+int kv_endless_input(void);
+
+/// Makes `descriptor` refer to the open file of `source`; `descriptor` or -1.
+int kv_redirect(int descriptor, int source);
+
+/// Accepts a non-blocking connection, and stores its peer in a `sockaddr_storage`; the descriptor or -1.
+int kv_accept(int listener, void *peer);
+
 #endif

@@ -31,7 +31,7 @@ struct WordClient {
     func heard() throws -> String { Self.words(try harness.received(on: channel)) }
 
     var connection: RESPConnection {
-        get throws { try channel.pipeline.syncOperations.handler(type: RESPConnection.self) }
+        get throws { try channel.connection() }
     }
 
     private static func words(_ text: String) -> String {

@@ -1,0 +1,50 @@
+package import NIOCore
+
+/// A connection as two streams of bytes, with or without TLS.
+///
+/// Use it only on its event loop. Any method may call the owner before it returns, and does nothing after a close.
+package protocol ByteStream: AnyObject {
+    var eventLoop: any EventLoop { get }
+    var localAddress: SocketAddress? { get }
+    var remoteAddress: SocketAddress? { get }
+
+    /// The number of bytes that the socket has not accepted yet.
+    var queuedBytes: Int { get }
+    /// False while so much is queued that the owner should stop producing output.
+    var isWritable: Bool { get }
+    /// A count that grows whenever the other side reads; it costs a system call.
+    var deliveredBytes: Int { get }
+
+    /// Starts reading, and keeps the owner alive until the close; without an owner, input is dropped.
+    func open(for owner: (any ByteStreamOwner)?)
+
+    /// Writes what the socket accepts, and queues the rest.
+    func send(_ bytes: ByteBuffer)
+
+    /// Pauses or resumes reading.
+    ///
+    /// Once the other side has finished sending, the rest of its input arrives even during a pause.
+    func setReading(_ isReading: Bool)
+
+    /// Ends the output after the queued bytes, and keeps reading.
+    func closeOutput()
+
+    /// Closes once the socket has accepted the queued bytes.
+    func closeWhenSent()
+
+    /// Closes now, and drops the queued bytes.
+    func close()
+}
+
+package protocol ByteStreamOwner: AnyObject {
+    /// Copy the bytes that you keep, because all streams of a loop read into one large buffer.
+    func streamReceived(_ bytes: ByteBuffer)
+
+    func streamInputEnded()
+
+    /// `queuedBytes` has changed, and perhaps `isWritable`.
+    func streamQueueChanged()
+
+    /// The last call, whichever side has closed the stream.
+    func streamClosed()
+}

@@ -1,0 +1,105 @@
+import CEpoll
+import Glibc
+package import KVListening
+package import NIOCore
+
+/// Accepts TCP connections, and gives them to the event loops in turn.
+///
+/// SENDABLE: its variables are used only on the first loop.
+package final class SocketListener: WatchedSocket, @unchecked Sendable {
+    /// Called on the stream's event loop; it must open or close the stream.
+    package typealias Handler = @Sendable (any ByteStream) -> Void
+
+    /// How many connections are accepted in one turn.
+    private static let acceptsMax = 16
+
+    package let address: SocketAddress
+    private let descriptor: CInt
+    private let sets: [SocketSet]
+    private let handler: Handler
+    private var policy: AcceptPolicy
+    private var nextSet = 0
+    private var isClosed = false
+
+    package var eventLoop: any EventLoop { sets[0].eventLoop }
+
+    /// Starts listening; if `port` is 0, the system chooses one.
+    ///
+    /// - Throws: the system's error if the address cannot be bound.
+    package init(
+        host: String,
+        port: Int,
+        on group: any EventLoopGroup,
+        keepAliveDelay: Duration,
+        policy: AcceptPolicy,
+        handler: @escaping Handler
+    ) async throws {
+        sets = try await EventLoopFuture.whenAllSucceed(group.makeIterator().map(SocketSet.of), on: group.any()).get()
+        let socket = try await SharedSocket(listeningOn: host, port, for: 1, by: sets[0].eventLoop)
+        (address, descriptor, self.policy, self.handler) = (socket.address, socket.descriptors[0], policy, handler)
+        do {
+            // Connections inherit these options.
+            try setOption(of: descriptor, CInt(IPPROTO_TCP), TCP_NODELAY, to: 1)
+            try KeepAlive.start(on: descriptor, after: keepAliveDelay)
+            try await eventLoop.submit { [self] in try sets[0].add(self, as: descriptor, for: .readable) }.get()
+        } catch {
+            socket.close()
+            throw error
+        }
+    }
+
+    /// Stops listening; accepted connections stay open.
+    package func stop() async {
+        // If the loop has shut down, it has already closed the socket.
+        try? await eventLoop.submit { self.close() }.get()
+    }
+
+    func close() { if !exchange(&isClosed, with: true) { sets[0].close(descriptor) } }
+
+    func handle(_ conditions: SocketConditions, readingInto buffer: inout ByteBuffer) {
+        for _ in 0..<Self.acceptsMax {
+            guard policy.mayAccept(at: address) else { return pause() }
+            var peer = sockaddr_storage()
+            let accepted = kv_accept(descriptor, &peer)
+            guard accepted >= 0 else {
+                let error = IOError(errnoCode: errno, reason: "accept")
+                if error.errnoCode != EAGAIN, policy.pauses(after: error, at: address) { pause() }
+                return
+            }
+            handOver(accepted, from: SocketAddress(stored: peer))
+        }
+    }
+
+    private func handOver(_ socket: CInt, from peer: SocketAddress?) {
+        let set = sets[nextSet]
+        nextSet = (nextSet + 1) % sets.count
+        set.eventLoop.execute { [handler] in
+            handler(SocketStream(socket, in: set, local: SocketAddress(localEndOf: socket), remote: peer))
+        }
+    }
+
+    private func pause() {
+        sets[0].watch(descriptor, for: [])
+        eventLoop.scheduleTask(in: AcceptPolicy.pause) { [self] in
+            if !isClosed { sets[0].watch(descriptor, for: .readable) }
+        }
+    }
+}
+
+extension SocketAddress {
+    fileprivate init?(stored: sockaddr_storage) {
+        switch CInt(stored.ss_family) {
+        case AF_INET: self.init(withUnsafeBytes(of: stored) { $0.load(as: sockaddr_in.self) })
+        case AF_INET6: self.init(withUnsafeBytes(of: stored) { $0.load(as: sockaddr_in6.self) })
+        default: return nil
+        }
+    }
+
+    fileprivate init?(localEndOf socket: CInt) {
+        var (stored, size) = (sockaddr_storage(), socklen_t(MemoryLayout<sockaddr_storage>.size))
+        _ = withUnsafeMutablePointer(to: &stored) {
+            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { getsockname(socket, $0, &size) }
+        }
+        self.init(stored: stored)
+    }
+}

@@ -1,0 +1,36 @@
+package import KVSockets
+package import NIOCore
+
+/// A `ByteStream` without a socket, whose other end is the test; it never queues output or holds back input.
+package final class FakeStream: ByteStream {
+    package let eventLoop: any EventLoop
+    package var localAddress: SocketAddress?
+    package var remoteAddress: SocketAddress?
+    package var onSend: (ByteBuffer) -> Void = { _ in }
+    package var onClose: () -> Void = {}
+    package var isWritable = true { didSet { owner?.streamQueueChanged() } }
+    package private(set) var owner: (any ByteStreamOwner)?
+
+    package init(on eventLoop: any EventLoop) { self.eventLoop = eventLoop }
+
+    /// Hands bytes to the owner as one read.
+    package func receive(_ bytes: ByteBuffer) { owner?.streamReceived(bytes) }
+
+    package func endInput() { owner?.streamInputEnded() }
+
+    package var queuedBytes: Int { 0 }
+    package var deliveredBytes: Int { 0 }
+
+    package func open(for owner: (any ByteStreamOwner)?) { self.owner = owner }
+    package func send(_ bytes: ByteBuffer) { onSend(bytes) }
+    package func setReading(_ isReading: Bool) {}
+    package func closeOutput() { close() }
+    package func closeWhenSent() { close() }
+
+    package func close() {
+        let (last, notify) = (owner, onClose)
+        (owner, onSend, onClose) = (nil, { _ in }, {})
+        last?.streamClosed()
+        notify()
+    }
+}
