@@ -66,6 +66,12 @@ import Testing
         #expect(try node.received() == "+OK\r\n")
     }
 
+    @Test func `with full disks, a node keeps a new one for itself`() throws {
+        one.service.fail(with: ServiceError(.diskFull, "the disk of the leader is full"))
+        #expect(try one.call("SCRIPT", "LOAD", "return 2").hasPrefix("$40"))
+        #expect(try one.call("EVALSHA", ScriptCache.digest(Array("return 2".utf8)), "0") == ":2\r\n")
+    }
+
     @Test func `without their group, a known one runs and an unknown one is not called missing`() throws {
         one.service.fail(with: ServiceError(.noLeader, "nobody leads"))
         #expect(try one.call("EVALSHA", digest, "0") == ":1\r\n")

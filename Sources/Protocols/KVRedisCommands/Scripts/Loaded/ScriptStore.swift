@@ -91,9 +91,13 @@ struct ScriptStore: Sendable {
 
     /// Stores a script in the cluster.
     ///
-    /// If the cluster is not fully upgraded, only this listener keeps the script.
+    /// If the cluster is not fully upgraded or its disks are full, only this listener keeps the script. Workers may need
+    /// it to drain their queues.
     func load(_ script: CachedScript, _ done: @escaping Completion) {
-        let end: Completion = { error in done(error == nil || isUpgraded ? error : keepUnstored(script)) }
+        let end: Completion = { error in
+            guard let error else { return done(nil) }
+            done(!isUpgraded || error.text.hasPrefix("DISKFULL ") ? keepUnstored(script) : error)
+        }
         // Most scripts are already stored, so check that before queueing behind other changes.
         read(bucket: ScriptBucket.number(of: script.digest), end) { reading in
             guard reading.bucket.sources[script.digest] != nil else { return loadInTurn(script, end) }
