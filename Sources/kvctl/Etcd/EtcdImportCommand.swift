@@ -30,6 +30,18 @@ struct EtcdImportCommand: AsyncParsableCommand {
     @Option(help: "Give up if a request to the source or the cluster keeps failing for this long.")
     var giveUpAfter = TimeSpan(.seconds(30))
 
+    /// The meanings of the password file, starting with its whole line as the password.
+    func sourceLogins() throws -> [EtcdSource.Login] {
+        guard let file = fromPasswordFile else { return [] }
+        let logins: [EtcdSource.Login] = try PasswordFile(at: file).logins(as: fromUser).compactMap { login in
+            login.user.map { (name: $0, password: login.secret) }
+        }
+        guard !logins.isEmpty else {
+            throw CtlFailure(.usage, "bad_request", "\(file) names no user; pass --from-user, or write name:password")
+        }
+        return logins.reversed()
+    }
+
     func validate() throws {
         guard cancel == (from == nil) else { throw ValidationError("pass either --from URL or --cancel") }
         guard fromUser == nil || fromPasswordFile != nil else {
@@ -98,18 +110,7 @@ struct EtcdImportCommand: AsyncParsableCommand {
             tls: usesTLS ? try SourceTLS(authorityFile: fromCa, certificateFile: fromCert, keyFile: fromKey) : nil,
             timeout: max(global.timeout.duration, giveUpAfter.duration / 3)
         )
-        let login = try fromPasswordFile.map { file in
-            let login = try PasswordFile(at: file).login(as: fromUser)
-            guard let name = login.user else {
-                throw CtlFailure(
-                    .usage,
-                    "bad_request",
-                    "\(file) names no user; pass --from-user, or write name:password"
-                )
-            }
-            return (name: name, password: login.secret)
-        }
-        let source = EtcdSource(login: login, patience: giveUpAfter.duration, gateway.post)
+        let source = EtcdSource(logins: try sourceLogins(), patience: giveUpAfter.duration, gateway.post)
         let (job, signals) = (EtcdImport(source, acceptsChanges: force, target), StopSignals())
         var failure = CtlFailure(.error, "interrupted", "the import was interrupted")
         do { try await signals.run(cancellingIf: { signals.count > 0 }, job.run) } catch { failure = CtlFailure(error) }

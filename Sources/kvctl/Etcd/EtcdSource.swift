@@ -4,6 +4,7 @@ import KVEtcd
 /// Reads the keys and leases of an etcd through its JSON gateway, with logins and retries.
 actor EtcdSource {
     typealias Answer = (status: Int, body: [UInt8])
+    typealias Login = (name: String, password: String)
     typealias Transport = @Sendable (_ path: String, _ body: [UInt8], _ token: String?) async throws -> Answer
 
     struct AnswerTooLarge: Error, CustomStringConvertible {
@@ -22,7 +23,8 @@ actor EtcdSource {
     private static let pageKeysMax = 1_000
     private static let pageBytes = 8 << 20
 
-    private let login: (name: String, password: String)?
+    /// The login in use, followed by those to try if the source rejects it.
+    private var logins: [Login]
     private let patience: Duration
     private let transport: Transport
     private var token: String?
@@ -30,8 +32,8 @@ actor EtcdSource {
     /// Until the source has answered once, a failure to connect means a wrong option, and is not retried.
     private var hasAnswered = false
 
-    init(login: (name: String, password: String)?, patience: Duration, _ transport: @escaping Transport) {
-        (self.login, self.patience, self.transport) = (login, patience, transport)
+    init(logins: [Login], patience: Duration, _ transport: @escaping Transport) {
+        (self.logins, self.patience, self.transport) = (logins, patience, transport)
     }
 
     /// The present revision, and the number of keys at that revision.
@@ -73,13 +75,16 @@ actor EtcdSource {
         var pause = Duration.milliseconds(20)
         while true {
             do {
-                if let login, token == nil {
+                if let login = logins.first, token == nil {
                     let credentials = ["name": login.name, "password": login.password]
                     token = (try await send("/v3/auth/authenticate", credentials) as LoginResponse).token
+                    logins = [login]
                 }
                 return try await send(path, request)
+            } catch let refusal as Refusal where refusal.isAboutPassword && logins.count > 1 {
+                logins.removeFirst()
             } catch let refusal as Refusal {
-                guard refusal.mayPass || (refusal.isAboutToken && login != nil), ContinuousClock.now < deadline
+                guard refusal.mayPass || (refusal.isAboutToken && !logins.isEmpty), ContinuousClock.now < deadline
                 else { throw refusal.failure }
                 if refusal.isAboutToken { token = nil }
             } catch let failure as CtlFailure where failure.exit == .cannotConnect {
@@ -116,6 +121,8 @@ private struct Refusal: Error {
 
     /// Whether the token has expired, or the member that issued it has restarted.
     var isAboutToken: Bool { mentions("invalid auth token", "revision of auth store is old") }
+
+    var isAboutPassword: Bool { mentions("authentication failed") }
 
     var failure: CtlFailure {
         let (exit, remedy): (CtlExit, String) =

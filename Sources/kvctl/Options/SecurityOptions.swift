@@ -98,12 +98,15 @@ func secretLine(_ text: String, source: String) -> String {
 }
 
 /// Reads a non-empty password from a file, a hidden prompt, or the first line of a pipe.
+///
+/// The whole line counts, even if it looks like `name:password`: applications may send the same file as their password.
 func newPassword(_ file: String?, for user: String) throws -> String {
     let saved = try file.map { try PasswordFile(at: $0) }
-    let password = try saved?.login(as: user).secret ?? enteredPassword()
-    if let saved, saved.line != password {
+    let password = try saved?.line ?? enteredPassword()
+    if let saved, saved.login(as: user).secret != password {
         write(
-            "kvctl: warning: the file starts with '\(user):', so only the rest is the new password\n",
+            "kvctl: warning: the file starts with '\(user):', which counts as part of the new password;"
+                + " if that is wrong, run 'kvctl user passwd' with the password alone\n",
             to: .standardError
         )
     }

@@ -17,8 +17,9 @@ private actor Stage {
         (self.faults, self.laterRevision) = (faults, laterRevision)
     }
 
-    func run(force: Bool = false) async throws -> EtcdImport.Summary? {
-        let source = EtcdSource(login: ("root", "secret"), patience: .seconds(3_600)) { path, body, token in
+    func run(force: Bool = false, passwords: [String] = ["secret"]) async throws -> EtcdImport.Summary? {
+        let logins = passwords.map { (name: "root", password: $0) }
+        let source = EtcdSource(logins: logins, patience: .seconds(3_600)) { path, body, token in
             let (status, text) = await self.answer(path, String(decoding: body, as: UTF8.self), token)
             return (status, Array(text.utf8))
         }
@@ -38,6 +39,9 @@ private actor Stage {
         switch path {
         case "/v3/auth/authenticate":
             loginCount += 1
+            guard request.contains(#""password":"secret""#) else {
+                return (400, #"{"message":"etcdserver: authentication failed, invalid user ID or password"}"#)
+            }
             return (200, #"{"token":"t\#(loginCount)"}"#)
         case _ where token != "t\(loginCount)": return (403, "{}")
         case "/v3/lease/leases": return (200, #"{"leases":[{"ID":"7"},{"ID":"8"}]}"#)
@@ -78,6 +82,14 @@ struct EtcdImportTests {
         let stage = Stage(faults: [(503, "no leader"), (401, "invalid auth token"), (429, "message larger than max")])
         _ = try await stage.run()
         #expect(await stage.steps == Self.steps)
+        #expect(await stage.loginCount == 2)
+    }
+
+    @Test func `each meaning of a password file is tried once`() async throws {
+        #expect(try await Stage().run(passwords: ["root:secret", "secret"])?.keys == 2)
+        let stage = Stage()
+        let failure = await #expect(throws: CtlFailure.self) { try await stage.run(passwords: ["root:bad", "bad"]) }
+        #expect(failure?.code == "not_authorised")
         #expect(await stage.loginCount == 2)
     }
 

@@ -58,7 +58,7 @@ import Testing
         #expect(credentials == [.token("kv1.abc")])
     }
 
-    @Test func `every option accepts the bootstrap file, with or without a user`() throws {
+    @Test func `every login accepts the bootstrap file, with or without a user`() throws {
         try withFile(Array("ops:se:cret\n".utf8)) { path throws in
             #expect(chmod(path, 0o600) == 0)
             let expected = Credentials.password(user: "ops", password: "se:cret")
@@ -73,7 +73,15 @@ import Testing
                 let settings = try RedisSourceOptions.parse([]).settings(from: "redis://a:1", source, timeout: .zero)
                 #expect(settings.address.login.alternatives == [forRedis])
             }
-            #expect(try newPassword(path, for: "ops") == "se:cret")
+        }
+    }
+
+    @Test func `a password may start with the name of its user`() throws {
+        try withFile(Array("ops:secret\n".utf8)) { path throws in
+            #expect(try newPassword(path, for: "ops") == "ops:secret")
+            let arguments = ["--from", "http://127.0.0.1:2379", "--from-user", "ops", "--from-password-file", path]
+            let passwords = try EtcdImportCommand.parse(arguments).sourceLogins().map(\.password)
+            #expect(passwords == ["ops:secret", "secret"])
         }
     }
 
