@@ -35,7 +35,7 @@ extension UserDescription {
     fileprivate var remarks: [String] {
         let keyspaces = (etcdKeyspaces ?? []).map { "reaches etcd keyspace \($0)" }
         let unknown = unknownRules.map { shownText(Array($0.joined(separator: " ").utf8)) }
-        return keyspaces + (unknown.map { ["unknown to kv, so without effect: \($0)"] } ?? [])
+        return keyspaces + (unknown.map { ["rules on commands that kv lacks: \($0)"] } ?? [])
     }
 }
 
