@@ -494,6 +494,11 @@ let tree: [[Module]] = [
                 "KVTabletHarness", "KVTestSupport",
             ]
         ),
+        Module(
+            "KVSocketsTests",
+            .test,
+            ["KVListening", "KVSockets", "KVTLS", "KVTestSupport", "Logging", "NIOCore", "NIOPosix", "NIOSSL"]
+        ),
         Module("KVTLSTests", .test, ["KVTLS", "KVTestSupport", "Logging", "NIOCore", "NIOPosix", "NIOSSL"]),
         Module("KVTelemetryTests", .test, ["KVBase", "KVTelemetry", "KVTestSupport", "Logging"]),
         Module("LayeringTests", .test, ["KVTestSupport"])

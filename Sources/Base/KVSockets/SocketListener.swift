@@ -49,8 +49,10 @@ package final class SocketListener: WatchedSocket, @unchecked Sendable {
     }
 
     /// Stops listening; accepted connections stay open.
+    ///
+    /// Call this before the event loop shuts down.
     package func stop() async {
-        // If the loop has shut down, it has already closed the socket.
+        // Closing cannot fail.
         try? await eventLoop.submit { self.close() }.get()
     }
 

@@ -40,6 +40,7 @@ final class SocketStream: ByteStream, WatchedSocket {
     var deliveredBytes: Int { writtenBytes - (stage == .closed ? 0 : StallWatch.bytesInKernel(of: descriptor)) }
 
     func open(for owner: (any ByteStreamOwner)?) {
+        precondition(stage != .closed, "a closed stream cannot be opened")
         self.owner = owner
         do { try set.add(self, as: descriptor, for: watched) } catch { close() }
     }
@@ -100,7 +101,7 @@ final class SocketStream: ByteStream, WatchedSocket {
 
     func send(_ bytes: ByteBuffer) {
         guard stage == .open, bytes.readableBytes > 0 else { return }
-        guard let sent = queue.byteCount == 0 ? write(bytes) : 0 else { return close() }
+        let sent = queue.byteCount == 0 ? write(bytes) : 0
         guard sent < bytes.readableBytes else { return }
         var rest = bytes
         rest.moveReaderIndex(forwardBy: sent)
@@ -109,11 +110,16 @@ final class SocketStream: ByteStream, WatchedSocket {
         owner?.streamQueueChanged()
     }
 
-    /// Returns how many bytes the socket has accepted, or nil if it has failed.
-    private func write(_ bytes: ByteBuffer) -> Int? {
+    /// Returns how many bytes the socket has accepted.
+    ///
+    /// After a failure, the next poll reports the socket as broken, and reads the remaining input before the close.
+    private func write(_ bytes: ByteBuffer) -> Int {
         bytes.withUnsafeReadableBytes { bytes in
             let count = Glibc.send(descriptor, bytes.baseAddress, bytes.count, CInt(MSG_NOSIGNAL))
-            guard count >= 0 else { return Self.isTransient(errno) ? 0 : nil }
+            guard count >= 0 else {
+                if !Self.isTransient(errno) { shutdown(descriptor, CInt(SHUT_RDWR)) }
+                return 0
+            }
             writtenBytes += count
             return count
         }
@@ -122,7 +128,7 @@ final class SocketStream: ByteStream, WatchedSocket {
     private func flush() {
         for _ in 0..<Self.callsMax.writes {
             guard let chunk = queue.first else { break }
-            guard let sent = write(chunk) else { return close() }
+            let sent = write(chunk)
             queue.removeFirst(sent)
             if sent < chunk.readableBytes { break }
         }

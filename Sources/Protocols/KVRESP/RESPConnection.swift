@@ -49,7 +49,7 @@ final class RESPConnection: ByteStreamOwner, SessionTransport {
         }
     }
 
-    func streamInputEnded() { if isLingering { close() } else { session.endInput() } }
+    func streamInputEnded() { if isLingering { stream.closeWhenSent() } else { session.endInput() } }
 
     func streamClosed() {
         phase = .closed

@@ -49,7 +49,8 @@ final class StreamChannel: Channel, ChannelCore, @unchecked Sendable {
     }
 
     func close0(error: any Error, mode: CloseMode, promise: EventLoopPromise<Void>?) {
-        if mode == .output { stream.closeOutput() } else { stream.close() }
+        // The TLS handler closes once both sides have sent `close_notify`, even if output is still queued.
+        if mode == .output { stream.closeOutput() } else { stream.closeWhenSent() }
         promise?.succeed()
     }
 
