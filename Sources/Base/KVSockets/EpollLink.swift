@@ -50,6 +50,6 @@ final class EpollLink: ChannelDuplexHandler, @unchecked Sendable {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         // A node that kept running would look healthy, but never answer these clients.
-        fatalError("an event loop has stopped watching its sockets: \(error)")
+        preconditionFailure("an event loop has stopped watching its sockets: \(error)")
     }
 }
