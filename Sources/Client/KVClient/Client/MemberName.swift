@@ -13,18 +13,17 @@ struct MemberName: CodingKey {
 
 extension KeyedDecodingContainer<MemberName> {
     func text(_ name: String) -> String? {
+        // A failed decoding builds an error, which costs more than a whole row.
+        guard contains(MemberName(name)) else { return nil }
         // A value that is neither a string nor a number counts as missing.
         if let text = try? decode(String.self, forKey: MemberName(name)) { return text }
         if let number = try? decode(UInt64.self, forKey: MemberName(name)) { return String(number) }
         return nil
     }
 
-    func number(_ name: String) -> UInt64 {
-        if let number = try? decode(UInt64.self, forKey: MemberName(name)) { return number }
-        return (try? decode(String.self, forKey: MemberName(name))).flatMap { UInt64($0) } ?? 0
-    }
+    func number(_ name: String) -> UInt64 { text(name).flatMap { UInt64($0) } ?? 0 }
 
     func flag(_ name: String) -> Bool {
-        (try? decode(Bool.self, forKey: MemberName(name))) ?? false
+        (try? decodeIfPresent(Bool.self, forKey: MemberName(name))) ?? false
     }
 }
