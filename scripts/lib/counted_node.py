@@ -58,6 +58,7 @@ class CountedNode:
             # Callgrind's slowness must not count as a slow request.
             "logging: {slow_request: 1h}",
             "request: {timeout: 5m}",
+            "threads: {loops: 1, group_loops: 0}",
             "raft: {heartbeat: 500ms, election_timeout: 2500ms}",
         ]
         for name, port in zip(("http", "peer", "grpc"), others, strict=True):
@@ -123,11 +124,11 @@ class CountedNode:
         return sorted(self.folder.glob(f"counts.{self.dumps}-*"))
 
 
-def sum_threads(profiles: Sequence[pathlib.Path]) -> collections.Counter[str]:
-    """Like `read_profile`, and adds the instructions `on` each thread."""
-    total: collections.Counter[str] = collections.Counter()
-    for path in profiles:
-        counts = read_profile(path)
-        total.update(counts)
-        total[f"on thread {path.name.split('-')[-1]}"] = counts["instructions"]
-    return total
+def count_loop(profiles: Sequence[pathlib.Path]) -> collections.Counter[str]:
+    """The `read_profile` of the event loop, and the instructions `on` each thread.
+
+    The other threads flush and compact at times that differ between runs.
+    """
+    threads = {f"on thread {path.name.split('-')[-1]}": read_profile(path) for path in profiles}
+    loop = max(threads.values(), key=lambda counts: counts["in KVRedisCommands"])
+    return loop + collections.Counter({name: counts["instructions"] for name, counts in threads.items()})
