@@ -173,8 +173,8 @@ let tree: [[Module]] = [
             "KVPeer",
             .library,
             [
-                "KVBase", "KVListening", "KVRaft", "KVReplication", "KVTransport", "Logging", "NIOCore", "NIOPosix",
-                "SwiftProtobuf",
+                "KVBase", "KVListening", "KVRaft", "KVReplication", "KVSockets", "KVTransport", "Logging", "NIOCore",
+                "NIOPosix", "SwiftProtobuf",
             ]
         )
     ),
@@ -432,7 +432,10 @@ let tree: [[Module]] = [
         Module(
             "KVPeerTests",
             .test,
-            ["KVBase", "KVPeer", "KVRaft", "KVTransport", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix"]
+            [
+                "KVBase", "KVFakeStream", "KVPeer", "KVRaft", "KVTransport", "Logging", "NIOCore", "NIOEmbedded",
+                "NIOPosix",
+            ]
         ),
         Module(
             "KVPlacementTests",

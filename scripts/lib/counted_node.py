@@ -58,7 +58,7 @@ class CountedNode:
             # Callgrind's slowness must not count as a slow request.
             "logging: {slow_request: 1h}",
             "request: {timeout: 5m}",
-            "threads: {loops: 1, group_loops: 0}",
+            "threads: {loops: 1, group_loops: 1}",
             "raft: {heartbeat: 500ms, election_timeout: 2500ms}",
         ]
         for name, port in zip(("http", "peer", "grpc"), others, strict=True):

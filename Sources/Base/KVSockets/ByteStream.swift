@@ -14,6 +14,8 @@ package protocol ByteStream: AnyObject {
     var isWritable: Bool { get }
     /// A count that grows whenever the other side reads; it costs a system call.
     var deliveredBytes: Int { get }
+    /// The error that has broken the connection, if any.
+    var failure: (any Error)? { get }
 
     /// Starts reading, and keeps the owner alive until the close; without an owner, input is dropped.
     func open(for owner: (any ByteStreamOwner)?)
@@ -37,6 +39,9 @@ package protocol ByteStream: AnyObject {
 }
 
 package protocol ByteStreamOwner: AnyObject {
+    /// How many reads of 64 KiB the stream gets in a turn, before it must let the other sockets go first.
+    var readsPerTurn: Int { get }
+
     /// Copy the bytes that you keep, because all streams of a loop read into one large buffer.
     func streamReceived(_ bytes: ByteBuffer)
 
@@ -47,4 +52,8 @@ package protocol ByteStreamOwner: AnyObject {
 
     /// The last call, whichever side has closed the stream.
     func streamClosed()
+}
+
+extension ByteStreamOwner {
+    package var readsPerTurn: Int { 4 }
 }

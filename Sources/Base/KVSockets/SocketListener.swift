@@ -25,6 +25,7 @@ package final class SocketListener: WatchedSocket, @unchecked Sendable {
 
     /// Starts listening; if `port` is 0, the system chooses one.
     ///
+    /// With `isPaused`, connections wait in the backlog until `resume`.
     /// - Throws: the system's error if the address cannot be bound.
     package init(
         host: String,
@@ -32,6 +33,7 @@ package final class SocketListener: WatchedSocket, @unchecked Sendable {
         on group: any EventLoopGroup,
         keepAliveDelay: Duration,
         policy: AcceptPolicy,
+        isPaused: Bool = false,
         handler: @escaping Handler
     ) async throws {
         sets = try await EventLoopFuture.whenAllSucceed(group.makeIterator().map(SocketSet.of), on: group.any()).get()
@@ -41,7 +43,8 @@ package final class SocketListener: WatchedSocket, @unchecked Sendable {
             // Connections inherit these options.
             try setOption(of: descriptor, CInt(IPPROTO_TCP), TCP_NODELAY, to: 1)
             try KeepAlive.start(on: descriptor, after: keepAliveDelay)
-            try await eventLoop.submit { [self] in try sets[0].add(self, as: descriptor, for: .readable) }.get()
+            try await eventLoop.submit { [self] in try sets[0].add(self, as: descriptor, for: isPaused ? [] : .readable)
+            }.get()
         } catch {
             socket.close()
             throw error
@@ -56,7 +59,11 @@ package final class SocketListener: WatchedSocket, @unchecked Sendable {
         try? await eventLoop.submit { self.close() }.get()
     }
 
-    func close() { if !exchange(&isClosed, with: true) { sets[0].close(descriptor) } }
+    /// Call this on `eventLoop`.
+    package func resume() { if !isClosed { sets[0].watch(descriptor, for: .readable) } }
+
+    /// Like `stop`, on `eventLoop`.
+    package func close() { if !exchange(&isClosed, with: true) { sets[0].close(descriptor) } }
 
     func handle(_ conditions: SocketConditions, readingInto buffer: inout ByteBuffer) {
         for _ in 0..<Self.acceptsMax {
@@ -82,9 +89,7 @@ package final class SocketListener: WatchedSocket, @unchecked Sendable {
 
     private func pause() {
         sets[0].watch(descriptor, for: [])
-        eventLoop.scheduleTask(in: AcceptPolicy.pause) { [self] in
-            if !isClosed { sets[0].watch(descriptor, for: .readable) }
-        }
+        eventLoop.scheduleTask(in: AcceptPolicy.pause) { self.resume() }
     }
 }
 

@@ -14,14 +14,16 @@ final class SocketStream: ByteStream, WatchedSocket {
         case closed
     }
 
-    /// How many system calls one socket gets in a turn, so that it cannot hold up the others.
-    private static let callsMax = (reads: 4, writes: 16)
+    /// How many writes of queued bytes one socket gets in a turn, so that it cannot hold up the others.
+    private static let writesPerTurn = 16
 
     let localAddress: SocketAddress?
     let remoteAddress: SocketAddress?
     private let set: SocketSet
     private let descriptor: CInt
     private var owner: (any ByteStreamOwner)?
+    private(set) var failure: (any Error)?
+    private var readsPerTurn = 1
     private var queue = OutputQueue()
     private var stage = Stage.open
     private var watched: SocketConditions = [.readable, .inputEnded]
@@ -41,8 +43,11 @@ final class SocketStream: ByteStream, WatchedSocket {
 
     func open(for owner: (any ByteStreamOwner)?) {
         precondition(stage != .closed, "a closed stream cannot be opened")
-        self.owner = owner
-        do { try set.add(self, as: descriptor, for: watched) } catch { close() }
+        (self.owner, readsPerTurn) = (owner, owner?.readsPerTurn ?? 1)
+        do { try set.add(self, as: descriptor, for: watched) } catch {
+            failure = error
+            close()
+        }
     }
 
     func handle(_ conditions: SocketConditions, readingInto buffer: inout ByteBuffer) {
@@ -53,7 +58,7 @@ final class SocketStream: ByteStream, WatchedSocket {
             if conditions.isBroken, hasInputEnded { close() }
         } else if conditions.contains(.readable) {
             guard isReading else { return updateWatch() }
-            for _ in 0..<Self.callsMax.reads {
+            for _ in 0..<readsPerTurn {
                 guard isReading, read(into: &buffer), buffer.writableBytes == 0 else { return }
             }
         }
@@ -76,26 +81,31 @@ final class SocketStream: ByteStream, WatchedSocket {
     /// Returns whether the owner has received bytes.
     private func read(into buffer: inout ByteBuffer) -> Bool {
         guard stage != .closed else { return false }
-        var failure: CInt = 0
+        var code: CInt = 0
         buffer.clear()
         let count = buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: 0) { memory in
             let count = recv(descriptor, memory.baseAddress, memory.count, 0)
-            if count < 0 { failure = errno }
+            if count < 0 { code = errno }
             return max(0, count)
         }
         if count > 0 {
             owner?.streamReceived(buffer)
-        } else if failure == 0 {
+        } else if code == 0 {
             hasInputEnded = true
             updateWatch()
             owner?.streamInputEnded()
-        } else if !Self.isTransient(failure) {
+        } else if noteFailure(code, of: "recv") {
             close()
         }
         return count > 0
     }
 
-    private static func isTransient(_ error: CInt) -> Bool { error == EAGAIN || error == EINTR }
+    /// Returns false if the call only has to be repeated later.
+    private func noteFailure(_ code: CInt, of call: String) -> Bool {
+        guard code != EAGAIN, code != EINTR else { return false }
+        failure = failure ?? IOError(errnoCode: code, reason: call)
+        return true
+    }
 
     // MARK: Output
 
@@ -117,7 +127,7 @@ final class SocketStream: ByteStream, WatchedSocket {
         bytes.withUnsafeReadableBytes { bytes in
             let count = Glibc.send(descriptor, bytes.baseAddress, bytes.count, CInt(MSG_NOSIGNAL))
             guard count >= 0 else {
-                if !Self.isTransient(errno) { shutdown(descriptor, CInt(SHUT_RDWR)) }
+                if noteFailure(errno, of: "send") { shutdown(descriptor, CInt(SHUT_RDWR)) }
                 return 0
             }
             writtenBytes += count
@@ -126,7 +136,7 @@ final class SocketStream: ByteStream, WatchedSocket {
     }
 
     private func flush() {
-        for _ in 0..<Self.callsMax.writes {
+        for _ in 0..<Self.writesPerTurn {
             guard let chunk = queue.first else { break }
             let sent = write(chunk)
             queue.removeFirst(sent)

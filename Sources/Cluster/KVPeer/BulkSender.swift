@@ -19,7 +19,7 @@ final class BulkSender: @unchecked Sendable {
     private var queueHead = 0
     private var queuedBytes = 0
     private(set) var connection: PeerConnection?
-    private var isWriting = false
+    private var isWriting: Bool { connection?.queuedBytes ?? 0 > 0 }
     private var timer: Scheduled<Void>?
     /// The earliest time at which the rate limit allows the next frame.
     private var nextSend = NIODeadline.uptimeNanoseconds(0)
@@ -46,7 +46,13 @@ final class BulkSender: @unchecked Sendable {
     }
 
     /// Resumes sending once the connection's handshake is complete.
-    func connectionIsReady() { pump() }
+    func connectionIsReady() {
+        connection?.onDrained = { [weak self] in
+            self?.lastUse = .now()
+            self?.pump()
+        }
+        pump()
+    }
 
     /// Drops the connection and the queue; snapshot senders resend the chunks that were not acknowledged.
     func connectionClosed() {
@@ -74,7 +80,6 @@ final class BulkSender: @unchecked Sendable {
         queue = []
         queueHead = 0
         queuedBytes = 0
-        isWriting = false
         timer?.cancel()
         timer = nil
     }
@@ -116,13 +121,6 @@ final class BulkSender: @unchecked Sendable {
         lastUse = now
         let wait = Int64(frame.readableBytes) * 1_000_000_000 / Int64(rate)
         nextSend = max(now, nextSend) + .nanoseconds(wait)
-        guard let written = connection.send(frame) else { return }
-        isWriting = true
-        written.whenComplete { [self, weak connection] _ in
-            guard connection === self.connection else { return }
-            isWriting = false
-            lastUse = .now()
-            pump()
-        }
+        if connection.send(frame) { pump() }
     }
 }

@@ -1,9 +1,9 @@
 package import KVBase
 import KVListening
+import KVSockets
 package import KVTransport
 package import Logging
 package import NIOCore
-import NIOPosix
 
 /// The node's TCP connections to all other nodes, run on the node's home event loop.
 ///
@@ -21,7 +21,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
     private let ownNode: NodeID
     private(set) var links: [NodeID: PeerLink] = [:]
     private var receiver: (any PeerReceiver)?
-    private var server: (any Channel)?
+    private var server: SocketListener?
     /// Accepted connections whose handshake is not done.
     private var unidentified: [ObjectIdentifier: PeerConnection] = [:]
     /// The last logged reason for closing an unidentified connection, and when it was logged.
@@ -57,27 +57,22 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
     ///
     /// If listening fails, the future fails and nothing is started.
     package func start(listen: PeerAddress, receiver: any PeerReceiver) -> EventLoopFuture<Int> {
-        loop.flatSubmit { [self] in
-            self.receiver = receiver
-            return ServerBootstrap(group: loop, childGroup: loop)
-                .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-                .serverChannelInitializer { [logger] in AcceptPause.add(to: $0, logger, for: .nodes) }
-                .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-                .childChannelOption(.maxMessagesPerRead, value: 16)
-                .childChannelInitializer { channel in
-                    channel.eventLoop.makeCompletedFuture { try self.accept(channel) }
-                }
-                .bind(host: listen.host, port: listen.port)
-                .map { channel in
-                    self.server = channel
-                    self.startTicking()
-                    for link in self.links.values { self.dial(link) }
-                    return channel.localAddress?.port ?? listen.port
-                }
-                .flatMapErrorThrowing { error in
-                    self.receiver = nil
-                    throw error
-                }
+        loop.makeFutureWithTask { [self] in
+            try await SocketListener(
+                host: listen.host,
+                port: listen.port,
+                on: loop,
+                keepAliveDelay: .zero,
+                policy: AcceptPolicy(logger, nil, for: .nodes),
+                isPaused: true,
+                handler: accept
+            )
+        }.map { [self] listener in
+            (self.receiver, server) = (receiver, listener)
+            listener.resume()
+            startTicking()
+            for link in links.values { dial(link) }
+            return listener.address.port ?? listen.port
         }
     }
 
@@ -90,16 +85,13 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
             for link in links.values {
                 link.cancelRedial()
                 let open = [link.dialing, link.outgoing, link.incoming, link.incomingBulk, link.bulk.connection]
-                ends += open.compactMap { $0?.channel?.closeFuture }
+                ends += open.compactMap { $0?.closeFuture }
                 link.isUp = false
                 link.closeAll("the node is stopping", isStopping: true)
             }
             for connection in unidentified.values { connection.abandon("the node is stopping", isStopping: true) }
             unidentified = [:]
-            if let server {
-                ends.append(server.closeFuture)
-                server.close(promise: nil)
-            }
+            server?.close()
             server = nil
             return EventLoopFuture.andAllComplete(ends, on: loop)
         }
@@ -181,7 +173,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         return areQueued
     }
 
-    /// Encodes the messages into as few frames as possible, and writes them to the channel as one buffer.
+    /// Encodes the messages into as few frames as possible, and sends them as one buffer.
     private func send(_ messages: [PeerMessage], _ link: PeerLink, _ outgoing: PeerConnection) -> Bool {
         let sizes = messages.map(\.wireBytesMax)
         guard sizes.allSatisfy({ $0 <= settings.frameBytesMax }) else {
@@ -212,13 +204,8 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
             }
             start = end
         }
-        let bytes = buffer.readableBytes
-        guard let written = outgoing.send(buffer) else { return false }
-        link.queuedBytes += bytes
-        link.sentBytes += UInt64(bytes)
-        written.whenComplete { [weak link] _ in
-            if let link, link.outgoing === outgoing { link.queuedBytes -= bytes }
-        }
+        guard outgoing.send(buffer) else { return false }
+        link.sentBytes += UInt64(buffer.readableBytes)
         return true
     }
 
@@ -244,15 +231,12 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         return PeerLink(node: node, address: address, bulk: bulk)
     }
 
-    private func accept(_ channel: any Channel) throws {
-        guard receiver != nil, unidentified.count < Self.unidentifiedMax else {
-            throw ChannelError.operationUnsupported
-        }
-        try settings.secureAccepted?(channel)
+    private func accept(_ stream: any ByteStream) {
+        guard receiver != nil, unidentified.count < Self.unidentifiedMax else { return stream.close() }
         let connection = PeerConnection(.accepting, purpose: .stream, owner: self, settings: settings)
-        try channel.pipeline.syncOperations.addHandler(connection)
         unidentified[ObjectIdentifier(connection)] = connection
-        channel.closeFuture.whenComplete { [weak self] _ in
+        connection.open(on: stream, secure: settings.secureAccepted)
+        connection.closeFuture?.whenComplete { [weak self] _ in
             self?.unidentified[ObjectIdentifier(connection)] = nil
         }
     }
@@ -268,27 +252,16 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         // Send snapshots to the same address as the main connection, since the node's other addresses may be stale.
         let target = purpose == .bulk ? link.dialled ?? link.target : link.target
         if purpose == .stream { link.dialled = target }
-        ClientBootstrap(group: loop)
-            .connectTimeout(settings.connectTimeout.timeAmount)
-            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .channelInitializer { [settings, host = target.host] channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try settings.secureDialed?(channel, host)
-                    try channel.pipeline.syncOperations.addHandler(connection)
-                }
+        let timeout = settings.connectTimeout.timeAmount
+        SocketDialer.dial(host: target.host, port: target.port, timeout: timeout, on: loop) { [self] result in
+            switch result {
+            case .success(let stream):
+                guard let secure = settings.secureDialed else { return connection.open(on: stream) }
+                connection.open(on: stream) { try secure($0, target.host) }
+            case .failure(let error):
+                connectionClosed(connection, PeerClosure(closedByPeer: false, reason: "\(target): \(error)"))
             }
-            .connect(host: target.host, port: target.port)
-            .whenComplete { [weak self] result in
-                guard let self else { return }
-                let isWanted = link.dialing === connection || link.bulk.connection === connection || connection.isReady
-                switch result {
-                case .success(let channel):
-                    // The link was closed or the transport stopped while the connection opened.
-                    if !isWanted || receiver == nil { channel.close(promise: nil) }
-                case .failure(let error):
-                    connectionClosed(connection, PeerClosure(closedByPeer: false, reason: "\(target): \(error)"))
-                }
-            }
+        }
         return connection
     }
 

@@ -1,5 +1,6 @@
 import KVBase
 import KVListening
+import KVSockets
 import KVTransport
 import NIOCore
 
@@ -57,12 +58,9 @@ protocol PeerConnectionOwner: AnyObject {
 /// | ready | – | – | answered | delivered (accepting side) | closed |
 ///
 /// "–" is a protocol violation: this side says goodbye and closes.
-final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
-    // SENDABLE: every method runs on the channel's event loop, and closures that capture the connection use it only on
+final class PeerConnection: ByteStreamOwner, @unchecked Sendable {
+    // SENDABLE: every method runs on the stream's event loop, and closures that capture the connection use it only on
     // that loop.
-    typealias InboundIn = ByteBuffer
-    typealias OutboundOut = ByteBuffer
-
     enum Role: Equatable {
         case dialing(NodeID)
         case accepting
@@ -88,13 +86,15 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     private(set) var hello: PeerHello?
     /// The node at the other end, as far as it is known.
     var peer: NodeID? { if case .dialing(let node) = role { node } else { hello?.node } }
-    private(set) var channel: (any Channel)?
+    /// Called when the socket has accepted all queued bytes.
+    var onDrained: (() -> Void)?
     /// Whether any bytes have arrived from the peer.
     private(set) var hasHeard = false
     private weak var owner: (any PeerConnectionOwner)?
     private let settings: PeerSettings
-    /// Writes directly to the socket; nil if the connection uses TLS or has no socket.
-    private var socketWriter: SocketWriter?
+    /// Nil before `open` and after the close.
+    private var stream: (any ByteStream)?
+    private var closed: EventLoopPromise<Void>?
     private var stage = Stage.opening
     private var decoder = PeerFrameDecoder()
     private var arrived = ByteBuffer()
@@ -103,7 +103,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     private var hasSentSinceTick = false
     private var handshakeTimer: ConnectionTimer?
 
-    /// A connection for a channel that is about to open.
+    /// A connection for a stream that is about to open.
     init(_ role: Role, purpose: WirePurpose, owner: any PeerConnectionOwner, settings: PeerSettings) {
         self.role = role
         self.purpose = purpose
@@ -114,13 +114,38 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     /// Whether both sides admitted each other and neither closed.
     var isReady: Bool { stage == .ready }
 
+    var queuedBytes: Int { stream?.queuedBytes ?? 0 }
+    /// Completes when the socket is closed; nil if there is no socket.
+    var closeFuture: EventLoopFuture<Void>? {
+        guard let stream else { return nil }
+        closed = closed ?? stream.eventLoop.makePromise()
+        return closed?.futureResult
+    }
+
     // MARK: Calls from the owner
 
-    /// Sends encoded frames; the future completes when they are written to the socket.
-    func send(_ frames: ByteBuffer) -> EventLoopFuture<Void>? {
-        guard stage == .ready, let channel else { return nil }
+    /// Starts the handshake on a stream that is not open yet, or closes it if this connection was abandoned.
+    func open(on socket: any ByteStream, secure: SecuredStream.Securing? = nil) {
+        guard stage == .opening else { return socket.close() }
+        let stream: any ByteStream = secure.map { SecuredStream(socket, secure: $0) } ?? socket
+        (self.stream, lastArrival) = (stream, .now())
+        handshakeTimer = ConnectionTimer(on: stream.eventLoop, in: settings.connectTimeout.timeAmount) { [self] in
+            if stage != .ready { fail("the handshake took longer than \(settings.connectTimeout)") }
+        }
+        stream.open(for: self)
+        guard case .dialing(let node) = role else { return }
+        guard let own = owner?.ownHello else { return close(saying: nil) }
+        var envelope = WireEnvelope()
+        envelope.hello = own.wire(purpose: purpose, wanted: node)
+        write(envelope, withMagic: true)
+    }
+
+    /// Sends encoded frames; returns false if the connection is not ready.
+    func send(_ frames: ByteBuffer) -> Bool {
+        guard stage == .ready, let stream else { return false }
         hasSentSinceTick = true
-        return write(frames, to: channel)
+        stream.send(frames)
+        return true
     }
 
     /// Closes the connection, with a goodbye if `reason` is given; the owner gets no further calls.
@@ -150,32 +175,19 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         hasSentSinceTick = false
     }
 
-    // MARK: The channel
+    // MARK: The stream
 
-    func channelActive(context: ChannelHandlerContext) {
-        let channel = context.channel
-        self.channel = channel
-        if settings.secureDialed == nil, settings.secureAccepted == nil { socketWriter = SocketWriter(channel) }
-        lastArrival = .now()
-        handshakeTimer = ConnectionTimer(on: channel.eventLoop, in: settings.connectTimeout.timeAmount) { [self] in
-            if stage != .ready { fail("the handshake took longer than \(settings.connectTimeout)") }
-        }
-        guard case .dialing(let node) = role else { return }
-        guard let own = owner?.ownHello else { return close(saying: nil) }
-        var envelope = WireEnvelope()
-        envelope.hello = own.wire(purpose: purpose, wanted: node)
-        write(envelope, withMagic: true)
-    }
+    /// A peer carries the requests of many clients.
+    var readsPerTurn: Int { 16 }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        var bytes = unwrapInboundIn(data)
+    func streamReceived(_ bytes: ByteBuffer) {
         guard stage != .closed else { return }
         lastArrival = .now()
         hasHeard = true
         if arrived.readableBytes == 0 {
             arrived = bytes
         } else {
-            arrived.writeBuffer(&bytes)
+            arrived.writeImmutableBuffer(bytes)
         }
         do {
             while stage != .closed, let frame = try decoder.next(&arrived) { try take(frame) }
@@ -185,15 +197,19 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         if arrived.readableBytes == 0 || stage == .closed { arrived = ByteBuffer() }
     }
 
-    func channelInactive(context: ChannelHandlerContext) {
-        finish(PeerClosure(closedByPeer: true, reason: "the peer closed the connection"))
-    }
+    func streamInputEnded() { stream?.close() }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        let code = (error as? IOError)?.errnoCode
-        let isReset = code == Self.connectionResetNumber || code == Self.brokenPipeNumber
-        finish(PeerClosure(closedByPeer: isReset, reason: "\(error)"))
-        context.close(promise: nil)
+    func streamQueueChanged() { if queuedBytes == 0 { onDrained?() } }
+
+    func streamClosed() {
+        if let error = stream.take()?.failure {
+            let code = (error as? IOError)?.errnoCode
+            let isReset = code == Self.connectionResetNumber || code == Self.brokenPipeNumber
+            finish(PeerClosure(closedByPeer: isReset, reason: "\(error)"))
+        } else {
+            finish(PeerClosure(closedByPeer: true, reason: "the peer closed the connection"))
+        }
+        closed?.succeed()
     }
 
     // MARK: Frames
@@ -211,7 +227,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
                     reason: "the peer said: \(envelope.goodbye.reason)"
                 )
             )
-            channel?.close(promise: nil)
+            stream?.close()
             return
         }
         switch stage {
@@ -250,7 +266,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
 
     private func takeHello(_ envelope: WireEnvelope) throws(PeerFrameError) {
         var theirs = try PeerHello(envelope.hello)
-        theirs.source = channel?.remoteAddress?.ipAddress ?? ""
+        theirs.source = stream?.remoteAddress?.ipAddress ?? ""
         hello = theirs
         if envelope.hello.purpose != .join, theirs.cluster != owner?.ownHello?.cluster,
             foreignCertificate(theirs) == nil
@@ -275,8 +291,8 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
         if let reason = mismatch(own, theirs, wanted: envelope.hello.wantedNode) {
             return answer(.refused(reason), own)
         }
-        owner?.admit(theirs, on: self) { [self] verdict in
-            guard let loop = channel?.eventLoop else { return }
+        owner?.admit(theirs, on: self) { [self, loop = stream?.eventLoop] verdict in
+            guard let loop else { return }
             if loop.inEventLoop {
                 answer(verdict, own)
             } else {
@@ -288,8 +304,8 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     /// Answers a join request, then closes the connection.
     private func answerJoin(_ theirs: PeerHello) {
         stage = .admitting
-        owner?.join(theirs) { [self] answer in
-            guard let loop = channel?.eventLoop else { return }
+        owner?.join(theirs) { [self, loop = stream?.eventLoop] answer in
+            guard let loop else { return }
             if loop.inEventLoop { answerJoin(answer) } else { loop.execute { self.answerJoin(answer) } }
         }
     }
@@ -305,7 +321,8 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
 
     /// Returns an error message if the peer's certificate names a different node; nil if it matches or names none.
     private func foreignCertificate(_ theirs: PeerHello) -> String? {
-        guard let channel, let named = settings.certifiedNodes?(channel), !named.isEmpty, !named.contains(theirs.node)
+        guard let channel = (stream as? SecuredStream)?.tlsChannel, let named = settings.certifiedNodes?(channel),
+            !named.isEmpty, !named.contains(theirs.node)
         else { return nil }
         let ids = named.map(\.description).joined(separator: ", ")
         return "node \(theirs.node) presented the certificate of node \(ids)"
@@ -362,7 +379,7 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
             owner?.peerRefuses(self, reason: verdict.reason)
         }
         finish(PeerClosure(closedByPeer: false, reason: "refused by the peer: \(verdict.reason)", isRefusal: true))
-        channel?.close(promise: nil)
+        stream?.close()
         return false
     }
 
@@ -396,22 +413,14 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
     private func close(saying envelope: WireEnvelope?, withMagic: Bool = false, payload: [UInt8] = []) {
         stage = .closed
         handshakeTimer?.cancel()
-        guard let channel else { return }
-        guard let envelope, channel.isActive else { return channel.close(promise: nil) }
+        guard let envelope else { return stream?.close() ?? () }
         // The final frame is best effort: the connection closes whether or not it arrives.
-        let written = write(envelope, withMagic: withMagic, payload: payload)
-        guard let written else { return channel.close(promise: nil) }
-        written.whenComplete { _ in channel.close(promise: nil) }
+        write(envelope, withMagic: withMagic, payload: payload)
+        stream?.closeWhenSent()
     }
 
-    @discardableResult
-    private func write(
-        _ envelope: WireEnvelope,
-        withMagic: Bool = false,
-        payload: [UInt8] = []
-    ) -> EventLoopFuture<Void>? {
-        guard let channel else { return nil }
-        var buffer = channel.allocator.buffer(capacity: 512)
+    private func write(_ envelope: WireEnvelope, withMagic: Bool = false, payload: [UInt8] = []) {
+        var buffer = ByteBufferAllocator().buffer(capacity: 512)
         if withMagic { PeerFrameEncoder.encodeMagic(into: &buffer) }
         do {
             try PeerFrameEncoder.encode(envelope, payloads: [payload], into: &buffer)
@@ -419,11 +428,6 @@ final class PeerConnection: ChannelInboundHandler, @unchecked Sendable {
             // Encoding fails only at 4 GiB, and these envelopes hold just a few short texts.
             preconditionFailure("\(error)")
         }
-        return write(buffer, to: channel)
-    }
-
-    private func write(_ bytes: ByteBuffer, to channel: any Channel) -> EventLoopFuture<Void> {
-        guard let socketWriter else { return channel.writeAndFlush(bytes) }
-        return socketWriter.write(bytes) ?? channel.eventLoop.makeSucceededVoidFuture()
+        stream?.send(buffer)
     }
 }

@@ -31,7 +31,7 @@ final class PeerLink: @unchecked Sendable {
     /// True between the calls to `peerConnected` and `peerDisconnected`.
     var isUp = false
     /// Bytes not yet written to the socket.
-    var queuedBytes = 0
+    var queuedBytes: Int { outgoing?.queuedBytes ?? 0 }
     /// Bytes sent since the link was created.
     var sentBytes: UInt64 = 0
     /// Why the last attempt failed or the last connection ended.
@@ -79,7 +79,6 @@ final class PeerLink: @unchecked Sendable {
         outgoing = nil
         incoming = nil
         incomingBulk = nil
-        queuedBytes = 0
         for connection in all { connection?.abandon(reason, isStopping: isStopping) }
         bulk.close(reason, isStopping: isStopping)
     }

@@ -20,6 +20,7 @@ package final class FakeStream: ByteStream {
 
     package var queuedBytes: Int { 0 }
     package var deliveredBytes: Int { 0 }
+    package var failure: (any Error)? { nil }
 
     package func open(for owner: (any ByteStreamOwner)?) { self.owner = owner }
     package func send(_ bytes: ByteBuffer) { onSend(bytes) }

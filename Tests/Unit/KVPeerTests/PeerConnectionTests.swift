@@ -1,4 +1,5 @@
 import KVBase
+import KVFakeStream
 import KVTransport
 import NIOCore
 import NIOEmbedded
@@ -67,10 +68,12 @@ struct PeerConnectionTests {
         init(_ settings: PeerSettings = PeerSettings()) throws {
             out = PeerConnection(.dialing(NodeID(2)), purpose: .stream, owner: dialler, settings: settings)
             into = PeerConnection(.accepting, purpose: .stream, owner: acceptor, settings: settings)
-            outChannel = EmbeddedChannel(handler: out, loop: loop)
-            inChannel = EmbeddedChannel(handler: into, loop: loop)
+            outChannel = EmbeddedChannel(loop: loop)
+            inChannel = EmbeddedChannel(loop: loop)
             try outChannel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
             try inChannel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 2)).wait()
+            out.open(on: try outChannel.fakeStream())
+            into.open(on: try inChannel.fakeStream())
         }
 
         /// Delivers written bytes to the other end until none are left.

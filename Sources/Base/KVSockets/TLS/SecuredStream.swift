@@ -14,6 +14,7 @@ package final class SecuredStream: ByteStream {
     private var owner: (any ByteStreamOwner)?
     /// Whether the stream closes when the queue is empty.
     private var isClosing = false
+    private var tlsFailure: (any Error)?
 
     /// Takes over a stream that is not open yet; the caller must then call `open`.
     package init(_ carrier: any ByteStream, secure: @escaping Securing) {
@@ -27,6 +28,9 @@ package final class SecuredStream: ByteStream {
     package var queuedBytes: Int { carrier.queuedBytes }
     package var isWritable: Bool { carrier.isWritable }
     package var deliveredBytes: Int { carrier.deliveredBytes }
+    package var failure: (any Error)? { tlsFailure ?? carrier.failure }
+    /// The channel of the TLS handlers, which know the other side's certificate.
+    package var tlsChannel: any Channel { channel }
 
     package func open(for owner: (any ByteStreamOwner)?) {
         self.owner = owner
@@ -35,7 +39,7 @@ package final class SecuredStream: ByteStream {
             try secure(channel)
             try handlers.addHandler(self)
         } catch {
-            carrier.close()
+            fail(error)
         }
     }
 
@@ -62,12 +66,20 @@ package final class SecuredStream: ByteStream {
         carrier.close()
     }
 
+    private func fail(_ error: any Error) {
+        // A socket that has closed with an error also ends the handshake, but is the real cause.
+        if channel.isActive || carrier.failure == nil { tlsFailure = tlsFailure ?? error }
+        carrier.close()
+    }
+
     private func closeIfSent() { if carrier.queuedBytes == 0, exchange(&isClosing, with: false) { close() } }
 }
 
 // MARK: Encrypted input
 
 extension SecuredStream: ByteStreamOwner {
+    package var readsPerTurn: Int { owner?.readsPerTurn ?? 1 }
+
     package func streamReceived(_ bytes: ByteBuffer) {
         handlers.fireChannelRead(NIOAny(bytes))
         if channel.isActive { handlers.fireChannelReadComplete() }
@@ -102,5 +114,5 @@ extension SecuredStream: ChannelInboundHandler {
         if event as? ChannelEvent == .inputClosed { owner?.streamInputEnded() }
     }
 
-    package func errorCaught(context: ChannelHandlerContext, error: any Error) { carrier.close() }
+    package func errorCaught(context: ChannelHandlerContext, error: any Error) { fail(error) }
 }
