@@ -49,6 +49,8 @@ final class EpollLink: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        // A loop that is shutting down refuses the registration, and `link` reports that error.
+        guard context.channel.isActive else { return }
         // A node that kept running would look healthy, but never answer these clients.
         preconditionFailure("an event loop has stopped watching its sockets: \(error)")
     }

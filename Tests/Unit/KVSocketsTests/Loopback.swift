@@ -25,6 +25,7 @@ final class Recorder: ByteStreamOwner, ChannelInboundHandler, @unchecked Sendabl
     typealias InboundIn = ByteBuffer
 
     var onInput: (ByteBuffer) -> Void = { _ in }
+    var onClose: () -> Void = {}
     private(set) var bytes = ByteBuffer()
     private(set) var hasInputEnded = false
     private(set) var isClosed = false
@@ -44,6 +45,7 @@ final class Recorder: ByteStreamOwner, ChannelInboundHandler, @unchecked Sendabl
     func streamClosed() {
         #expect(!isClosed)
         (isClosed, hasInputEnded) = (true, true)
+        onClose()
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) { streamReceived(Self.unwrapInboundIn(data)) }
@@ -102,7 +104,7 @@ actor Loopback {
         return try TLSContexts(TLSFiles(certificate: folder + "/n1.pem", key: folder + "/n1.key"), logger: logger)
     }
 
-    private let loop: any EventLoop
+    let loop: any EventLoop
     private var accepted: (any ByteStream)?
 
     nonisolated var unownedExecutor: UnownedSerialExecutor { loop.executor.asUnownedSerialExecutor() }

@@ -26,6 +26,7 @@ import Testing
                 promise: nil
             )
             try await loopback.until { connection.server.isClosed }
+            #expect(connection.stream.failure is BoringSSLError)
         }
     }
 

@@ -1,3 +1,4 @@
+import Glibc
 import KVSockets
 import NIOCore
 import Testing
@@ -39,6 +40,7 @@ import Testing
             connection.channel.close(mode: .output, promise: nil)
             try await loopback.until { connection.client.hasInputEnded && connection.server.isClosed }
             #expect(connection.client.bytes.readableBytes == count)
+            #expect(connection.stream.failure == nil)
         }
     }
 
@@ -89,6 +91,7 @@ import Testing
             connection.stream.send(ByteBuffer(string: "reply"))
             try await loopback.until { connection.server.isClosed }
             #expect(connection.server.text == "last")
+            #expect((connection.stream.failure as? IOError)?.errnoCode == ECONNRESET)
         }
     }
 
