@@ -102,6 +102,7 @@ final class PeerConnection: ByteStreamOwner, @unchecked Sendable {
     private var ticksSincePing = 0
     private var hasSentSinceTick = false
     private var handshakeTimer: ConnectionTimer?
+    private var closeTimer: ConnectionTimer?
 
     /// A connection for a stream that is about to open.
     init(_ role: Role, purpose: WirePurpose, owner: any PeerConnectionOwner, settings: PeerSettings) {
@@ -209,6 +210,7 @@ final class PeerConnection: ByteStreamOwner, @unchecked Sendable {
         } else {
             finish(PeerClosure(closedByPeer: true, reason: "the peer closed the connection"))
         }
+        closeTimer?.cancel()
         closed?.succeed()
     }
 
@@ -416,7 +418,15 @@ final class PeerConnection: ByteStreamOwner, @unchecked Sendable {
         guard let envelope else { return stream?.close() ?? () }
         // The final frame is best effort: the connection closes whether or not it arrives.
         write(envelope, withMagic: withMagic, payload: payload)
-        stream?.closeWhenSent()
+        guard let stream else { return }
+        let isStopping = envelope.goodbye.isStopping
+        closeTimer?.cancel()
+        closeTimer = ConnectionTimer(on: stream.eventLoop, in: settings.closeTimeout.timeAmount) {
+            // A frozen peer must not hold up a stop. Other goodbyes stay queued, or this node would seem to have died.
+            if isStopping { stream.close() } else { stream.closeWhenSent() }
+        }
+        // TLS waits for the peer's `close_notify`. Input on a closed socket causes a reset, which drops unsent output.
+        if stream is SecuredStream { stream.closeOutput() } else { stream.closeWhenSent() }
     }
 
     private func write(_ envelope: WireEnvelope, withMagic: Bool = false, payload: [UInt8] = []) {

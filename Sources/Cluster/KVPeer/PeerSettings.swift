@@ -32,6 +32,8 @@ package struct PeerAddress: Hashable, Sendable, CustomStringConvertible {
 package struct PeerSettings: Sendable {
     /// How long a connection may take to open, handshake included.
     package var connectTimeout = Duration.seconds(1)
+    /// How long a closing connection waits for the peer to read the last frame.
+    package var closeTimeout = Duration.seconds(2)
     /// A connection is closed after this long without input; the ping interval is a quarter of this.
     package var idleTimeout = Duration.seconds(2)
     /// The first redial delay, which doubles up to `backOffMax`; jitter shortens each delay by up to half.

@@ -8,18 +8,8 @@ import Testing
 
 @Suite(.timeLimit(.minutes(5)))
 struct PeerTransportTests {
-    /// Two nodes that know each other and are connected.
-    private func pair(_ settings: PeerSettings = .forTests) async throws -> (TestNode, TestNode) {
-        let (one, two) = (try await TestNode(1, settings: settings), try await TestNode(2, settings: settings))
-        try await one.knows(two)
-        try await two.knows(one)
-        await one.journal.wait(for: .connected(two.id, Incarnation(1)))
-        await two.journal.wait(for: .connected(one.id, Incarnation(1)))
-        return (one, two)
-    }
-
     @Test func `two nodes exchange every kind of message, in order`() async throws {
-        let (one, two) = try await pair()
+        let (one, two) = try await TestNode.pair()
         let stream = Samples.messages.filter { !$0.isBulk }
         #expect(try await one.send(stream, to: two.id))
         #expect(try await one.send([stream[0]], to: two.id))
@@ -33,7 +23,7 @@ struct PeerTransportTests {
     }
 
     @Test func `a connection is said before the first message and not twice`() async throws {
-        let (one, two) = try await pair()
+        let (one, two) = try await TestNode.pair()
         try await one.send([Samples.messages[0]], to: two.id)
         await two.journal.wait { !Journal.messages($0, from: NodeID(1)).isEmpty }
         let told = two.journal.events.filter { if case .logged = $0 { false } else { true } }
@@ -55,6 +45,15 @@ struct PeerTransportTests {
         #expect(problem?.contains("this host lost its data") == true)
         #expect(try await one.isConnected(two.id) == false)
         #expect(try await one.send([Samples.messages[0]], to: two.id) == false)
+        try await one.stop()
+        try await two.stop()
+    }
+
+    @Test func `a joining node gets its answer`() async throws {
+        let (one, two) = (try await TestNode(1), try await TestNode(2))
+        let address = PeerAddress(host: "127.0.0.1", port: one.port)
+        let answer = try await JoinCall.ask(address, two.receiver.hello, on: two.loop, settings: .forTests).get()
+        #expect(answer.text == "hello, node 2")
         try await one.stop()
         try await two.stop()
     }
@@ -90,7 +89,7 @@ struct PeerTransportTests {
     }
 
     @Test func `a stopped peer is lost immediately and found again under its new incarnation`() async throws {
-        let (one, two) = try await pair()
+        let (one, two) = try await TestNode.pair()
         try await two.stop()
         await one.journal.wait(for: .disconnected(two.id, closedByPeer: true))
         #expect(try await one.isConnected(two.id) == false)
@@ -124,12 +123,12 @@ struct PeerTransportTests {
     }
 
     @Test func `a killed peer is told from one that said why it closes`() async throws {
-        let (one, two) = try await pair()
+        let (one, two) = try await TestNode.pair()
         try await two.die()
         await one.journal.wait(for: .disconnected(two.id, closedByPeer: true))
         try await one.stop()
 
-        let (three, four) = try await pair()
+        let (three, four) = try await TestNode.pair()
         try await four.loop.submit { four.transport.removePeer(three.id) }.get()
         await three.journal.wait(for: .disconnected(four.id, closedByPeer: false))
         await four.journal.wait(for: .disconnected(three.id, closedByPeer: false))
@@ -141,7 +140,7 @@ struct PeerTransportTests {
         var settings = PeerSettings.forTests
         // At this rate, the second chunk would never leave.
         settings.bulkBytesPerSecond = 1
-        let (one, two) = try await pair(settings)
+        let (one, two) = try await TestNode.pair(settings)
         one.transport.limitBulk(toBytesPerSecond: 1 << 30)
         let chunks = (0..<40).map {
             PeerMessage.snapshotChunk(Samples.chunk(UInt64($0), bytes: Array(repeating: 1, count: 100_000)))
@@ -158,7 +157,7 @@ struct PeerTransportTests {
         settings.bulkQueueBytesMax = 250_000
         settings.queueBytesMax = 100_000
         settings.frameBytesMax = 150_000
-        let (one, two) = try await pair(settings)
+        let (one, two) = try await TestNode.pair(settings)
         let chunk = PeerMessage.snapshotChunk(Samples.chunk(1, bytes: Array(repeating: 1, count: 100_000)))
         let answers = try await one.loop.submit { (0..<3).map { _ in one.transport.send([chunk], to: NodeID(2)) } }
             .get()
@@ -176,7 +175,7 @@ struct PeerTransportTests {
     @Test func `messages that do not fit one frame travel in several`() async throws {
         var settings = PeerSettings.forTests
         settings.frameBytesMax = 8192
-        let (one, two) = try await pair(settings)
+        let (one, two) = try await TestNode.pair(settings)
         let messages = (0..<100).map {
             PeerMessage.replies(ProxiedReplies(id: $0, payload: Array(repeating: UInt8($0), count: 1000)))
         }
@@ -192,7 +191,7 @@ struct PeerTransportTests {
         "kvpeer\u{0}\u{1}\u{4}\u{0}\u{0}\u{0}",
     ])
     func `strange bytes close the connection and nothing else`(text: String) async throws {
-        let (one, two) = try await pair()
+        let (one, two) = try await TestNode.pair()
         let channel = try await ClientBootstrap(group: one.loop).connect(host: "127.0.0.1", port: one.port).get()
         try await channel.writeAndFlush(ByteBuffer(string: text))
         try await channel.closeFuture.get()

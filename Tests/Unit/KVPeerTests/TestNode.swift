@@ -158,12 +158,22 @@ final class TestNode: Sendable {
             incarnation: Incarnation(incarnation),
             protocolRange: protocols,
             featureLevel: 3,
-            addresses: ["resp": "127.0.0.1:6400", "peer": "[::1]:7400"],
+            addresses: ["resp": "127.0.0.1:6400"],
             isBlank: true
         )
         hello.process = process
         receiver = TestReceiver(hello, journal, loop, refusal: refusal)
         port = try await transport.start(listen: PeerAddress(host: "127.0.0.1", port: 0), receiver: receiver).get()
+    }
+
+    /// Two nodes that know each other and are connected.
+    static func pair(_ settings: PeerSettings = .forTests) async throws -> (TestNode, TestNode) {
+        let (one, two) = (try await TestNode(1, settings: settings), try await TestNode(2, settings: settings))
+        try await one.knows(two)
+        try await two.knows(one)
+        await one.journal.wait(for: .connected(two.id, Incarnation(1)))
+        await two.journal.wait(for: .connected(one.id, Incarnation(1)))
+        return (one, two)
     }
 
     /// Tells this node where another listens.
@@ -200,6 +210,7 @@ extension PeerSettings {
         settings.backOffMin = .milliseconds(5)
         settings.backOffMax = .milliseconds(20)
         settings.connectTimeout = .seconds(20)
+        settings.closeTimeout = .seconds(20)
         settings.idleTimeout = .seconds(60)
         return settings
     }
