@@ -125,7 +125,8 @@ let tree: [[Module]] = [
         Module("KVJSON", .library, ["KVBase"]),
         Module("KVPosix", .library, ["CMemory", "KVBase", "KVEnvironment"]),
         Module("KVTelemetry", .library, ["KVBase", "Logging"]),
-        Module("KVListening", .library, ["KVTelemetry", "Logging", "NIOCore", "NIOPosix"])
+        Module("KVListening", .library, ["KVTelemetry", "Logging", "NIOCore", "NIOPosix"]),
+        Module("KVSockets", .library, ["CEpoll", "KVListening", "NIOCore", "NIOPosix"])
     ),
     folder(
         "Sources/Storage",
@@ -172,8 +173,8 @@ let tree: [[Module]] = [
             "KVPeer",
             .library,
             [
-                "KVBase", "KVListening", "KVRaft", "KVReplication", "KVTransport", "Logging", "NIOCore", "NIOPosix",
-                "SwiftProtobuf",
+                "KVBase", "KVListening", "KVRaft", "KVReplication", "KVSockets", "KVTransport", "Logging", "NIOCore",
+                "NIOPosix", "SwiftProtobuf",
             ]
         )
     ),
@@ -223,8 +224,8 @@ let tree: [[Module]] = [
             "KVRESP",
             .library,
             [
-                "KVAccess", "KVListening", "KVRedisCommands", "KVRequests", "KVService", "KVTelemetry", "Logging",
-                "NIOCore", "NIOPosix",
+                "KVAccess", "KVListening", "KVRedisCommands", "KVRequests", "KVService", "KVSockets", "KVTelemetry",
+                "Logging", "NIOCore",
             ]
         ),
         Module("KVTLS", .library, ["KVListening", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS"])
@@ -327,6 +328,8 @@ let tree: [[Module]] = [
         ),
         // An object store in memory, whose calls fail on demand.
         Module("KVFakeObjectStore", .library, ["KVObjectStore"]),
+        // A connection without a socket.
+        Module("KVFakeStream", .library, ["KVSockets", "NIOCore"]),
         Module("KVLinearizability", .library),
         // A tablet on the simulated disk, with a model of what it should hold.
         Module("KVTabletHarness", .library, ["KVBase", "KVEnvironment", "KVSimulation", "KVStorage"]),
@@ -337,8 +340,8 @@ let tree: [[Module]] = [
             "kvguard",
             .executable,
             [
-                "CCallgrind", "KVBase", "KVEnvironment", "KVNode", "KVRESP", "KVRedisCommands", "KVReplication",
-                "KVRequests", "KVSimulation", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
+                "CCallgrind", "KVBase", "KVEnvironment", "KVFakeStream", "KVNode", "KVRESP", "KVRedisCommands",
+                "KVReplication", "KVRequests", "KVSimulation", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
             ]
         )
     ),
@@ -355,8 +358,8 @@ let tree: [[Module]] = [
             .test,
             [
                 "KVAdminModel", "KVBackup", "KVBase", "KVController", "KVEnvironment", "KVEtcd", "KVInspection",
-                "KVRaft", "KVRedisFormat", "KVReplication", "KVRequests", "KVRestore", "KVShard", "KVSimulation",
-                "KVStorage", "KVTestSupport",
+                "KVRaft", "KVRedisFormat", "KVReplication", "KVRequests", "KVRestore", "KVService", "KVShard",
+                "KVSimulation", "KVStorage", "KVTestSupport",
             ]
         ),
         Module(
@@ -429,7 +432,10 @@ let tree: [[Module]] = [
         Module(
             "KVPeerTests",
             .test,
-            ["KVBase", "KVPeer", "KVRaft", "KVTransport", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix"]
+            [
+                "KVBase", "KVFakeStream", "KVPeer", "KVRaft", "KVTransport", "Logging", "NIOCore", "NIOEmbedded",
+                "NIOPosix",
+            ]
         ),
         Module(
             "KVPlacementTests",
@@ -442,7 +448,7 @@ let tree: [[Module]] = [
             [
                 "KVAccess", "KVAdminModel", "KVBase", "KVFakeService", "KVRESP", "KVRedisCommands", "KVRedisFormat",
                 "KVRequests", "KVService", "KVTelemetry", "KVTestSupport", "Logging", "NIOCore", "NIOEmbedded",
-                "NIOPosix",
+                "NIOPosix", "KVFakeStream",
             ]
         ),
         Module("KVRaftTests", .test, ["KVBase", "KVRaft", "KVTestSupport"]),
@@ -491,6 +497,11 @@ let tree: [[Module]] = [
                 "KVTabletHarness", "KVTestSupport",
             ]
         ),
+        Module(
+            "KVSocketsTests",
+            .test,
+            ["KVListening", "KVSockets", "KVTLS", "KVTestSupport", "Logging", "NIOCore", "NIOPosix", "NIOSSL"]
+        ),
         Module("KVTLSTests", .test, ["KVTLS", "KVTestSupport", "Logging", "NIOCore", "NIOPosix", "NIOSSL"]),
         Module("KVTelemetryTests", .test, ["KVBase", "KVTelemetry", "KVTestSupport", "Logging"]),
         Module("LayeringTests", .test, ["KVTestSupport"])
@@ -515,6 +526,7 @@ let tree: [[Module]] = [
                 "KVAdminModel", "KVBackup", "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment",
                 "KVInspection", "KVNode", "KVReplication", "KVRequests", "KVRestore", "KVService", "KVShard",
                 "KVSimulation", "KVStorage", "KVTestSupport", "KVTransport",
+                "KVArchive", "KVFakeObjectStore", "KVObjectStore", "Logging",
             ]
         ),
         Module("kvsim", .executable, ["KVBase", "KVClusterSimulation", "KVNode", "KVRaft", "ArgumentParser"])
@@ -546,7 +558,7 @@ let tree: [[Module]] = [
                 "KVArchive",
                 "KVAccess", "KVSetup",
                 "KVAdminModel", "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment",
-                "KVEtcd", "KVObjectStore",
+                "KVEtcd", "KVFakeStream", "KVObjectStore",
                 "KVFakeService", "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESP", "KVRESPReader",
                 "KVRaft", "KVRedisCommands", "KVRedisFormat", "KVReplication", "KVRequests", "KVScript", "KVService",
                 "KVShard", "KVSimulation", "KVStandalone", "KVStorage", "KVTelemetry", "KVTransport", "Logging",

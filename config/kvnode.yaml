@@ -219,6 +219,10 @@ etcd:
   # Takes text of 1 to 4096 bytes. Environment: KVNODE_ETCD_CLIENT_CA.
   # Default: Clients need no certificate.
   # client_ca: "/etc/kv/etcd-clients.pem"
+  # Admits only administrators, and users whose grant or key pattern starts with etcd:. Otherwise, a right to
+  # all keys, such as ~*, also covers the keyspaces. Use the same value on all nodes.
+  # Takes true or false. Environment: KVNODE_ETCD_EXPLICIT_GRANTS.
+  explicit_grants: false
   # How long old versions are kept. With 0ms, they stay until a client compacts them, as Kubernetes does. Use
   # the same value on all nodes.
   # Takes a duration from 0ms to 8760h. Environment: KVNODE_ETCD_RETENTION.
@@ -229,10 +233,9 @@ etcd:
   # The maximum number of comparisons, or of operations in one branch, like etcd's --max-txn-ops.
   # Takes a number from 2 to 16384. Environment: KVNODE_ETCD_TRANSACTION_OPERATIONS.
   transaction_operations: 128
-  # The maximum size of a range's response. If a sixth of memory.limit is less, that applies. The JSON gateway
-  # allows a quarter of the result.
-  # Takes a size from 16MiB to 256MiB. Environment: KVNODE_ETCD_RESPONSE_BYTES.
-  response_bytes: 256MiB
+  # The maximum size of a range's response. Long responses are sent in parts, so they need little memory.
+  # Takes a size from 16MiB to 2GiB. Environment: KVNODE_ETCD_RESPONSE_BYTES.
+  response_bytes: 2GiB
 
 # The listener for other nodes, and the connections to them.
 peer:
@@ -430,7 +433,8 @@ limits:
   # text.
   # Takes a size from 1KiB to 256MiB. Environment: KVNODE_LIMITS_LOADED_SCRIPT_BYTES. Live.
   loaded_script_bytes: 32MiB
-  # The maximum number of connections per listener. Further ones are refused, or wait (HTTP).
+  # The maximum number of connections per listener. Further ones are refused (Redis) or wait. Over HTTP,
+  # administrators and probes still get through.
   # Takes a number from 1 to 1000000. Environment: KVNODE_LIMITS_CONNECTIONS. Live.
   connections: 10000
   # The maximum number of keys that one connection can WATCH.

@@ -51,14 +51,18 @@ extension HTTPServerContext {
             if let credentials = request.headers[.authorization] {
                 proven = try await principal(credentials, authenticator, request, context)
                 session.begin(as: proven)
-            } else if let user = try await loggedInUser(request, authenticator.control) {
+            } else if let (user, password) = try await loggedInUser(request, authenticator.control) {
                 proven = user
-                session.begin(as: user)
+                session.begin(as: user, with: password)
             }
             if session.isLocked {
                 guard Self.openPaths.contains(path) else {
+                    let hint = settings.servesConsole ? ConsoleFiles.hint(at: path) : ""
                     throw refused(
-                        ServiceError(.unauthenticated, "authentication required: send Basic or Bearer credentials"),
+                        ServiceError(
+                            .unauthenticated,
+                            "authentication required: send Basic or Bearer credentials\(hint)"
+                        ),
                         request
                     )
                 }
@@ -106,7 +110,11 @@ extension HTTPServerContext {
     ///
     /// Users may change their own password, unless they have ACL rules, which never grant that right.
     func denial(of method: HTTPRequest.Method, _ path: String, to name: String, mayBackUp: Bool?) -> ServiceError? {
-        if path == "\(Endpoint.users.rawValue)/\(name)/password", authenticator?.control.user(name)?.rules == nil {
+        // Clients may escape the name's `:` and `@`. Decoding only that part of the path keeps an escaped `/` harmless.
+        let parts = path.split(separator: "/", omittingEmptySubsequences: false)
+        if let named = parts.dropLast().last, path == "\(Endpoint.users.rawValue)/\(named)/password",
+            percentDecoded(named.utf8) == Array(name.utf8), authenticator?.control.user(name)?.rules == nil
+        {
             return nil
         }
         guard BackupRight.allows(method, path[...]) else {

@@ -142,7 +142,7 @@ package final class RESPShared: Sendable {
         slowNanoseconds = Atomic(settings.slowNanoseconds)
         requestsInFlightMax = Atomic(settings.requestsInFlightMax)
         heldBytes = ByteBudget(bytesMax: settings.inputBytesTotalMax, partOf: settings.buffers)
-        // If there is a reply budget, `QueuedOutput` counts unread replies against that budget. This keeps the buffer
+        // If there is a reply budget, the connections count unread replies against that budget. This keeps the buffer
         // budget free for incoming requests.
         unreadBytes = ByteBudget(
             bytesMax: min(settings.outputBytesTotalMax, settings.replies?.unread.bytesMax ?? .max),
@@ -272,6 +272,8 @@ package final class RESPShared: Sendable {
         }
         return info
     }
+
+    func clientInfo(withID id: UInt64) -> ClientInfo? { state.withLock { $0.members[id]?.info } }
 
     /// Registers an open session, and drains it if the listener is already stopping.
     func attach(_ session: RedisSession) {

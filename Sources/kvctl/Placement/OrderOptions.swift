@@ -1,5 +1,6 @@
 import ArgumentParser
 import KVClient
+import KVPlacement
 
 /// The shared options and code of the commands that change placement.
 struct OrderOptions: ParsableArguments {
@@ -34,12 +35,20 @@ struct OrderOptions: ParsableArguments {
     ) async throws {
         if dryRun { return try await preview(change, session) }
         var plan = try await session.client.changePlacement(change)
+        if global.output == .table, change == .resume || change == .agreeToDivide {
+            // These orders complete a growth, whose costs `member add` and the prompt have already shown.
+            plan.notes.removeAll { $0 == DividingCosts.text }
+        }
         let unchanged = "\(subject): already done, nothing was changed"
         guard waiting.wait else {
             let work = plan.steps.isEmpty ? "" : " (\(PlacementText.work(plan)))"
             let accepted = "\(subject): accepted\(work); 'kvctl placement status' shows the progress"
-            let isDone = try? await target.verdict(session.client.placement()) == .reached
-            return try report(plan, isDone != true ? accepted : plan.isChanged ? "\(subject): done" : unchanged)
+            switch try? await target.verdict(session.client.placement()) {
+            case .reached: return try report(plan, plan.isChanged ? "\(subject): done" : unchanged)
+            case .blocked(let reason) where target == .divided && plan.steps.isEmpty && plan.result.waiting.isEmpty:
+                return try report(plan, "\(subject): \(reason)")
+            default: return try report(plan, accepted)
+            }
         }
         let (placement, hasWaited) = try await PlacementWatch.wait(
             for: target,

@@ -26,6 +26,8 @@ package final class MemoryStore: ObjectStore {
 
     private struct State {
         var objects: [String: [UInt8]] = [:]
+        var abandonedUploads: Set<String> = []
+        var archived: Set<String> = []
         var calls: [Call] = []
         var faults: (@Sendable (Call) -> Fault?)?
     }
@@ -34,9 +36,15 @@ package final class MemoryStore: ObjectStore {
     private let state = Mutex(State())
     private let pieceSize: Int
     private let pageCountMax: Int
+    private let sleep: @Sendable (Duration) async throws -> Void
 
     /// Creates an empty store; small pieces and pages make its callers' loops run.
-    package init(pieceSize: Int = 64 << 10, pageCountMax: Int = ObjectPage.countMax) {
+    package init(
+        pieceSize: Int = 64 << 10,
+        pageCountMax: Int = ObjectPage.countMax,
+        sleep: @escaping @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) }
+    ) {
+        self.sleep = sleep
         self.pieceSize = pieceSize
         self.pageCountMax = pageCountMax
     }
@@ -45,6 +53,18 @@ package final class MemoryStore: ObjectStore {
     package var objects: [String: [UInt8]] {
         get { state.withLock { $0.objects } }
         set { state.withLock { $0.objects = newValue } }
+    }
+
+    /// The names of old, unfinished uploads.
+    package var abandonedUploads: Set<String> {
+        get { state.withLock { $0.abandonedUploads } }
+        set { state.withLock { $0.abandonedUploads = newValue } }
+    }
+
+    /// The objects that listings show as archived; reading them fails only if a fault says so.
+    package var archived: Set<String> {
+        get { state.withLock { $0.archived } }
+        set { state.withLock { $0.archived = newValue } }
     }
 
     /// All calls so far; a deletion counts once for each name.
@@ -87,12 +107,14 @@ package final class MemoryStore: ObjectStore {
         }
     }
 
+    package func checkReadable(_ name: String) async throws(ObjectStoreError) { _ = try await get(name) }
+
     package func list(prefix: String, after start: String?, countMax: Int) async throws(ObjectStoreError) -> ObjectPage
     {
         try ObjectName.check(prefix: prefix)
         let found = try await perform(.list, prefix) { $0.filter { $0.key.hasPrefix(prefix) && $0.key > start ?? "" } }
         let objects = found.keys.sorted().prefix(min(countMax, pageCountMax)).map {
-            StoredObject(name: $0, size: UInt64(found[$0]?.count ?? 0))
+            StoredObject(name: $0, size: UInt64(found[$0]?.count ?? 0), isArchived: archived.contains($0))
         }
         return ObjectPage(objects: objects, isTruncated: objects.count < found.count)
     }
@@ -104,8 +126,14 @@ package final class MemoryStore: ObjectStore {
         }
     }
 
-    package func removeAbandonedUploads(olderThan age: Duration) async throws(ObjectStoreError) -> Int {
-        try await perform(.removeAbandonedUploads, "") { _ in 0 }
+    package func removeAbandonedUploads(
+        olderThan age: Duration,
+        where isOwn: (String) -> Bool
+    ) async throws(ObjectStoreError) -> Int {
+        try await perform(.removeAbandonedUploads, "") { _ in }
+        let own = abandonedUploads.filter(isOwn)
+        abandonedUploads.subtract(own)
+        return own.count
     }
 
     private func perform<Value: Sendable>(
@@ -119,7 +147,7 @@ package final class MemoryStore: ObjectStore {
             return state.faults
         }
         let fault = faults?(call)
-        if case .delay(let time) = fault { try? await Task.sleep(for: time) }
+        if case .delay(let time) = fault { try? await sleep(time) }
         if Task.isCancelled { throw .cancelled }
         if case .fail(let failure) = fault { throw ObjectStoreError(failure, "injected \(failure): \(kind) \(name)") }
         let value = state.withLock { body(&$0.objects) }

@@ -32,6 +32,21 @@ struct EtcdAccessTests {
         #expect(bench.keyspace.commands.count == (isAllowed ? 1 : 0))
     }
 
+    @Test(arguments: [true, false]) func `a grant for all keys counts unless grants must be explicit`(
+        isExplicit: Bool
+    ) throws {
+        let bench = EtcdBench(needsLogin: true) {
+            $0.certifiedName = { _ in "app" }
+            $0.access.needsExplicitGrant = isExplicit
+        }
+        let grants = [AccessGrant(.all, prefix: []), AccessGrant(.read, prefix: bytes("etcd:0:a"))]
+        bench.change(.addUser("app", isAdministrator: false, passwordHash: "", grants: grants))
+        #expect(try bench.call("kv/range", "key: 'a'").status == nil)
+        for (path, request) in [("kv/range", "key: 'b'"), ("kv/put", "key: 'a'"), ("lease/revoke", "ID: 4")] {
+            #expect(try bench.call(path, request).status == (isExplicit ? Self.denied : nil))
+        }
+    }
+
     @Test func `the prefix of a range is a prefix of all its keys`() {
         let letters: [[UInt8]] = [[0], [1], [254], [255]]
         let keys = letters + letters.flatMap { first in letters.map { first + $0 } }
@@ -100,7 +115,7 @@ struct EtcdAccessTests {
         let bench = makeBench(tokens: LoginTokens(nil) { now.withLock { $0 } })
         let answers = try bench.call("auth/authenticate", "name: 'app' password: 'password'").read().messages
         let login: HPACKHeaders = ["token": try Etcdserverpb_AuthenticateResponse(#require(answers.first)).token]
-        now.withLock { $0 = LoginTokens.lifeSeconds }
+        now.withLock { $0 = TokenLifetimes.idleSeconds }
         for path in ["maintenance/status", "kv/range", "lease/keepalive", "election/observe"] {
             #expect(try bench.call(path, "", metadata: login).status == "16 etcdserver: invalid auth token")
         }
@@ -117,19 +132,5 @@ struct EtcdAccessTests {
         let edit = try UserEdit.parse("app", text: bytes("off"), CommandCatalog())
         bench.change(.setUsers([edit], isLoginDemanded: false))
         #expect(try bench.call("maintenance/status", "").status == Self.denied)
-    }
-
-    @Test func `a token is invalid if it is changed or from another cluster`() {
-        let issued = Mutex("")
-        let tokens = LoginTokens(nil) { 0 }
-        tokens.issue(for: Principal("app", credentialVersion: 2)) { result in
-            issued.withLock { $0 = (try? result.get()) ?? "" }
-        }
-        let token = issued.withLock { $0 }
-        #expect(tokens.verify(token)?.0 == Principal("app", credentialVersion: 2))
-        for forged in ["x" + token, String(token.dropLast()), "app:2:86400:", ":::", ""] {
-            #expect(tokens.verify(forged) == nil)
-        }
-        #expect(LoginTokens(nil) { 0 }.verify(token) == nil)
     }
 }

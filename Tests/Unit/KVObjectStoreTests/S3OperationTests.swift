@@ -93,7 +93,7 @@ import Testing
         }
     }
 
-    @Test func `abort only old uploads below their prefix`() async throws {
+    @Test func `abort only their own old uploads`() async throws {
         func page(_ uploads: [(key: String, year: Int)], _ more: String = "") -> MockServer.Reply {
             let entries = uploads.map {
                 "<Upload><Key>\($0)</Key><UploadId>1</UploadId><Initiated>\($1)-01-01T00:00:00.000Z</Initiated></Upload>"
@@ -104,11 +104,11 @@ import Testing
             "<IsTruncated>true</IsTruncated><NextKeyMarker>k</NextKeyMarker><NextUploadIdMarker>1</NextUploadIdMarker>"
         try await MockServer.run(
             page([("p/new", 9000), ("p2/old", 2000)], more),
-            page([("p/old", 2000)]),
+            page([("p/foreign", 2000), ("p/old", 2000)]),
             .answer(204)
         ) {
             server in
-            let count = try await server.store().removeAbandonedUploads(olderThan: .seconds(60))
+            let count = try await server.store().removeAbandonedUploads(olderThan: .seconds(60)) { $0 != "foreign" }
             #expect(count == 1)
             #expect(
                 server.lines.dropFirst()
@@ -178,6 +178,22 @@ import Testing
             await failure(.refused, saying: "s3://bucket/p/b") { try await store.delete(["a", "b"]) }
             let batch = "POST /bucket?delete="
             #expect(server.lines == [batch, batch, "DELETE /bucket/p/1000", batch, "DELETE /bucket/p/b"])
+        }
+    }
+
+    @Test func `recognize archived objects`() async throws {
+        let contents = ["DEEP_ARCHIVE", "GLACIER", "GLACIER_IR", "STANDARD"].map {
+            "<Contents><Key>p/\($0)</Key><Size>1</Size><StorageClass>\($0)</StorageClass></Contents>"
+        }
+        try await MockServer.run(
+            .xml("<ListBucketResult><IsTruncated>false</IsTruncated>\(contents.joined())</ListBucketResult>"),
+            .error(403, "InvalidObjectState")
+        ) { server in
+            let store = try await server.store()
+            let listed = try await store.listAll(prefix: "")
+            #expect(listed.map(\.isArchived) == [true, true, false, false])
+            await failure(.unreadable, saying: "archive storage class") { try await store.checkReadable("GLACIER") }
+            #expect(server.requests.last?["range"] == "bytes=0-0")
         }
     }
 }

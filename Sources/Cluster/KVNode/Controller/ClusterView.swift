@@ -22,8 +22,9 @@ final class ClusterView: @unchecked Sendable {
     /// The map includes a planned split as soon as a local replica has applied the split, so that requests need not
     /// wait for group 0 to record it.
     private(set) var shardMap: ShardMap {
-        didSet { servingGroups = Set(shardMap.owners.map(\.group)) }
+        didSet { (slots, servingGroups) = (SlotDirectory(shardMap), Set(shardMap.owners.map(\.group))) }
     }
+    private(set) var slots: SlotDirectory
     /// The groups that own shards.
     private(set) var servingGroups: Set<GroupID> = []
     /// Whether routing must allow for groups that have no replica on this node.
@@ -49,6 +50,7 @@ final class ClusterView: @unchecked Sendable {
         self.groups = groups
         self.peers = peers
         shardMap = controller.state.shardMap ?? initialShardMap
+        slots = SlotDirectory(shardMap)
         servingGroups = Set(shardMap.owners.map(\.group))
     }
 
@@ -117,7 +119,7 @@ final class ClusterView: @unchecked Sendable {
     /// Whether a local replica may answer stale reads and scans while placement is on.
     func mayRead(_ group: GroupReplica) -> Bool {
         (isComplete(group) || group.isLeader) && group.stopReason == nil && group.quarantine == nil
-            && !group.mayBeReplaced
+            && !group.mayBeReplaced && !group.defersReads
     }
 
     /// Whether at least one data group is not fully replicated on every node.
@@ -174,7 +176,7 @@ final class ClusterView: @unchecked Sendable {
 
     /// Whether a node could immediately take over a group that this node leads.
     func couldLead(_ id: NodeID, _ group: GroupReplica) -> Bool {
-        isConnected(id) && group.shortfalls != nil && group.shortfall(on: id) == nil
+        isConnected(id) && group.shortfalls != nil && group.shortfall(on: id) == nil && !group.hasSuspectDisk(on: id)
     }
 
     /// The voter that is best suited to lead a group next.
@@ -221,9 +223,11 @@ final class ClusterView: @unchecked Sendable {
     var hasLargeWrites: Bool { featureLevel >= FeatureLevel.largeWrites }
 
     /// Whether requests may span groups; the first such request raises the feature level if necessary.
-    var hasCoordinator: Bool {
-        let level = FeatureLevel.transactions
-        return featureLevel >= level
+    var hasCoordinator: Bool { supports(FeatureLevel.transactions) }
+
+    /// Whether a feature level is in use, or this node and all connected nodes support it.
+    func supports(_ level: UInt8) -> Bool {
+        featureLevel >= level
             || (settings.featureLevel >= level && connected.values.allSatisfy { $0.featureLevel >= level })
     }
 

@@ -51,7 +51,7 @@ extension Node: GroupObserver {
 
     package func groupStepsAway(_ group: GroupReplica, to node: NodeID) {
         log.warning(
-            "transferring leadership: this node has a full or slow disk, a wrong clock, or an unhealthy replica",
+            "transferring leadership: this node has a full, slow or failing disk, a wrong clock, or an unhealthy replica",
             metadata: ["group": "\(group.id)", "to": "\(node)"]
         )
     }
@@ -90,6 +90,10 @@ extension Node: GroupObserver {
     }
 
     package func isRunning(_ round: RoundID) -> Bool { coordinator.isRunning(round) }
+
+    package var coordinatorHeedsFullDisks: Bool {
+        cluster.connected.values.allSatisfy { $0.featureLevel > FeatureLevel.etcd }
+    }
 
     package func entryApplied(_ group: GroupReplica, _ entry: Entry) {
         onApply?(group.id, AppliedEntry(entry), entry.payload)

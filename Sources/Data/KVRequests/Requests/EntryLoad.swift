@@ -63,7 +63,7 @@ extension RequestBatch {
     ///
     /// A chain is atomic only if none of its transactions can fail while the others succeed. All writes must therefore
     /// fit into one empty entry, and all replies must fit within the reply limit.
-    package func mayChain(from first: Int, in layout: ShardLayout) -> Bool {
+    package func mayChain(from first: Int, in layout: ShardLayout, memberBytesMax: Int) -> Bool {
         let parts = items[first...]
         if layout.isDivided {
             // The leader refuses a chain that spans shards. Even slots that share a shard now could be separated by a
@@ -77,15 +77,19 @@ extension RequestBatch {
             return true
         }
         guard parts.count * Self.shortReplyBytesMax <= SessionLimits.transactionReplyBytesMax,
-            !mayExceedLimitInPart(from: first)
+            !mayExceedLimitInPart(from: first, memberBytesMax: memberBytesMax)
         else { return false }
-        var load = EntryLoad()
-        return parts.allSatisfy { item in
+        var (load, space, firstSpace) = (EntryLoad(), SpaceUse(), SpaceUse?.none)
+        let fits = parts.allSatisfy { item in
             withRequest(item) { bytes in
                 guard let request = try? Request(bytes, from: .logged), request.hasShortReply else { return false }
+                if firstSpace == nil, item.slot != items[first].slot { firstSpace = space }
+                space.add(request, bytes: bytes.count)
                 return load.add(request, to: layout.locate(item.slot).shard)
             }
         }
+        // A leader with a full disk judges a chain by its first transaction.
+        return fits && space.fits(.bookkeeping) == (firstSpace ?? space).fits(.bookkeeping)
     }
 }
 

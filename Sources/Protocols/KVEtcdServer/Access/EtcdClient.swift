@@ -14,7 +14,7 @@ final class EtcdClient {
     /// The caller for calls without a token: the user that the client's certificate names, or else the anonymous user.
     let withoutToken: Caller
     /// The last verified token, cached so that later calls need not check its signature again.
-    private var lastLogin: (token: String, endSeconds: UInt64, caller: Caller)?
+    private var lastLogin: (token: String, lifetime: TokenLifetimes.Token, caller: Caller)?
     private var hasLoggedDenial = false
 
     init(_ channel: any Channel, _ server: EtcdServer) {
@@ -30,18 +30,18 @@ final class EtcdClient {
         guard control.isChecking, !token.isEmpty else { return withoutToken }
         // A proxy may send the calls of several users through one connection.
         if let lastLogin, isEqualInConstantTime(Array(lastLogin.token.utf8), Array(token.utf8)),
-            server.tokens.now() < lastLogin.endSeconds, lastLogin.caller.session.principal != nil
+            lastLogin.caller.session.principal != nil, server.tokens.lifetimes.use(lastLogin.lifetime)
         {
             return lastLogin.caller
         }
         let text = String(token.trimmingPrefix("Bearer "))
-        let login = server.tokens.verify(text) ?? server.authenticator.proven("Bearer \(text)").map { ($0, .max) }
-        guard let (principal, endSeconds) = login, control.renewed(principal) != nil else {
-            throw EtcdError.invalidToken
-        }
-        guard server.tokens.now() < endSeconds else { return Caller(.expiredToken, server) }
-        let caller = Caller(.token(principal), server)
-        lastLogin = (token, endSeconds, caller)
+        let login =
+            server.tokens.verify(text, passwords: control.loginPasswords)
+            ?? server.authenticator.proven("Bearer \(text)").map { LoginTokens.Login(user: $0) }
+        guard let login, control.renewed(login.user) != nil else { throw EtcdError.invalidToken }
+        guard server.tokens.lifetimes.use(login.lifetime) else { return Caller(.expiredToken, server) }
+        let caller = Caller(.token(login), server)
+        lastLogin = (token, login.lifetime, caller)
         return caller
     }
 
@@ -50,7 +50,8 @@ final class EtcdClient {
     /// The error itself cannot carry the explanation, because clients expect etcd's exact text.
     func noteDenial(of caller: Caller) {
         guard !exchange(&hasLoggedDenial, with: true) else { return }
-        let advice = "the user must exist, and have a grant for 'etcd:\(server.settings.keyspace):' followed by the key"
+        let advice =
+            "the user must exist, and have a grant for 'etcd:\(server.settings.access.keyspace):' followed by the key"
         server.logger.notice(
             "an etcd call was denied: \(advice)",
             metadata: .keys([.address: host, .user: caller.name])
@@ -63,20 +64,27 @@ final class Caller {
     enum Proof {
         case nothing
         case certificate(String)
-        case token(Principal)
+        case token(LoginTokens.Login)
         case expiredToken
     }
 
     let session: ClientSession
     private let proof: Proof
     private let control: AccessControl
+    private let access: KeyspaceAccess
     private let scope: [UInt8]
     private var generation: UInt64 = 0
 
     init(_ proof: Proof, _ server: EtcdServer) {
         (self.proof, control) = (proof, server.authenticator.control)
-        (session, scope) = (ClientSession(server.service, control), Array("etcd:\(server.settings.keyspace):".utf8))
-        if case .token(let principal) = proof { session.begin(as: principal) }
+        access = server.settings.access
+        (session, scope) = (ClientSession(server.service, control), access.scope)
+        if case .token(let login) = proof { session.begin(as: login.user, with: login.password) }
+    }
+
+    /// Keeps the caller's token from expiring; nil if the caller has none.
+    func holdToken(in lifetimes: TokenLifetimes) -> TokenLifetimes.Hold? {
+        if case .token(let login) = proof { TokenLifetimes.Hold(login.lifetime, lifetimes) } else { nil }
     }
 
     var hasExpiredToken: Bool { if case .expiredToken = proof { true } else { false } }
@@ -95,7 +103,7 @@ final class Caller {
         switch (session.standing, proof) {
         case (_, .expiredToken), (.locked, .token): throw EtcdError.invalidToken
         case (.free, _): return nil
-        case (.limited(let principal), _): return KeyRights(principal: principal, scope: scope)
+        case (.limited(let principal), _): return KeyRights(principal: access.rights(of: principal), scope: scope)
         case (.locked, .nothing): throw EtcdError.userEmpty
         case (.locked, .certificate) where control.hasUsers: throw EtcdError.denied
         case (.locked, .certificate): throw EtcdError(.unavailable, "kv: this node knows no users yet; try again")

@@ -44,6 +44,9 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
     private(set) var hasEnded = false
     private let method: EtcdMethod
     private let line: any CallLine
+    private var longResponse: LongResponse?
+    /// An open stream counts as a use of its token.
+    private var tokenHold: TokenLifetimes.Hold?
     private var wantsInput = true
     private var isServerStopping = false
     private var chargedBytes = 0
@@ -66,6 +69,7 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
         attempt {
             if method.needsLogin {
                 if let token = metadata.token { caller = try client.caller(with: token) }
+                if !method.isUnary { tokenHold = caller.holdToken(in: server.tokens.lifetimes) }
                 // With an expired token, a duplex stream stays open and refuses each request instead. The Java client
                 // jetcd logs in again only if the creation of a watch is refused.
                 if !(caller.hasExpiredToken && method.isDuplex) { _ = try caller.restriction() }
@@ -109,7 +113,10 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
         }
     }
 
-    func outputDrained() { lasting?.outputDrained() }
+    func outputDrained() {
+        lasting?.outputDrained()
+        longResponse?.advance(self)
+    }
 
     func serverIsStopping() {
         isServerStopping = true
@@ -170,7 +177,11 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
     // MARK: Answering
 
     /// Sends a response; that ends a unary call.
-    func send(_ reply: EtcdReply) { send(head: server.member.header(of: reply), reply.message) }
+    func send(_ reply: EtcdReply) {
+        guard let message = reply.longMessage else { return send(head: server.member.header(of: reply), reply.message) }
+        longResponse = LongResponse(message, on: line)
+        longResponse?.advance(self)
+    }
 
     /// Sends a response whose header has the revision and the term of `reply`.
     func send(_ response: some Message, at reply: EtcdReply) throws {
@@ -189,7 +200,7 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
     }
 
     private func close(_ code: Status.Code) {
-        hasEnded = true
+        (hasEnded, longResponse, tokenHold) = (true, nil, nil)
         let nanoseconds = UInt64(max(0, (NIODeadline.now() - line.startedAt).nanoseconds))
         server.metrics.record(method, code, nanoseconds: nanoseconds)
         if let lasting = lasting.take() { return lasting.callEnded() }

@@ -13,7 +13,7 @@ import SwiftProtobuf
 enum ClusterCalls {
     /// Lists the nodes that serve this keyspace.
     static func members(_ call: EtcdCall, _ request: ByteBuffer) {
-        let name = EtcdSettings.addressName(ofKeyspace: call.server.settings.keyspace)
+        let name = call.server.settings.access.addressName
         call.server.service.status(
             completion: call.resuming { status in
                 let nodes = [(status.node, status.addresses)] + status.peers.map { ($0.id, $0.addresses) }
@@ -86,8 +86,10 @@ enum ClusterCalls {
                     let name = server.authenticator.knownName(request.name)
                     server.logger.notice("authentication failed", metadata: .keys([.address: host, .user: name]))
                 }
+                let credentials = Credentials.password(name: request.name, Array(request.password.utf8))
                 server.tokens.issue(
                     for: try result.get(),
+                    with: try server.authenticator.loginPassword(in: credentials),
                     completion: call.resuming { result in
                         let token = try result.get()
                         answer(call) { _ in Etcdserverpb_AuthenticateResponse.with { $0.token = token } }

@@ -27,6 +27,8 @@ package final class CallLimits: Sendable {
     /// The budget for partly received messages.
     package let unfinished: ByteBudget
     package let messageBytesMax: Int
+    /// Whether clients resume a duplex call that the server drops, provided that it ends as UNAVAILABLE or INTERNAL.
+    let hasResumableStreams: Bool
     /// Builds the error text for a message that is too long.
     let describeExcess: @Sendable (_ bytes: Int, _ bytesMax: Int) -> String
 
@@ -35,12 +37,14 @@ package final class CallLimits: Sendable {
         unread: ByteBudget,
         unfinished: ByteBudget,
         messageBytesMax: Int,
+        hasResumableStreams: Bool = false,
         describeExcess: @escaping @Sendable (Int, Int) -> String = {
             "a message of \($0) bytes is over the limit of \($1); see limits.value_bytes"
         }
     ) {
         (self.settings, self.unread, self.unfinished) = (settings, unread, unfinished)
         (self.messageBytesMax, self.describeExcess) = (messageBytesMax, describeExcess)
+        self.hasResumableStreams = hasResumableStreams
     }
 
     /// How long a client may leave output unread.
@@ -106,6 +110,8 @@ package final class CallStream {
     }
 
     private var limits: CallLimits { connection.limits }
+    private var isResumable: Bool { mayBeSilent && limits.hasResumableStreams }
+    private var fullBufferCode: Status.Code { isResumable ? .unavailable : .resourceExhausted }
 
     // MARK: Input
 
@@ -126,7 +132,7 @@ package final class CallStream {
             unfinishedBytes += bytes.readableBytes
             guard limits.unfinished.add(bytes.readableBytes) else {
                 let text = "the server's buffer for incomplete messages (\(limits.unfinished.bytesMax) bytes) is full"
-                return refuse(.resourceExhausted, "\(text); try again later")
+                return refuse(fullBufferCode, "\(text); try again later")
             }
         }
         if received == nil {
@@ -211,7 +217,7 @@ package final class CallStream {
         guard limits.unread.add(size) else {
             limits.unread.remove(size)
             let text = "the server's buffer for unread responses (\(limits.unread.bytesMax) bytes) is full"
-            refuse(.resourceExhausted, text)
+            refuse(fullBufferCode, text)
             return false
         }
         send(headers: .answered)
@@ -219,6 +225,29 @@ package final class CallStream {
         bytes.writeMultipleIntegers(UInt8(0), UInt32(size - Self.prefixBytes))
         if !head.isEmpty { bytes.writeBytes(head) }
         bytes.writeBytes(message)
+        write(&bytes, size: size)
+        return true
+    }
+
+    /// Sends a part of one message; the first part has a `head`, and `bytesLeft` is the size of all later parts.
+    ///
+    /// A part is never refused. The handler must bound its memory by waiting for `outputDrained` after each part.
+    package func send(head: [UInt8]?, part: [UInt8], bytesLeft: Int) {
+        guard !hasEnded else { return }
+        let size = (head.map { Self.prefixBytes + $0.count } ?? 0) + part.count
+        var bytes = ByteBufferAllocator().buffer(capacity: size)
+        if let head {
+            send(headers: .answered)
+            bytes.writeMultipleIntegers(UInt8(0), UInt32(head.count + part.count + bytesLeft))
+            bytes.writeBytes(head)
+        }
+        bytes.writeBytes(part)
+        _ = limits.unread.add(size)
+        write(&bytes, size: size)
+    }
+
+    @inline(__always)
+    private func write(_ bytes: inout ByteBuffer, size: Int) {
         if unreadBytes == 0 { outputMovedAt = .now() }
         unreadBytes += size
         while let piece = bytes.readSlice(length: min(bytes.readableBytes, Self.pieceBytes)), piece.readableBytes > 0 {
@@ -228,7 +257,6 @@ package final class CallStream {
             written.futureResult.assumeIsolated().whenComplete { [self] _ in pieceLeft(freeing: freed) }
             connection.write(.data(.init(data: .byteBuffer(piece))), to: id, promise: written)
         }
-        return true
     }
 
     private func pieceLeft(freeing count: Int) {
@@ -274,7 +302,7 @@ package final class CallStream {
         let owesInput = !isInputOver && !hasEnded && (!mayBeSilent || progress.isInside)
         let isInputLate = owesInput && awaitedSince.map { $0 + settings.messageTimeout.amount <= now } == true
         let isOutputLate = (hasEnded || unreadBytes > 0) && outputMovedAt + limits.outputPatience <= now
-        if isInputLate || isOutputLate { connection.reset(id, .cancel) }
+        if isInputLate || isOutputLate { connection.reset(id, isResumable ? .internalError : .cancel) }
     }
 
     /// Releases the call's memory, because the stream is gone.

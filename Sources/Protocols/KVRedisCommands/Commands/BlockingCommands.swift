@@ -120,14 +120,12 @@ struct BlockingCommands: CommandHandlers {
     ) throws(RESPError) {
         let milliseconds = try self.timeout(arguments, timeout)
         let (keys, spans) = try session.blocking.blockingKeys(arguments, indices)
-        func words(_ keys: [[UInt8]]) -> [[UInt8]] { [Array(String(keys.count).utf8)] + keys + options }
-        guard mayWait else { return runWithoutWaiting(command, words(keys), spans: spans, write) }
-        let sources = keys.map { key in
-            var batch = RequestBatch()
-            session.blocking.addRequest(command == .lmpop ? .llen : .zcard, [key], to: &batch)
-            session.blocking.addRequest(command, words([key]), to: &batch)
-            return BlockingRequest.Source(key: key, batch)
+        guard mayWait else {
+            return runWithoutWaiting(command, [Array(String(keys.count).utf8)] + keys + options, spans: spans, write)
         }
+        let packed = shared.packing.elementsMax(for: command)
+        let pop = PopSources.Pop(command: command, packedElementsMax: packed, options: options, keys: keys)
+        let sources = loop.popSources.sources(of: pop)
         session.blocking.begin(arguments) { session.blocking.wait($0, for: sources, milliseconds: milliseconds, write) }
     }
 

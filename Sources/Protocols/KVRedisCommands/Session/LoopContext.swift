@@ -15,6 +15,8 @@ final class LoopContext: @unchecked Sendable {
         var outcome: OperationOutcome
         var startedAt: UInt64
         var count: UInt64
+        /// The id of the client that sent the first call.
+        var client: UInt64
     }
 
     let eventLoop: any EventLoop
@@ -24,10 +26,13 @@ final class LoopContext: @unchecked Sendable {
     let scriptBuffers = ScriptBuffers()
     /// An empty batch whose memory the next script for a leader reuses.
     var scriptBatch = RequestBatch()
+    var popSources = PopSources()
     private let operations: [OperationMetrics]
     private let isCounting: Bool
     private let slowLog: SlowLog
     private let wallClock: @Sendable () -> UInt64
+    /// The listener, while there are `runs`; a weak reference would slow down all its reference counting.
+    private var listener: RESPShared?
     private var dirty: [RedisSession] = []
     private var spare: [RedisSession] = []
     private var runs: [Run] = []
@@ -59,13 +64,17 @@ final class LoopContext: @unchecked Sendable {
     }
 
     /// Counts an answered command; its latency is measured at the end of the event loop's turn.
-    func record(_ command: CommandTable.Index, _ outcome: OperationOutcome, startedAt: UInt64) {
+    func record(_ command: CommandTable.Index, _ outcome: OperationOutcome, startedAt: UInt64, of session: RedisSession)
+    {
         guard isCounting || slowLog.isOn else { return }
         let last = runs.count - 1
         if last >= 0, runs[last].command == command, runs[last].outcome == outcome, runs[last].startedAt == startedAt {
             runs[last].count += 1
         } else {
-            runs.append(Run(command: command, outcome: outcome, startedAt: startedAt, count: 1))
+            if runs.isEmpty { listener = session.shared }
+            runs.append(
+                Run(command: command, outcome: outcome, startedAt: startedAt, count: 1, client: session.info.id)
+            )
             schedule()
         }
     }
@@ -88,6 +97,7 @@ final class LoopContext: @unchecked Sendable {
         let now = NIODeadline.now().uptimeNanoseconds
         for session in spare { session.statistics.noteAnswers(now: now) }
         spare.removeAll(keepingCapacity: true)
+        var hasSlowRun = false
         for run in runs {
             let elapsed = now > run.startedAt ? now - run.startedAt : 0
             if isCounting {
@@ -95,10 +105,27 @@ final class LoopContext: @unchecked Sendable {
                 metrics.count(run.outcome, run.count)
                 metrics.latency.observe(elapsed, times: run.count)
             }
-            if slowLog.isSlow(nanoseconds: elapsed) {
-                slowLog.add(command: run.command, count: run.count, nanoseconds: elapsed, at: wallClock())
-            }
+            if slowLog.isSlow(nanoseconds: elapsed) { hasSlowRun = true }
         }
+        if hasSlowRun { logSlowRuns(now: now) }
         runs.removeAll(keepingCapacity: true)
+        listener = nil
+    }
+
+    /// Adds the last slow runs of the turn to the slow log; any earlier ones would only be pushed out again.
+    @inline(never)
+    private func logSlowRuns(now: UInt64) {
+        func elapsed(_ run: Run) -> UInt64 { now - min(now, run.startedAt) }
+        let time = wallClock()
+        var (id, client) = (UInt64?.none, SlowLog.Client(nil))
+        for run in runs.filter({ slowLog.isSlow(nanoseconds: elapsed($0)) }).suffix(slowLog.lengthMax) {
+            if run.client != id {
+                (id, client) = (run.client, SlowLog.Client(listener?.clientInfo(withID: run.client)))
+            }
+            let microseconds = elapsed(run) / 1_000
+            slowLog.add(
+                .init(at: time, microseconds: microseconds, command: run.command, count: run.count, client: client)
+            )
+        }
     }
 }

@@ -1,3 +1,4 @@
+import KVBase
 import KVObjectStore
 
 /// Deletes the objects that, according to a survey, no restore within the retention period needs.
@@ -43,7 +44,7 @@ struct Retention {
         let isBaseKnown = unreadable.allSatisfy { $0 > oldestKept }
         let hasCutLog = try await deleteRounds { isBaseKnown && $0 < oldestBase }
         guard hasCutLog || !expired.isEmpty || !tables.isEmpty else { return false }
-        try await director.store().removeAbandonedUploads(olderThan: Self.abandonedAge)
+        try await director.store().removeAbandonedUploads(olderThan: Self.abandonedAge) { ArchiveName($0) != nil }
         return true
     }
 
@@ -64,12 +65,13 @@ struct Retention {
     ///
     /// The confirmation follows the listing, so none of the listed objects can come from a later director.
     private func delete(_ names: [ArchiveName]) async throws {
+        let names = names.map(\.description).ordered()
         for start in stride(from: 0, to: names.count, by: ObjectPage.countMax) {
-            let batch = names[start...].prefix(ObjectPage.countMax).map(\.description)
+            let batch = Array(names[start...].prefix(ObjectPage.countMax))
             let store = try await director.store()
             try await director.confirm()
             try await store.delete(batch)
-            let notes = batch.filter(survey.damaged.contains).map { ArchiveFormat.damagedPrefix + $0 }
+            let notes = batch.filter { survey.flaws.known[$0] == .damaged }.map { ArchiveFormat.damagedPrefix + $0 }
             if !notes.isEmpty { try await store.delete(notes) }
         }
     }

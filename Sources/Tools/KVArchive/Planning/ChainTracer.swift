@@ -29,6 +29,9 @@ struct ChainTracer {
     /// Adds the next round of the listing, and returns a description of any damage that it reveals.
     mutating func add(_ round: StoredRound) -> String? {
         guard let mark = round.mark else { return nil }
+        if mark.link.previous == nil, let ended = timeline.head.flatMap(backups(continuedBy:)) {
+            for position in ended { timeline.backups[position].endsAtNewChain = true }
+        }
         let before = mark.link.previous.flatMap(backups(continuedBy:))
         let positions = round.link == nil ? [] : before ?? []
         for position in positions where mark.link.isWhole {
@@ -38,7 +41,7 @@ struct ChainTracer {
         remembered.append(round.stamp)
         if remembered.count > Self.rememberedMax { continued[remembered.removeFirst()] = nil }
         guard let oldestBase, round.stamp > oldestBase else { return nil }
-        if let name = round.damaged { return "\(name) is damaged" }
+        if let problem = round.problem { return problem }
         if round.link == nil { return "an object of \(round.stamp.roundPrefix)_… is missing" }
         guard before == nil, let previous = mark.link.previous, previous > oldestBase else { return nil }
         return "the mark of \(previous.roundPrefix)_… is missing"

@@ -18,7 +18,7 @@ struct RestoreRoute: Sendable {
         let changed = BackupError(.file, "a backup at \(store.location) was deleted just now; run the command again")
         guard let record: BackupRecord = try await store.document(chosen.name) else { throw changed }
         var (linked, last): ([Stamp: StoredRound], Stamp?) = ([:], nil)
-        try await store.forEachRound(from: record.base, damaged: survey.damaged) { round in
+        try await store.forEachRound(from: record.base, flaws: survey.flaws) { round in
             guard last == nil, let link = round.link, let previous = link.previous,
                 previous == record.base || linked[previous] != nil
             else { return }
@@ -39,9 +39,9 @@ struct RestoreRoute: Sendable {
         )
     }
 
-    /// The object with the users and settings of the time; nil if they are still those of the backup.
-    var state: ArchiveName? {
-        rounds.last { $0.stamp.timeMs <= point.untilMs && $0.objects.contains { $0.content == .state } }?
+    /// The object with the users and settings of a time; nil if they are still those of the backup.
+    func state(at timeMs: UInt64) -> ArchiveName? {
+        rounds.last { $0.stamp.timeMs <= timeMs && $0.objects.contains { $0.content == .state } }?
             .objects.first { $0.content == .state }
     }
 

@@ -61,6 +61,13 @@ struct S3Store: ObjectStore {
         }
     }
 
+    func checkReadable(_ name: String) async throws(ObjectStoreError) {
+        try ObjectName.check(name)
+        try await translating {
+            guard try await exists(name) else { throw ObjectStoreError.notFound(name, in: location) }
+        }
+    }
+
     func list(prefix wanted: String, after start: String?, countMax: Int) async throws(ObjectStoreError) -> ObjectPage {
         try ObjectName.check(prefix: wanted)
         var listing = S3Listing(root: prefix, prefix: wanted, start: start, countMax: countMax, location: location)
@@ -90,9 +97,12 @@ struct S3Store: ObjectStore {
         }
     }
 
-    func removeAbandonedUploads(olderThan age: Duration) async throws(ObjectStoreError) -> Int {
+    func removeAbandonedUploads(
+        olderThan age: Duration,
+        where isOwn: (String) -> Bool
+    ) async throws(ObjectStoreError) -> Int {
         var count = 0
-        try await translating { count = try await S3Upload.abortAll(client, olderThan: age) }
+        try await translating { count = try await S3Upload.abortAll(client, olderThan: age, where: isOwn) }
         return count
     }
 

@@ -29,22 +29,27 @@ final class ExecutorRound: @unchecked Sendable {
     private(set) var changes: [ComputedChanges] = []
     /// How many entries with the coordinator's decisions were logged since the round began; home scheduler only.
     var overtakenCount: LogIndex = 0
+    /// Whether the programs were rerouted while the worker ran; home scheduler only.
+    var isAbandoned = false
     /// Whether the round's writes cannot be logged, so that all its requests must run again.
     private(set) var mustRunAgain = false
     /// Whether a decision has overtaken the round; nil once the worker has ended.
     private let isOvertaken = Mutex<Bool?>(false)
     private let millisecondsAhead: UInt64
-    /// The error for scripts that add data, while a disk is full.
-    private let growthRefusal: ServiceError?
+    private let shortage: DiskShortage?
 
     init(
         _ programs: [HeldRequest],
         _ trial: GroupTrial<Tablet>,
         millisecondsAhead: UInt64,
-        growthRefusal: ServiceError?
+        shortage: DiskShortage?
     ) {
-        self.growthRefusal = growthRefusal
+        self.shortage = shortage
         (self.programs, self.trial, self.millisecondsAhead) = (programs, trial, millisecondsAhead)
+    }
+
+    var hasUnreadableKey: Bool {
+        outcomes.contains { if case .failure(let error) = $0.answer { error.code == .corruption } else { false } }
     }
 
     var stamp: EntryStamp { trial.stamp }
@@ -83,7 +88,7 @@ final class ExecutorRound: @unchecked Sendable {
         defer { endRun() }
         outcomes.reserveCapacity(programs.count)
         for program in programs {
-            let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead, growthRefusal: growthRefusal)
+            let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead, shortage: shortage)
             let writeCount = trial.writes.count
             let answer = program.bytes.withUnsafeBytes { job.run($0) }
             if trial.needsAppliedState { return }
@@ -123,5 +128,5 @@ final class ExecutorRound: @unchecked Sendable {
         return filled
     }
 
-    func failAll(_ error: ServiceError) { for program in programs { program.origin.fail(error) } }
+    func failAll(_ error: ServiceError) { for program in programs where !isAbandoned { program.origin.fail(error) } }
 }

@@ -40,8 +40,9 @@ extension GroupReplica {
             programs,
             continued ?? GroupTrial(id, shards.seeds, locate, stamp, limits: settings.atomicLimits),
             millisecondsAhead: millisecondsAhead,
-            growthRefusal: pressure.isFull ? diskFullError : nil
+            shortage: diskShortage
         )
+        executor.round = round
         round.trial.recordEvents(eventDemand)
         locks.bypass.note(round, beginningAt: host.clock.monotonicNanoseconds)
         host.readers.submit { [weak self, home = host.home, clock = host.clock, runner = host.programRunner] in
@@ -110,6 +111,9 @@ extension GroupReplica {
     }
 
     private func finish(_ round: ExecutorRound) {
+        if round.isAbandoned { return end(round, isValid: false, unfinished: []) }
+        // If this starts a transfer of leadership, the round becomes invalid and the next leader runs its programs.
+        if round.hasUnreadableKey { _ = avoidDisk() }
         if round.parted?.hasParts == true, mayPropose(round) { return renewLogging(of: round) }
         let isValid = mayPropose(round) && takesWrites
         end(round, isValid: isValid, unfinished: round.programs.dropFirst(isValid ? round.outcomes.count : 0))
@@ -129,6 +133,7 @@ extension GroupReplica {
 
     /// If a program was blocked by a lock, queues it; if it needs another group, passes it to the coordinator.
     private func passOn(_ program: HeldRequest, after outcome: ExecutorOutcome) {
+        if let error = outcome.lackOfRoom { return program.origin.fail(error) }
         guard let obstacle = outcome.obstacle, case .failure(let error) = outcome.answer else { return }
         switch obstacle {
         case .lock(let shard, let slot):

@@ -26,8 +26,9 @@ struct Proposals {
         /// limit.
         var isOfRounds = false
 
+        /// It is `mutating` only because the compiler would otherwise copy the entry and retain its arrays.
         @inline(__always)
-        func isFull(at bytesMax: Int) -> Bool {
+        mutating func isFull(at bytesMax: Int) -> Bool {
             entry.size >= bytesMax || transactions >= transactionsMax || isOfRounds
         }
 
@@ -43,8 +44,6 @@ struct Proposals {
         }
 
         /// Adds the request and returns true if the entry has room, or if the request joins the previous one.
-        ///
-        /// The check is made here because calling `isFull` from outside would copy the entry and retain its arrays.
         @inline(__always)
         mutating func add(_ request: RoutedRequest, origin: Origin, unlessFullAt bytesMax: Int) -> Bool {
             guard request.item.joinsPrevious || !isFull(at: bytesMax) else { return false }
@@ -212,7 +211,7 @@ struct Proposals {
     /// The caller must then add the write with `add(_:origin:)`.
     mutating func weigh(_ request: RoutedRequest, _ stored: (UnsafeRawBufferPointer) -> WriteScale.Stored) {
         let mayBegin = !request.item.joinsPrevious
-        if filling.last.map({ mayBegin && $0.isFull(at: entryBytesMax) }) ?? true { beginEntry() }
+        if filling.isEmpty || mayBegin && filling[filling.count - 1].isFull(at: entryBytesMax) { beginEntry() }
         let added = scale.add(request.bytes, stored)
         if mayBegin, weight > 0, added > 0, weight + added > Self.entryWeightMax {
             beginEntry()
@@ -282,33 +281,25 @@ struct Proposals {
         return nil
     }
 
-    /// Fails the writes whose deadline has passed.
+    /// Fails the logged writes whose deadline has passed with "outcome unknown", since they may still take effect.
     ///
-    /// Logged writes fail with "outcome unknown", since they may still take effect. Writes that are not logged yet fail
-    /// with the error passed in `unproposed`, which defaults to "overloaded".
-    mutating func expire(at now: UInt64, unproposed: ServiceError? = nil) {
-        expireFilling(at: now, unproposed)
+    /// If no `cause` is known, the error says that no majority has confirmed them.
+    mutating func expireLogged(at now: UInt64, cause: String? = nil) {
         for position in waiters.indices {
             guard waiters[position].deadline <= now else { break }
             guard waiters[position].origins != nil else { continue }
-            fail(waiters[position])
+            fail(waiters[position], cause: cause)
             waiters[position].origins = nil
         }
     }
 
-    private mutating func expireFilling(at now: UInt64, _ error: ServiceError?) {
-        while let first = filling.first, let origin = first.origins.first, origin.deadline <= now {
-            filling.removeFirst()
+    func hasLateUnproposed(at now: UInt64) -> Bool { filling.first?.origins.first?.deadline ?? .max <= now }
+
+    /// Fails the writes whose deadline has passed before they were logged.
+    mutating func expireUnproposed(at now: UInt64, with error: ServiceError) {
+        while hasLateUnproposed(at: now), let first = filling.popFirst() {
             forget(bytes: first.bytes)
-            for origin in first.origins {
-                origin.fail(
-                    error
-                        ?? ServiceError(
-                            .overloaded,
-                            "storage is behind with flushing and compaction; try again, or reduce the load"
-                        )
-                )
-            }
+            for origin in first.origins { origin.fail(error) }
         }
     }
 
@@ -320,14 +311,9 @@ struct Proposals {
         }
     }
 
-    private func fail(_ waiter: Waiter) {
-        for origin in waiter.origins ?? [] {
-            origin.fail(
-                ServiceError(
-                    .unknownOutcome,
-                    "no majority confirmed the write in time; it may or may not take effect: read before a retry"
-                )
-            )
-        }
+    private func fail(_ waiter: Waiter, cause: String? = nil) {
+        let problem = cause.map { "the write timed out because, \($0)" } ?? "no majority confirmed the write in time"
+        let error = ServiceError(.unknownOutcome, "\(problem); it may or may not take effect: read before a retry")
+        for origin in waiter.origins ?? [] { origin.fail(error) }
     }
 }
