@@ -325,6 +325,10 @@ raft:
   # raft.election_timeout while leases are on.
   # Takes true or false. Environment: KVNODE_RAFT_LEASES.
   leases: false
+  # Lets this node serve linearizable reads from its own replica, after asking the leader for its commit index.
+  # If false, the node forwards those reads to the leader.
+  # Takes true or false. Environment: KVNODE_RAFT_FOLLOWER_READS.
+  follower_reads: true
 
 # The log that all groups of this node share.
 log:

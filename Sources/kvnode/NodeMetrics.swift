@@ -24,6 +24,7 @@ final class NodeMetrics: Sendable {
         .raftReplicationLag, .peerConnected, .peerQueueBytes, .shardBytes, .shardMemtableBytes, .raftState, .raftTerm,
         .raftIsLeader, .raftLeaderID, .raftCommittedIndex, .raftAppliedIndex, .raftLogSize, .raftLogBytes,
         .raftElectionsTotal, .raftLeaderChangesTotal, .raftMessagesRefusedTotal, .raftLeaseReadsTotal,
+        .raftFollowerReadsTotal, .raftFollowerReadsForwardedTotal,
         .writeStallSecondsTotal, .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal,
         .historyBytes, .historyOldestTime, .historyTrimsTotal, .groupLoop, .evictionUsedBytes, .evictionLimitBytes,
     ]
@@ -154,6 +155,8 @@ final class NodeMetrics: Sendable {
         registry.counter(.raftMessagesRefusedTotal, id, "damaged").set(group.damagedMessages)
         registry.counter(.raftMessagesRefusedTotal, id, "stray").set(group.strayMessages)
         registry.counter(.raftLeaseReadsTotal, id).set(group.leaseReads)
+        registry.counter(.raftFollowerReadsTotal, id).set(group.readsAtFollower)
+        registry.counter(.raftFollowerReadsForwardedTotal, id).set(group.readsPassedToLeader)
         registry.counter(.writeStallSecondsTotal, id).set(group.stalledNanoseconds)
         registry.counter(.leaderScriptsTotal, id).set(group.programs)
         registry.counter(.largeWritePartsTotal, id).set(group.writeParts)

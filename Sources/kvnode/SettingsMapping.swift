@@ -102,6 +102,7 @@ extension NodeConfiguration {
         group.appendsInFlightMax = raft.inflightMessages
         group.appendBytesInFlightMax = raft.inflightBytes
         group.leases = raft.leases
+        group.followerReads = raft.followerReads
         group.requestTimeoutNanoseconds = request.timeout.wholeNanoseconds
         group.retainedLogBytes = UInt64(log.retainBytes)
         group.retainedLogEntries = UInt64(log.retainEntries)

@@ -31,6 +31,10 @@ package struct PlantedBugs: OptionSet, Sendable {
     package static let leaseFromReceiveTime = PlantedBugs(rawValue: 1 << 9)
     /// A removed replica still counts for a commit.
     package static let removedStillCounted = PlantedBugs(rawValue: 1 << 10)
+    /// A follower's read shares a read index that was requested before the read arrived.
+    package static let joinsEarlierReadIndex = PlantedBugs(rawValue: 1 << 110)
+    /// A leader gives a follower its read index, although the two may have been outvoted in a later term.
+    package static let answersFollowerWithoutQuorum = PlantedBugs(rawValue: 1 << 111)
 
     // MARK: Log and identity
 

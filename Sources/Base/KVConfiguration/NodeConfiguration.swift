@@ -169,6 +169,7 @@ package struct NodeConfiguration: Sendable, Equatable {
         package var uncommittedBytesMax = 0
         /// The value of `raft.leases`.
         package var leases = false
+        package var followerReads = false
     }
     /// The settings under `log`.
     package struct Log: Sendable, Equatable {

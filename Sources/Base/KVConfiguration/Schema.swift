@@ -217,6 +217,13 @@ enum Schema {
                 + "turn leases off, keep each node down for the old raft.election_timeout before restarting it. Do the "
                 + "same when you lower raft.election_timeout while leases are on."
         ),
+        .flag(
+            "raft.follower_reads",
+            \.raft.followerReads,
+            "true",
+            "Lets this node serve linearizable reads from its own replica, after asking the leader for its commit "
+                + "index. If false, the node forwards those reads to the leader."
+        ),
         .optionalText(
             "log.dir",
             \.log.directory,

@@ -17,6 +17,7 @@ extension Metric {
         .raftBatchEntries, .levelFileCount, .levelSizeBytes, .flushesTotal, .compactionsTotal, .logCutsTotal,
         .tables, .tableBytes, .snapshotsInstalledTotal, .processCPU, .processResidentBytes, .processOpenDescriptors,
         .processStartTime, .buildInfo, .raftLeaderChangesTotal, .raftMessagesRefusedTotal, .raftLeaseReadsTotal,
+        .raftFollowerReadsTotal, .raftFollowerReadsForwardedTotal,
         .repeatedReadsTotal,
         .raftBatchRequests,
         .raftReadBatchRequests, .slowRequestsTotal, .snapshotsSentTotal, .snapshotsFailedTotal, .snapshotTransfers,

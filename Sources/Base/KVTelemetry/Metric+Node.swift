@@ -21,6 +21,18 @@ extension Metric {
         labels: [.group],
         help: "Reads served under a leader lease, without contacting followers."
     )
+    package static let raftFollowerReadsTotal = Metric(
+        "raft_follower_reads_total",
+        .counter,
+        labels: [.group],
+        help: "Linearizable reads that this node accepted as a follower, instead of forwarding them."
+    )
+    package static let raftFollowerReadsForwardedTotal = Metric(
+        "raft_follower_reads_forwarded_total",
+        .counter,
+        labels: [.group],
+        help: "Reads that a follower accepted and then forwarded, because it lagged or met a lock or an expired key."
+    )
     package static let repeatedReadsTotal = Metric(
         "kv_repeated_reads_total",
         .counter,

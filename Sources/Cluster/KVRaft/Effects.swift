@@ -96,6 +96,8 @@ package struct ReadyRead: Sendable, Equatable {
     /// The identifier that the host passed to `readIndex`.
     package var context: UInt64
     package var index: LogIndex
+    /// The time in the leader's answer to a follower; 0 if there is none.
+    package var leaderTime: UInt64 = 0
 }
 
 /// A follower that needs a snapshot.

@@ -41,6 +41,10 @@ package struct RaftSettings: Sendable {
     /// That halves the messages for reads. If one of these followers stops, reads wait until the next tick. Ignored if
     /// leases are on.
     package var asksQuickestForReads = false
+    /// Whether a follower's request for a read index also counts as its confirmation of the leader.
+    ///
+    /// With three voters, the leader can then answer without a round of heartbeats.
+    package var countsAskerForReads = false
     /// Whether a leader steps down when it applies a change that removes it from the voters.
     package var stepsDownOnRemoval = true
     /// Whether configuration changes are validated when proposed; disabled only in test scenarios.

@@ -192,6 +192,8 @@ package struct SimulationOptions: Sendable {
     ///
     /// Regression seeds turn this off, because the extra messages would change their runs.
     package var callsRoll = true
+    /// Whether followers serve linearizable reads; off for the seeds that were recorded without that.
+    package var readsAtFollowers = true
 
     /// Prints what the nodes log.
     package var logsEvents = false
@@ -205,6 +207,7 @@ package struct SimulationOptions: Sendable {
         expiringClients = 0
         comparesClocks = false
         callsRoll = false
+        readsAtFollowers = false
     }
 }
 

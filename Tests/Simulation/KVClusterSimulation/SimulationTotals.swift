@@ -22,6 +22,7 @@ package struct SimulationTotals: Sendable {
     package var lags = 0
     /// Reads that were served by lease.
     package var leaseReads = 0
+    package var followerReads = 0
     /// Jobs that groups ran on their event loops.
     package var loopJobs = 0
     /// Blocks that were read from the system's cache.
@@ -113,6 +114,7 @@ package struct SimulationTotals: Sendable {
         pauses += other.pauses
         lags += other.lags
         leaseReads += other.leaseReads
+        followerReads += other.followerReads
         loopJobs += other.loopJobs
         inlineReads += other.inlineReads
         cuts += other.cuts
@@ -265,7 +267,8 @@ package struct SimulationTotals: Sendable {
             ("writes in sessions", sessionWrites), ("retries in sessions", sessionRetries),
             ("keys found expired", expired),
             ("elections", elections),
-            ("reads by lease", leaseReads), ("lags", lags), ("crashes", crashes), ("pauses", pauses), ("cuts", cuts),
+            ("reads by lease", leaseReads), ("reads at followers", followerReads),
+            ("lags", lags), ("crashes", crashes), ("pauses", pauses), ("cuts", cuts),
             ("one-way cuts", oneWayCuts),
             ("jobs on loops", loopJobs), ("blocks read inline", inlineReads),
             ("clock changes", clockChanges),
@@ -325,6 +328,7 @@ extension SimulationTotals {
                 logCuts += Int(storage.logCuts)
                 snapshots += Int(storage.snapshotsInstalled)
                 leaseReads += host.node?.leaseReads ?? 0
+                followerReads += host.node?.readsAtFollowers ?? 0
                 loopJobs += host.node?.loopJobs ?? 0
                 inlineReads += host.node?.inlineReads ?? 0
                 stepsAway += host.node?.stepsAway ?? 0

@@ -107,7 +107,7 @@ struct KVSim: ParsableCommand {
 
     @Flag(
         help:
-            "Repeat a regression seed: leave out power losses during writes, expiring keys, clock comparisons and roll calls."
+            "Repeat a regression seed: leave out power losses during writes, expiring keys, clock comparisons, roll calls and reads at followers."
     )
     var kept = false
 

@@ -16,6 +16,11 @@ struct RouteTests {
         (Facts(leader: .disconnected(other), wantsRedirect: true), .redirect(to: other)),
         (Facts(leader: .disconnected(other)), .awaitLeader),
         (Facts(leader: .unknown, wantsRedirect: true), .awaitLeader),
+        // A follower serves a read only on the first attempt, and only if the leader can be asked.
+        (Facts(leader: .connected(other), suitsFollower: true), .readAtFollower),
+        (Facts(leader: .connected(other), isRetry: true, suitsFollower: true), .forward(to: other)),
+        (Facts(leader: .connected(other), wantsRedirect: true, suitsFollower: true), .redirect(to: other)),
+        (Facts(leader: .disconnected(other), suitsFollower: true), .awaitLeader),
         // A stale read needs only a replica.
         (Facts(isStaleRead: true, isShardFrozen: true, hasShardQueue: true, hasLeaderQueue: true), .readStale),
         (Facts(replica: .opening, isStaleRead: true), .awaitGroup),

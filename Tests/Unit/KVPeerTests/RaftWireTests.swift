@@ -53,6 +53,7 @@ struct RaftWireTests {
         (.timeoutNow, "2a0c0a0a0803100a180120022809"),
         (.readIndex(request: 5), "2a0e0a0c0803100b1801200228096005"),
         (.readIndexResponse(request: 5, index: 70), "2a100a0e0803100c18012002280938466005"),
+        (.readIndexResponse(request: 5, index: 70, time: 3), "2a120a100803100c180120022809384640036005"),
         (.readIndexResponse(request: 5, index: nil), "2a100a0e0803100c18012002280948016005"),
     ]
 

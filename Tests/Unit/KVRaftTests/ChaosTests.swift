@@ -126,6 +126,7 @@ struct Chaos {
             guard isVaried else { return }
             $0.tellsCommitAtTicks = seed % 2 == 0
             $0.asksQuickestForReads = seed % 3 == 0
+            $0.countsAskerForReads = seed % 4 < 2
             $0.uncommittedBytesMax = seed % 5 == 0 ? 300 : $0.uncommittedBytesMax
             $0.pendingReadsMax = seed % 7 == 0 ? 2 : $0.pendingReadsMax
             $0.inflightBytesMax = seed % 3 == 1 ? 150 : $0.inflightBytesMax

@@ -33,6 +33,31 @@ struct ReadIndexTests {
         #expect(cluster[1].ready.map(\.context) == [1, 2])
     }
 
+    @Test(arguments: [(3, true), (5, false)])
+    func `a follower's request confirms the leader only if the two are a quorum`(voters: Int, isEnough: Bool) throws {
+        var settings = TestCluster.settings()
+        settings.countsAskerForReads = true
+        let cluster = try TestCluster(voters, settings: settings)
+        try cluster.elect(1)
+        try cluster[2].core.readIndex(context: 7)
+        try cluster.settle(dropping: { $0.kind == .heartbeat })
+        #expect(cluster[2].ready.map(\.context) == (isEnough ? [7] : []))
+    }
+
+    @Test func `a follower that has voted in a later term gets no index from the old leader`() throws {
+        var settings = TestCluster.settings()
+        settings.countsAskerForReads = true
+        let cluster = try TestCluster(3, settings: settings)
+        try cluster.elect(1)
+        try cluster[2].core.readIndex(context: 7)
+        cluster.cutOff = [ReplicaID(1)]
+        try cluster.deliver(Message(.heartbeat, from: ReplicaID(3), to: ReplicaID(2), term: 2))
+        cluster.cutOff = []
+        try cluster.settle()
+        #expect(cluster[2].ready.isEmpty)
+        #expect(cluster[2].failed == [7])
+    }
+
     @Test func `a leader that lost the quorum answers no read`() throws {
         let cluster = try TestCluster(3)
         try cluster.elect(1)

@@ -74,7 +74,8 @@ final class EvictionKeeper: @unchecked Sendable {
         let accesses = storage.accesses
         storage.savesSpace = setting.rules.all.contains { $0.rule.policy.evicts && $0.rule.bytesMax > 0 }
         accesses.advance(toNanoseconds: clock.monotonicNanoseconds)
-        accesses.watchReads(setting.rules.all.contains(where: \.rule.policy.watchesReads))
+        groups.leadersWatchReads = setting.rules.all.contains(where: \.rule.policy.watchesReads)
+        accesses.watchReads(groups.leadersWatchReads)
         for group in visited ?? groups.sorted where group.id != .controller {
             group.enforce(setting.rules, accesses, shardCount: cluster.shardMap.ranges.initialCount)
         }

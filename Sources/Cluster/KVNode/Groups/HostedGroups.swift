@@ -25,6 +25,8 @@ final class HostedGroups: @unchecked Sendable {
     ///
     /// While this is false, ticks and requests do not check for moving shards.
     var mayHaveMovingShards = true
+    /// Whether an eviction policy ranks keys by their reads, which a leader knows only if it serves them.
+    var leadersWatchReads = false
 
     subscript(id: GroupID) -> GroupReplica? {
         let position = position(of: id)

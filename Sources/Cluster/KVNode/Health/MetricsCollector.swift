@@ -124,6 +124,8 @@ final class MetricsCollector: @unchecked Sendable {
                 damagedMessages: group.damagedEntriesReceived,
                 strayMessages: group.strayMessages,
                 leaseReads: group.leaseReads,
+                readsAtFollower: group.readsAtFollower,
+                readsPassedToLeader: group.readsPassedToLeader,
                 stalledNanoseconds: group.stalledTicks * settings.group.tickNanoseconds,
                 programs: group.programsRun,
                 writeParts: group.partsProposed,

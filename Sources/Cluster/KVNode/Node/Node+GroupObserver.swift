@@ -128,6 +128,11 @@ extension Node: GroupObserver {
         router.reroute(bytes, item: item, origin: origin)
     }
 
+    package func passToLeader(_ request: RoutedRequest, origin: Origin) {
+        router.route(request.bytes, item: request.item, origin: origin, isRetry: true)
+        router.turnEnd.ask()
+    }
+
     package func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
         router.shardMoves(bytes, item: item, origin: origin)
     }

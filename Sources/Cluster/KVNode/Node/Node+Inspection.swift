@@ -62,6 +62,9 @@ extension Node {
     /// How many reads were served by lease since the process started.
     package var leaseReads: Int { groups.sorted.reduce(0) { $0 + Int($1.leaseReads) } }
 
+    /// How many linearizable reads this node's followers have accepted since the process started.
+    package var readsAtFollowers: Int { groups.sorted.reduce(0) { $0 + Int($1.readsAtFollower) } }
+
     /// How many jobs the groups have run on their event loops since the process started.
     package var loopJobs: Int { groupLoops?.counters.reduce(0) { $0 + Int($1.jobs) } ?? 0 }
 

@@ -108,6 +108,7 @@ extension NodeOpener {
         raft.group = id
         raft.tellsCommitAtTicks = true
         raft.asksQuickestForReads = settings.group.asksQuickestForReads
+        raft.countsAskerForReads = settings.group.followerReads
         if settings.group.leases {
             raft.isLeaseEnabled = true
             raft.leaseNanoseconds = RaftSettings.leaseNanoseconds(

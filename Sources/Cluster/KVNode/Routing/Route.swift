@@ -4,6 +4,8 @@ import KVBase
 enum Route: Equatable {
     /// Submit the request to the local replica, which leads.
     case submit
+    /// Submit a linearizable read to the local follower, which asks the leader only for its commit index.
+    case readAtFollower
     /// Read from the local replica, whatever its role.
     case readStale
     /// Forward the request to the leader or, for a stale read, to any replica, and relay the answer.
@@ -64,6 +66,8 @@ enum Route: Equatable {
         var hasLeaderQueue = false
         /// Whether this is a write from a client whose earlier writes still await answers from a former leader.
         var wouldOvertakeWrites = false
+        /// Whether this is a linearizable read that the local follower can serve.
+        var suitsFollower = false
     }
 
     /// Chooses the route of a request.
@@ -86,7 +90,9 @@ enum Route: Equatable {
         if facts.hasLeaderQueue, !facts.isRetry { return .awaitTurn }
         switch facts.leader {
         case .here: return .submit
-        case .connected(let node): return facts.wantsRedirect ? .redirect(to: node) : .forward(to: node)
+        case .connected(let node) where facts.wantsRedirect: return .redirect(to: node)
+        // A retry may be a read that the follower has given up.
+        case .connected(let node): return facts.suitsFollower && !facts.isRetry ? .readAtFollower : .forward(to: node)
         case .disconnected(let node): return facts.wantsRedirect ? .redirect(to: node) : .awaitLeader
         case .unknown: return .awaitLeader
         }

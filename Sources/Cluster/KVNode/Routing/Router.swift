@@ -189,6 +189,9 @@ final class Router: @unchecked Sendable {
         case .submit:
             group?.servedCost &+= slotLoad.count(item)
             group?.submit(request, origin: origin)
+        case .readAtFollower:
+            slotLoad.count(item)
+            group?.submit(request, origin: origin)
         case .readStale:
             slotLoad.count(item)
             group?.readStale(request, origin: origin)
@@ -230,7 +233,7 @@ final class Router: @unchecked Sendable {
         if group == nil {
             facts.replica = cluster.routesByPlacement ? .elsewhere : groups.isOpening(id) ? .opening : .absent
         }
-        facts.isStaleRead = item.consistency == .stale && !item.isWrite
+        facts.isStaleRead = !item.isWrite && (item.consistency == .stale || continuesAtFollower(request, group))
         if facts.isStaleRead, facts.replica == .open || facts.replica == .elsewhere {
             if let group, canReadStale(request, from: group, isRetry: isRetry) { return facts }
             facts.replica = .elsewhere
@@ -244,12 +247,22 @@ final class Router: @unchecked Sendable {
             facts.isShardFrozen = isAheadOfMove(request.shard, origin)
         } else if let leader = leaders.remoteLeader(of: id, group), leader != settings.node {
             facts.leader = cluster.isConnected(leader) ? .connected(leader) : .disconnected(leader)
+            if let group, !item.isWrite, !groups.leadersWatchReads {
+                facts.suitsFollower = group.followerReads.accepts(item)
+            }
         }
         facts.hasShardQueue = parking.parkedCount(.shard) > 0 && parking.hasQueue(request.shard)
         facts.hasLeaderQueue =
             parking.parkedCount(.leader) > 0 && (!cluster.routesByPlacement || parking.awaitsLeader(of: id))
         facts.wouldOvertakeWrites = proxies.hasOutdatedWrites && item.isWrite && proxies.isBehind(origin.sink)
         return facts
+    }
+
+    /// Whether the request continues a long reply from a snapshot of the local follower, which needs no leader.
+    @inline(__always)
+    private func continuesAtFollower(_ request: RoutedRequest, _ group: GroupReplica?) -> Bool {
+        guard request.item.operation == .readOn, let group else { return false }
+        return !group.isLeader && group.canContinue(request)
     }
 
     @inline(__always)

@@ -17,6 +17,7 @@ extension RaftCore {
             return output.readsReady.append(ReadyRead(context: context, index: log.applied))
         }
         guard forwardedReads.count < settings.pendingReadsMax else { throw .overloaded }
+        if settings.plantedBugs.contains(.joinsEarlierReadIndex), forwardedReads.joinInFlight(context) { return }
         if forwardedReads.add(context) { sendForwardedRead(to: leader) }
     }
 
@@ -109,6 +110,13 @@ extension RaftCore {
             sendInTerm(message(.readIndexResponse(request: request, index: nil), to: follower))
             return
         }
+        // The request left the follower after its reads arrived, and in this term. Like an answer to a heartbeat, it
+        // proves that the follower had not helped to elect another leader by then.
+        if settings.countsAskerForReads, hasCommittedInTerm,
+            tracker.isQuorum(replica, follower) || settings.plantedBugs.contains(.answersFollowerWithoutQuorum)
+        {
+            return answerRead(from: follower, context: request, index: log.commit)
+        }
         admitRead(from: follower, context: request)
     }
 
@@ -118,11 +126,13 @@ extension RaftCore {
         sendInTerm(message(.readIndex(request: forwardedReads.number), to: leader))
     }
 
-    mutating func takeReadAnswer(to request: UInt64, index: LogIndex?, from sender: ReplicaID) {
+    mutating func takeReadAnswer(to request: UInt64, index: LogIndex?, time: UInt64, from sender: ReplicaID) {
         guard sender == leader else { return }
         let contexts = forwardedReads.answered(request)
         if let index {
-            for context in contexts { output.readsReady.append(ReadyRead(context: context, index: index)) }
+            for context in contexts {
+                output.readsReady.append(ReadyRead(context: context, index: index, leaderTime: time))
+            }
         } else {
             output.readsFailed += contexts
         }

@@ -77,8 +77,8 @@ extension RaftCore {
             if role == .follower { startElection(isTransfer: true) }
         case .readIndex(let request):
             takeForwardedRead(request, from: sender)
-        case .readIndexResponse(let request, let index):
-            takeReadAnswer(to: request, index: index, from: sender)
+        case .readIndexResponse(let request, let index, let time):
+            takeReadAnswer(to: request, index: index, time: time, from: sender)
         }
     }
 

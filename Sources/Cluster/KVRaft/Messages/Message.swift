@@ -21,7 +21,9 @@ package struct Message: Sendable, Equatable {
         /// A follower asks for a read index; `request` is an id that the response echoes.
         case readIndex(request: UInt64)
         /// The index that the follower must apply before it serves the reads; nil if the request is refused.
-        case readIndexResponse(request: UInt64, index: LogIndex?)
+        ///
+        /// The host sets `time` to the leader's time in milliseconds since 1970; 0 means that it is not given.
+        case readIndexResponse(request: UInt64, index: LogIndex?, time: UInt64 = 0)
     }
 
     package var from: ReplicaID

@@ -132,8 +132,8 @@ extension Message.Payload {
             return MessageFields()
         case .readIndex(let request):
             return MessageFields(context: request)
-        case .readIndexResponse(let request, let index):
-            return MessageFields(index: index ?? 0, isRejected: index == nil, context: request)
+        case .readIndexResponse(let request, let index, let time):
+            return MessageFields(index: index ?? 0, commit: time, isRejected: index == nil, context: request)
         }
     }
 
@@ -166,7 +166,11 @@ extension Message.Payload {
             case .timeoutNow: .timeoutNow
             case .readIndex: .readIndex(request: fields.context)
             case .readIndexResponse:
-                .readIndexResponse(request: fields.context, index: fields.isRejected ? nil : fields.index)
+                .readIndexResponse(
+                    request: fields.context,
+                    index: fields.isRejected ? nil : fields.index,
+                    time: fields.commit
+                )
             }
     }
 }

@@ -116,6 +116,11 @@ struct ProgressTracker: Sendable {
         return outcome == .won
     }
 
+    /// Whether two replicas are a quorum by themselves.
+    func isQuorum(_ one: ReplicaID, _ other: ReplicaID) -> Bool {
+        quorum.outcome { $0 == one || $0 == other } == .won
+    }
+
     /// Marks every replica as inactive, except the local replica (`own`).
     mutating func startActivityInterval(own: ReplicaID) {
         for position in replicas.indices { replicas[position].isRecentlyActive = replicas[position].replica == own }

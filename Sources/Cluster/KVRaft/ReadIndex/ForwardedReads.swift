@@ -24,6 +24,12 @@ struct ForwardedReads: Sendable {
         return startIfIdle()
     }
 
+    /// For a planted bug: adds a read to the request that is already in flight, if there is one.
+    mutating func joinInFlight(_ context: UInt64) -> Bool {
+        if isInFlight { inFlight.append(context) }
+        return isInFlight
+    }
+
     /// Handles the leader's response to a read-index request, and returns the contexts of the reads that waited for it.
     ///
     /// The result is empty if the response belongs to an earlier request.

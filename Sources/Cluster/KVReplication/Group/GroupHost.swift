@@ -135,6 +135,8 @@ package protocol GroupObserver: AnyObject {
     ///
     /// This replica did not execute the request, because it is no longer the leader.
     func reroute(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin)
+    /// Sends a read to the leader without delay, because this follower cannot answer it.
+    func passToLeader(_ request: RoutedRequest, origin: Origin)
     /// The replica stopped because its data or log is damaged; it no longer votes, acknowledges or applies.
     func groupStopped(_ group: GroupReplica, reason: String)
     /// The replica stopped because the log, which all groups share, lacks acknowledged entries.

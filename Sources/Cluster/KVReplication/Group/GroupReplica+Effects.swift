@@ -15,7 +15,10 @@ extension GroupReplica {
             clockCommit()
             pipeline.append(effects.entriesToApply)
             for read in effects.readsReady where !barriers.confirm(read.context, at: read.index) {
-                reads.confirm(read.context, at: read.index, now: host.clock.monotonicNanoseconds)
+                let now = host.clock.monotonicNanoseconds
+                if let declined = reads.confirm(read.context, at: read.index, leaderTime: read.leaderTime, now: now) {
+                    followerReads.decline(declined)
+                }
             }
             for context in effects.readsFailed where !barriers.fail(context, leadershipLost) {
                 returnToRouter(reads.takeRound(context))

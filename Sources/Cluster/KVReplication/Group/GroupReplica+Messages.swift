@@ -11,6 +11,7 @@ extension GroupReplica {
         guard let node = membership.node(of: message.to) ?? unknownSenders[message.to] else { return }
         var message = message
         addHealth(to: &message)
+        addTime(to: &message)
         host.outbox.add(.raft(id, message), to: node)
     }
 

@@ -11,7 +11,7 @@ import KVStorage
 /// 1. Requests, messages and finished log writes arrive and are recorded.
 /// 2. The turn's writes are proposed as one entry. If enough log writes are in flight, the entry waits and grows, so
 ///    batches adapt to the load without a timer.
-/// 3. The turn's reads share one round of heartbeats.
+/// 3. The turn's reads share one round of heartbeats or, at a follower, one request to the leader.
 /// 4. The core's effects are carried out. Entries and hard state go to the log, and messages go to the outbox. A
 ///    message that depends on a log write waits for that write.
 /// 5. Entries that are committed and durable here are applied in order, and their callers are answered.
@@ -46,6 +46,7 @@ package final class GroupReplica: @unchecked Sendable {
     // Waiting requests.
     var proposals: Proposals
     var reads = PendingReads()
+    var followerReadPause = FollowerReadPause()
     let workerReads = WorkerReads()
     var expiryReads = ExpiryReads()
     var barriers = Barriers()
@@ -138,6 +139,7 @@ package final class GroupReplica: @unchecked Sendable {
         if core.role == .leader, mayBeReplaced { expireHeldRequests(at: now) }
         if proposals.hasLateUnproposed(at: now) { proposals.expireUnproposed(at: now, with: unproposedError) }
         proposals.expireLogged(at: now, cause: diskProblem)
+        followerReads.tick(at: now)
         reads.expire(at: now)
         executor.expire(at: now)
         if locks.isActive, core.role == .leader { lockKeeper?.tick() }
@@ -195,6 +197,7 @@ package final class GroupReplica: @unchecked Sendable {
         }
         carryOutEffects()
         noticeRoleChange()
+        if reads.isFilling, core.role != .leader, stopReason == nil { followerReads.beginRound() }
     }
 
     /// The error for requests to a replica that has stopped.

@@ -15,6 +15,8 @@ package struct GroupSettings: Sendable {
     package var leases = false
     /// Whether a leader confirms reads with only the fastest majority of voters; see `RaftSettings`.
     package var asksQuickestForReads = true
+    /// Whether a follower serves its own clients' linearizable reads, instead of forwarding them.
+    package var followerReads = true
     /// The size at which the leader stops adding requests to an entry; a single request may be larger.
     package var entryBytesMax = 64 * 1024
     /// The size limit of an append message; a single entry may be larger.
@@ -30,7 +32,7 @@ package struct GroupSettings: Sendable {
     /// While it is delayed, the proposal collects more requests.
     package var logWritesInFlightMax = 1
     package var atomicLimits = AtomicLimits()
-    /// How many reads may wait for a heartbeat round to confirm leadership.
+    /// How many reads may wait for their read index.
     package var readsWaitingMax = 200_000
     /// The maximum number of scan and key-count requests that may wait for their read index to be applied.
     package var barriersMax = 1_000

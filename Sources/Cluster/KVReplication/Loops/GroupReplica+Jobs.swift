@@ -79,7 +79,7 @@ extension GroupReplica {
                     isOfTransaction: read.item.operation == .transaction
                 )
             } unanswered: { request, origin in
-                serve(request, origin: origin, now: now)
+                serve(request, origin: origin, now: tried.batch.leaderTime ?? now)
             }
             clockReads(tried.batch)
         }

@@ -42,6 +42,7 @@ struct ReadLookups {
         var cost = 0
         while cost < bytesMax, !untouched.isEmpty {
             var batch = untouched.removeFirst()
+            let now = batch.leaderTime ?? now
             var (replies, unanswered, position) = ([UInt8](), Set<Int>(), 0)
             let rest = batch.serve(prefetchingIn: shards) { request, _ in
                 let start = replies.count

@@ -50,7 +50,11 @@ extension GroupReplica {
     /// Answers a read that the tablets could not serve, unless another replica can serve it.
     func fail(_ read: HeldRequest, unreadable cause: any Error) {
         let error = ServiceError(.corruption, "a key cannot be read: \(cause)")
-        guard avoidDisk() else { return read.origin.fail(error) }
+        let hasOtherReplica = avoidDisk()
+        if core.role != .leader, read.item.consistency != .stale, read.item.operation != .readOn {
+            return passToLeader(read)
+        }
+        guard hasOtherReplica else { return read.origin.fail(error) }
         // Leave time for a second attempt to transfer leadership.
         let deadline = host.clock.monotonicNanoseconds + 2 * settings.slowDiskNanoseconds
         workerReads.keep(read, failedWith: error, until: deadline)

@@ -7,6 +7,9 @@ struct ReplicaCounters: Sendable {
     /// How many storage checks found that writes had to wait for flushes; a check runs at each tick and flush.
     var stalledTicks: UInt64 = 0
     var leaseReads: UInt64 = 0
+    /// Linearizable reads that this replica has accepted as a follower.
+    var readsAtFollower: UInt64 = 0
+    var readsPassedToLeader: UInt64 = 0
     /// Programs that the leader executor ran and logged.
     var programs: UInt64 = 0
     /// The number of entries that this replica has proposed as parts of large writes.

@@ -19,7 +19,7 @@ extension GroupReplica {
     }
 
     func beginReadRound() {
-        let context = reads.beginRound(now: host.clock.monotonicNanoseconds)
+        let context = reads.beginRound(now: host.clock.monotonicNanoseconds, isOfFollower: core.role != .leader)
         catchUp()
         do {
             try core.readIndex(context: context)
@@ -34,7 +34,7 @@ extension GroupReplica {
         while stopReason == nil, !isQuarantined, bytes < settings.readBytesMax,
             var batch = reads.takeServable(applied: core.log.applied)
         {
-            let now = logTime
+            let now = batch.leaderTime ?? logTime
             let rest = batch.serve(prefetchingIn: machine as? ShardGroupMachine) { request, origin in
                 bytes += serve(request, origin: origin, now: now)
                 return bytes < settings.readBytesMax
@@ -94,12 +94,18 @@ extension GroupReplica {
             case .needsTime: expiryReads.append(HeldRequest(request, origin))
             case .locked:
                 let place = LockQueue.Place(shard: request.shard, slot: request.item.slot)
-                lockKeeper?.hold([HeldRequest(request, origin)], as: .read, at: [place])
+                awaitLocks(at: [place], request, origin)
             }
         } catch {
             fail(HeldRequest(request, origin), unreadable: error)
         }
         return request.cost(replyBytes: bytes, of: settings.readBytesMax)
+    }
+
+    /// Queues a read behind the locks that it has met; only the leader has such a queue.
+    func awaitLocks(at places: [LockQueue.Place], _ request: RoutedRequest, _ origin: Origin) {
+        guard core.role == .leader else { return passToLeader(request, origin) }
+        lockKeeper?.hold([HeldRequest(request, origin)], as: .read, at: places)
     }
 
     private static let replicaIsGone = ServiceError(.unavailable, "the replica has stopped")
@@ -195,11 +201,11 @@ extension GroupReplica {
 
     /// Retries the reads that found an expired key.
     ///
-    /// The leader first logs its current time, so that the keys expire on every replica, and then retries the reads. If
-    /// leadership has moved, the reads are rerouted, because only the leader's clock decides expiry.
+    /// The leader first logs its current time, so that the keys expire on every replica, and then retries the reads. A
+    /// follower forwards them, because only the leader can log the time.
     private func retryExpiryReads() {
         if core.role != .leader {
-            rerouteExpiryReads()
+            for read in expiryReads.takeAll() { passToLeader(read) }
         } else if expiryReads.isTimeLogged(applied: core.log.applied) {
             for read in expiryReads.takeCovered() { read.judged.withRequest { submit($0, origin: read.origin) } }
             askForTurn()

@@ -44,6 +44,7 @@ extension GroupReplica {
             {
                 return
             }
+            if core.role != .leader { counters.readsAtFollower += 1 }
             reads.add(request, origin: origin, isLeased: settings.leases && request.item.consistency == .lease)
         }
     }

@@ -14,7 +14,7 @@ extension GroupReplica {
         do {
             var view = try GroupView(request.bytes, at: readPosition, shards, locate)
             if locks.isActive, shards.heedsLocks(request.item), view.places.contains(where: shards.isLocked) {
-                lockKeeper?.hold([HeldRequest(request, origin)], as: .read, at: view.places)
+                awaitLocks(at: view.places, request, origin)
                 return 0
             }
             switch try view.readInMemory(into: &part, now: now) {
@@ -32,8 +32,10 @@ extension GroupReplica {
             }
         } catch let error as ServiceError where error.code == .moving {
             observer?.shardMoves(request.bytes, item: request.item, origin: origin)
+        } catch let error as ServiceError where error.code != .corruption {
+            origin.fail(error)
         } catch {
-            origin.fail(error as? ServiceError ?? ServiceError(.corruption, "a key cannot be read: \(error)"))
+            fail(HeldRequest(request, origin), unreadable: error)
         }
         return part.replies.count
     }

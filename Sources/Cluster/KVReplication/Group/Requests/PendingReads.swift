@@ -3,10 +3,10 @@ import KVBase
 import KVRequests
 import KVStorage
 
-/// The reads that wait at a leader.
+/// The linearizable reads that wait at a replica.
 ///
-/// Each read joins the next round of heartbeats, which confirms leadership. It then waits until the round's read index
-/// is applied.
+/// Each read joins the next round: a round of heartbeats at a leader, or a request to the leader at a follower. It then
+/// waits until the round's read index is applied.
 struct PendingReads {
     /// One read; its encoded request is at `offset` in `Batch.bytes`.
     struct Item {
@@ -31,6 +31,10 @@ struct PendingReads {
         var confirmed: UInt64 = 0
         /// The index that must be applied before the reads are served.
         var index: LogIndex = 0
+        /// Whether the round is a follower's request to its leader.
+        var isOfFollower = false
+        /// The leader's time, which decides expiry; set once the round of a follower is confirmed.
+        var leaderTime: UInt64?
 
         mutating func add(_ request: RoutedRequest, origin: Origin) {
             items.append(
@@ -149,22 +153,41 @@ struct PendingReads {
         return lastContext
     }
 
-    /// Assigns all waiting reads to a new heartbeat round, and returns the round's id.
-    mutating func beginRound(now: UInt64) -> UInt64 {
+    /// Assigns all waiting reads to a new round, and returns the round's id.
+    mutating func beginRound(now: UInt64, isOfFollower: Bool = false) -> UInt64 {
         let context = makeContext()
-        filling.began = now
+        (filling.began, filling.isOfFollower) = (now, isOfFollower)
         lastRound = (filling.items.count, filling.bytes.count)
         rounds[context] = filling
         filling = Batch()
         return context
     }
 
-    /// Confirms a round, whose reads may be served once `index` is applied.
-    mutating func confirm(_ context: UInt64, at index: LogIndex, now: UInt64) {
-        guard var batch = rounds.removeValue(forKey: context) else { return }
-        batch.confirmed = now
-        batch.index = index
+    /// Confirms a round, whose reads may be served once its index is applied.
+    ///
+    /// If a follower's round lacks the leader's time, its reads are removed and returned instead.
+    @discardableResult
+    mutating func confirm(_ context: UInt64, at index: LogIndex, leaderTime: UInt64 = 0, now: UInt64) -> Batch? {
+        guard var batch = rounds.removeValue(forKey: context) else { return nil }
+        (batch.confirmed, batch.index) = (now, index)
+        if batch.isOfFollower {
+            guard leaderTime > 0 else {
+                count -= batch.items.count
+                return batch
+            }
+            batch.leaderTime = leaderTime
+        }
         confirmed.append((index, batch))
+        return nil
+    }
+
+    /// Removes and returns a follower's reads that were confirmed by `time`, and still cannot be served.
+    mutating func takeLagging(applied: LogIndex, confirmedBy time: UInt64) -> [Batch] {
+        func lags(_ batch: Batch) -> Bool { batch.isOfFollower && batch.index > applied && batch.confirmed <= time }
+        let batches = confirmed.compactMap { lags($0.batch) ? $0.batch : nil }
+        if !batches.isEmpty { confirmed.removeAll { lags($0.batch) } }
+        count -= batches.reduce(0) { $0 + $1.items.count }
+        return batches
     }
 
     func servableCount(applied: LogIndex) -> Int {
