@@ -122,7 +122,7 @@ struct DirectorTests {
         rig.model.write()
         await steps.ship()
         let reads = rig.store.calls[before...].filter { !$0.isWrite && $0.name.hasPrefix("log/") }
-        #expect(reads.map(\.kind) == [.list, .download])
+        #expect(reads.map(\.kind) == [.list, .download, .list])
         #expect(steps.report.timeline.spans.map(\.upperBound) == [rig.model.wallMilliseconds])
     }
 

@@ -18,6 +18,7 @@ final class ModelCluster: Clock {
         var logs: [UInt32: [Entry]] = [1: [], 2: []]
         /// The last index that every replica of a group has deleted.
         var truncated: [UInt32: UInt64] = [:]
+        var recoveries: UInt64 = 0
         var tableNumbers = [1]
         var users = SavedClusterState()
         var rulesSinceMs: UInt64?
@@ -93,12 +94,13 @@ final class ModelNode: BackupService, ClusterService {
 
     var status: NodeStatus {
         let (leader, term, down) = model.state.withLock { ($0.leader, $0.term, $0.down) }
+        let dataTerm = model.state.withLock { $0.recoveries } * RecoveryTerms.first(after: 0) + 1
         let groups = [0, 1, 2].map { group in
             NodeStatus.Group(
                 id: GroupID(group),
                 replica: ReplicaID(id),
                 role: leader == id ? .leader : .follower,
-                term: group == 0 ? term : 1,
+                term: group == 0 ? term : dataTerm,
                 leader: NodeID(leader),
                 commitIndex: 0,
                 appliedIndex: 0,

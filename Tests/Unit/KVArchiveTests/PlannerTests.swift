@@ -19,7 +19,7 @@ struct PlannerTests {
     init() throws { try round([1: shipped(10), 2: shipped(10)]) }
 
     private func shipped(_ last: UInt64, of end: UInt64? = nil, recoveries: UInt64 = 0) -> (String, LogProgress) {
-        ("2", .shipped(last: last, end: end ?? last, recoveries: recoveries, entryTimeMs: 0))
+        ("2", .shipped(last: last, end: end ?? last, recoveries: recoveries, entryTimeMs: 0, checksum: nil))
     }
 
     @discardableResult

@@ -131,7 +131,10 @@ struct ReaderTests {
         await rig.run(&steps, 1)
         if isLost { rig.store.objects[try #require(rig.names(containing: "_node-").last)] = nil }
         // A recovery loses the end of the group's log.
-        rig.model.state.withLock { $0.logs[2]?.removeLast(1) }
+        rig.model.state.withLock { state in
+            state.logs[2]?.removeLast(1)
+            state.recoveries += 1
+        }
         await steps.ship()
         // The next director does not know why the chain has ended.
         rig.model.elect(2)

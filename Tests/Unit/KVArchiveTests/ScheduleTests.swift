@@ -133,14 +133,4 @@ struct ScheduleTests {
         #expect(shipment == nil && real.store.calls.count == callCount)
         #expect(try copy.status(steps).alarm?.contains("belongs to cluster \(real.model.id)") == true)
     }
-
-    @Test func `the alarm is raised if a copy with the same id writes to the destination`() async throws {
-        let real = Rig()
-        var steps = try await real.start()
-        let copy = real.copy(cluster: 7)
-        var stepsOfCopy = try copy.direct()
-        await copy.run(&stepsOfCopy, 1)
-        await real.run(&steps, 1, secondsApart: 31)
-        #expect(try real.status(steps).alarm?.hasPrefix("a copy of this cluster has written") == true)
-    }
 }

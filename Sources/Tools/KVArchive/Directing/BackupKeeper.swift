@@ -33,10 +33,10 @@ struct BackupKeeper {
 
     /// Does whatever is due.
     mutating func step() async {
-        guard director.ledger.withLock({ $0.hasResumed }) else { return }
+        guard director.ledger.withLock({ $0.hasResumed && $0.report.conflict == nil }) else { return }
         await commit()
         guard cause != nil || host.steadyMs >= auditDueMs || director.ledger.withLock({ $0.wantsAudit }),
-            let survey = await audit()
+            let survey = await audit(), survey.fork == nil
         else { return }
         do {
             if try await Retention(director, survey, protecting: uploaded?.record.base).apply() {
@@ -64,7 +64,6 @@ struct BackupKeeper {
         var survey: Survey?
         do {
             let store = try await director.store()
-            try await lookForCopy(in: store)
             let found = try await Survey(store, through: head, flaws: try await flaws(in: store))
             let delay = UInt64(found.objectCount) * Self.auditMsPerObject
             auditDueMs = host.steadyMs + min(max(delay, Self.auditDelaysMs.lowerBound), Self.auditDelaysMs.upperBound)
@@ -100,17 +99,6 @@ struct BackupKeeper {
             }
         }
         return flaws
-    }
-
-    /// Notices a cluster that was started from copies of this cluster's data directories.
-    ///
-    /// If this node still leads after it has listed a round of a later term, the round is not from this cluster.
-    private func lookForCopy(in store: any ObjectStore) async throws {
-        let nextTerm = Stamp(term: director.term + 1, nowMs: 0).roundPrefix
-        let page = try await store.list(prefix: ArchiveFormat.logPrefix, after: nextTerm, countMax: 1)
-        guard let name = page.objects.first.flatMap({ ArchiveName($0.name) }) else { return }
-        try await director.confirm()
-        director.ledger.withLock { $0.report.objectOfCopy = name }
     }
 
     private mutating func backUp(because cause: BackupRecord.Cause, _ survey: Survey) async {

@@ -27,6 +27,7 @@ struct LogShipper {
 
     private let director: Director
     private var planner = LogPlanner()
+    private var copies = CopyWatch()
     /// The round that the next one continues.
     private var previous: Stamp?
     /// The latest stamp, which is never used again even if its round was abandoned.
@@ -97,7 +98,16 @@ struct LogShipper {
 
     private mutating func attemptRound() async throws -> Pace {
         let store = try await director.store()
+        if let conflict = director.ledger.withLock({ $0.report.conflict }) {
+            try await copies.record(in: store)
+            throw JobFailure(node: await host.status().node, cause: ServiceError(.conflict, conflict))
+        }
         if !director.ledger.withLock({ $0.hasResumed }) { try await resume(store) }
+        if let finding = await copies.look(after: latest, in: store) {
+            try await director.confirm()
+            copies.accept(finding)
+            return stop(because: Fork.alarm)
+        }
         // Read the clock before confirming leadership and fetching the picture. Every write before the round's time is
         // then in a group that the picture lists.
         director.ledger.withLock { $0.beginRound() }
@@ -110,6 +120,7 @@ struct LogShipper {
         for (node, shipment) in shipments {
             for (group, progress) in shipment.groups { answers[group] = (node, progress) }
         }
+        if let conflict = planner.conflict(with: answers) { return stop(because: conflict) }
         let outcome = try planner.conclude(answers, picture, nowMs: host.steadyMs)
         if var position = outcome.position {
             position.earlierRulesUntilMs = position.rulesSinceMs == picture.rulesSinceMs ? nil : rulesSeenMs
@@ -119,7 +130,7 @@ struct LogShipper {
             if current != state { try await store.store(current, as: .state, stamp) }
             try await store.store(try position.encoded(), as: .mark(link), stamp)
             planner.advance(to: position)
-            (previous, state) = (stamp, current)
+            (previous, state, copies.hasStoredRound) = (stamp, current, true)
             director.ledger.withLock { [link, position] in $0.endRound(stamp, link, position, state: current) }
         }
         if outcome.hasBacklog { return .immediately }
@@ -128,6 +139,11 @@ struct LogShipper {
         director.note(.log, nil)
         let bytes = shipments.map(\.shipment.bytes).reduce(0, +)
         return .normally(bytes >= Self.heavyBytesMin ? Self.heavyMs : bytes > 0 ? Self.busyMs : Self.idleMs)
+    }
+
+    private func stop(because conflict: String) -> Pace {
+        director.ledger.withLock { $0.report.conflict = conflict }
+        return .immediately
     }
 
     /// If a node's answer is missing, its object may or may not exist, so the whole round is abandoned.
@@ -156,7 +172,11 @@ struct LogShipper {
         }
         if let newest, let position: LogPosition = try await store.document(newest) {
             guard newest.stamp.term <= director.term else {
-                throw ServiceError(.unavailable, "a later leader of group 0 has written to \(store.location)")
+                throw ServiceError(
+                    .unavailable,
+                    "a later leader of group 0, or a copy of this cluster, has written to \(store.location);"
+                        + " if this lasts, schedule another folder or prefix"
+                )
             }
             (planner, previous, latest) = (LogPlanner(at: position), newest.stamp, newest.stamp)
         }

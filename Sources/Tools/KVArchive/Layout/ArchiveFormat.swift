@@ -13,6 +13,8 @@ enum ArchiveFormat {
     static let logPrefix = "log/"
     /// To mark an object as damaged, an empty object is stored under this prefix plus the damaged object's name.
     static let damagedPrefix = "damaged/"
+    /// An empty object under this prefix records a `Fork`.
+    static let forksPrefix = "log/forks/"
     static let probesPrefix = "probes/"
 
     static let termDigits = 12

@@ -33,10 +33,8 @@ package struct BackupHealth: Sendable {
         // then, count the lag from this process's start.
         status.lagSeconds = age(span?.upperBound ?? (report.isAudited ? 0 : startMs))
         let limit = record.schedule.alarmAfterSeconds
-        if let object = report.objectOfCopy {
-            status.alarm =
-                "a copy of this cluster has written \(object) to the destination, so a restore may return the copy's"
-                + " data: stop the copy, and schedule another folder or prefix"
+        if let conflict = report.conflict {
+            status.alarm = conflict
         } else if status.lagSeconds > limit {
             let fact =
                 status.restorableUntil.map { "nothing after \($0) can be restored" } ?? "no complete backup is known"

@@ -22,8 +22,8 @@ package struct DirectorReport: Document, Equatable {
     var failures: [Activity: BackupScheduleStatus.Failure] = [:]
     /// The name of the last object that the scrubber has read.
     var scrubbed: String?
-    /// An object that a copy of this cluster, with the same id, has written to the destination.
-    var objectOfCopy: ArchiveName?
+    /// Why the backups have stopped for good: the destination has the log of another cluster with the same id.
+    var conflict: String?
 
     init(owner: Owner) { self.owner = owner }
 

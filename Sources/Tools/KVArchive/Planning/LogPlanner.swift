@@ -26,6 +26,8 @@ struct LogPlanner {
     private var sources = BackupSources(preferring: .followers)
     /// The replicas that lack the entry after a group's cursor.
     private var lacking: [UInt32: (nodes: Set<String>, sinceMs: UInt64)] = [:]
+    /// The groups whose log is known to continue the saved log, which need not be compared again.
+    private var compared: Set<UInt32> = []
 
     init(at position: LogPosition? = nil) { self.position = position }
 
@@ -48,8 +50,29 @@ struct LogPlanner {
             }
         }
         return sources.choose(among: replicas).mapValues { groups in
-            groups.map { LogRead(group: $0, after: position == nil ? nil : cursor(of: $0).index) }
+            groups.map { id in
+                let saved = position == nil ? nil : cursor(of: id)
+                return LogRead(group: id, after: saved?.index, checksum: compared.contains(id) ? nil : saved?.checksum)
+            }
         }
+    }
+
+    /// Describes the conflict if the saved log has an entry that this cluster never had.
+    ///
+    /// Only a recovery takes an applied entry away. Without one, the saved log is that of a cluster with the same past.
+    func conflict(with answers: [UInt32: (node: String, progress: LogProgress)]) -> String? {
+        for (id, answer) in answers.ordered(by: { $0.key < $1.key }) {
+            let saved = cursor(of: id)
+            guard case .shipped(let last, let end, let recoveries, _, let checksum) = answer.progress,
+                recoveries == saved.recoveries
+            else { continue }
+            let differs = last == saved.index && checksum != nil && saved.checksum != nil && checksum != saved.checksum
+            guard differs || end < saved.index else { continue }
+            return "the saved log of group \(id) has entries that this cluster lacks, so the backups have stopped."
+                + " This cluster runs on older copies of the data directories, or a copy has written to the"
+                + " destination: schedule another folder or prefix"
+        }
+        return nil
     }
 
     /// Makes later rounds prefer other nodes.
@@ -70,10 +93,12 @@ struct LogPlanner {
             cursor.isEmpty = cursor.isEmpty && isUnused && position != nil && !mayHaveMovedTwice(picture)
             var problem: String?
             switch answers[id] {
-            case (_, .shipped(let last, let end, let recoveries, let entryTimeMs))?:
+            case (_, .shipped(let last, let end, let recoveries, let entryTimeMs, let checksum))?:
                 guard recoveries == cursor.recoveries ?? recoveries, end >= cursor.index else {
                     throw Gap(reason: "group \(id) was recovered, so its log does not continue the saved log")
                 }
+                compared.insert(id)
+                if last != cursor.index || checksum != nil { cursor.checksum = checksum }
                 (cursor.index, cursor.recoveries, lacking[id]) = (last, recoveries, nil)
                 next.entryTimeMs = max(next.entryTimeMs, entryTimeMs)
                 cursor.isEmpty = isUnused && last >= end

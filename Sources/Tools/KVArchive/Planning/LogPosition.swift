@@ -6,6 +6,8 @@ package struct LogPosition: Document, Equatable {
         var group: UInt32
         /// The last entry that is stored.
         var index: UInt64 = 0
+        /// The checksum of that entry; nil if no node had the entry, or if an older release shipped it.
+        var checksum: UInt32?
         /// How often the group had been recovered; nil until its log has been read.
         var recoveries: UInt64?
         /// Whether the group has no shard, and all its entries about shards are stored.
@@ -35,12 +37,16 @@ struct LogRead: Codable, Equatable, Sendable {
     let group: UInt32
     /// The last entry that is stored; nil only asks where the log ends.
     let after: UInt64?
+    /// If the node's entry `after` has another checksum than this, the node ships nothing.
+    var checksum: UInt32?
 }
 
 /// The outcome of a `LogRead`.
 enum LogProgress: Codable, Equatable, Sendable {
     /// The entries through `last` are stored; `end` covers every write that was acknowledged before the request.
-    case shipped(last: UInt64, end: UInt64, recoveries: UInt64, entryTimeMs: UInt64)
+    ///
+    /// `checksum` is that of the node's entry `last`, if the node has read that entry.
+    case shipped(last: UInt64, end: UInt64, recoveries: UInt64, entryTimeMs: UInt64, checksum: UInt32?)
     /// The replica no longer has the next entry, or never had it.
     case lacking
     case failed(String)

@@ -14,6 +14,8 @@ package struct ArchiveContents: Encodable, Sendable {
     /// The first few missing and damaged objects.
     package let problems: [String]
     package let storedBytes: UInt64
+    /// The time after which a copy of the cluster has written to the destination too, if one has.
+    package let forkedAt: String?
 }
 
 /// A time that a destination can restore.
@@ -103,7 +105,8 @@ package struct ArchiveReader: Sendable {
             spans: survey.timeline.reportedSpans,
             gaps: survey.timeline.reportedGaps,
             problems: survey.problems,
-            storedBytes: survey.storedBytes
+            storedBytes: survey.storedBytes,
+            forkedAt: survey.fork.map { backupTimeText($0.lastRound.timeMs) }
         )
     }
 

@@ -12,7 +12,8 @@ struct RestoreRoute: Sendable {
     /// Finds the route to a time, or to the latest time if that is nil.
     /// - Throws: `BackupError` with the restorable spans if the time is not among them.
     init(to timeMs: UInt64?, _ survey: Survey, _ store: any ObjectStore) async throws {
-        guard let untilMs = timeMs ?? survey.timeline.spans.last?.upperBound,
+        // After a fork, the operator must accept the loss of the later writes by naming a time.
+        guard let untilMs = timeMs ?? (survey.fork == nil ? survey.timeline.spans.last?.upperBound : nil),
             let chosen = survey.timeline.backup(for: untilMs)
         else { throw Self.refusal(timeMs, survey, store.location) }
         let changed = BackupError(.file, "a backup at \(store.location) was deleted just now; run the command again")
@@ -47,6 +48,10 @@ struct RestoreRoute: Sendable {
 
     private static func refusal(_ timeMs: UInt64?, _ survey: Survey, _ location: String) -> BackupError {
         let spans = survey.timeline.reportedSpans.suffix(5).map { "\($0.from) to \($0.until)" }
+        if let fork = survey.fork {
+            let choice = spans.isEmpty ? "" : ": give --until a time from " + spans.joined(separator: ", or from ")
+            return BackupError(.damage, "\(location): \(fork.problem)\(choice)")
+        }
         var text =
             if let timeMs, !spans.isEmpty {
                 "\(location) cannot restore \(backupTimeText(timeMs)): choose a time from "

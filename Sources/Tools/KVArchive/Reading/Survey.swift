@@ -12,6 +12,8 @@ struct Survey: Sendable {
     private(set) var tables = TableInventory()
     private(set) var flaws: ObjectFlaws
     private(set) var cluster: String?
+    /// If there is a fork, the survey leaves out the backups and rounds after it.
+    private(set) var fork: Fork?
     /// The node that supplied each group of the newest readable backup.
     private(set) var sources: [UInt32: String] = [:]
     private(set) var storedBytes: UInt64 = 0
@@ -19,13 +21,17 @@ struct Survey: Sendable {
     /// The first few missing and damaged objects.
     private(set) var problems: [String] = []
 
-    /// Surveys a destination, and its log through the round `head` if that is given.
-    init(_ store: any ObjectStore, through head: Stamp? = nil, flaws given: ObjectFlaws) async throws {
+    /// Surveys a destination, and its log through the round `last` if that is given.
+    init(_ store: any ObjectStore, through last: Stamp? = nil, flaws given: ObjectFlaws) async throws {
         let notes = try await store.listAll(prefix: ArchiveFormat.damagedPrefix)
         flaws = given
         for note in notes { flaws.known[String(note.name.dropFirst(ArchiveFormat.damagedPrefix.count))] = .damaged }
+        fork = try await Fork.read(from: store)
+        note(fork?.problem)
+        let (head, trusted) = ([last, fork?.lastRound].compactMap { $0 }.min(), fork?.lastRound)
         // Backups are listed before their files, because they are written after them.
         let names = try await store.listAll(prefix: ArchiveFormat.backupsPrefix).compactMap { ArchiveName($0.name) }
+            .filter { $0.stamp <= trusted ?? $0.stamp }
         try await listTables(store)
         tables.newestBackup = names.last?.stamp
         var backups: [Timeline.Backup] = []
@@ -36,6 +42,9 @@ struct Survey: Sendable {
             note(tracer.add(round))
         }
         timeline = tracer.finish(at: head)
+        guard fork != nil else { return }
+        timeline.close()
+        timeline.gap = "a copy of the cluster has written here too"
     }
 
     private mutating func listTables(_ store: any ObjectStore) async throws {

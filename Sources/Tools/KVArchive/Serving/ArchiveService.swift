@@ -148,6 +148,7 @@ package final class ArchiveService: BackupScheduling {
         // audited report, and take only the failures.
         guard report.isAudited || state.report?.isAudited != true else {
             state.report?.failures = report.failures
+            if let conflict = report.conflict { state.report?.conflict = conflict }
             return
         }
         state.report = report

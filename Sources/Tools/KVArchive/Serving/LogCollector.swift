@@ -38,9 +38,15 @@ final class LogCollector: Sendable {
             case (.failed, _): break
             case (_, nil): part = Part(progress: .failed("the node has no replica of it"))
             case (.lacking, _): break
-            case (.shipped(let last, let end, _, let timeMs), let term?):
+            case (.shipped(let last, let end, _, let timeMs, let checksum), let term?):
                 let recoveries = RecoveryTerms.recoveries(before: term)
-                part.progress = .shipped(last: last, end: end, recoveries: recoveries, entryTimeMs: timeMs)
+                part.progress = .shipped(
+                    last: last,
+                    end: end,
+                    recoveries: recoveries,
+                    entryTimeMs: timeMs,
+                    checksum: checksum
+                )
             }
             object.pages += part.pages
             if part.hasSplits { object.hasSplits = true }
@@ -56,15 +62,24 @@ final class LogCollector: Sendable {
             // Read only up to the end that the first answer reports. Under steady writes, the log's end keeps moving.
             let end = piece.applied
             var (last, timeMs) = (order.after ?? end, UInt64(0))
-            part.progress = .shipped(last: last, end: end, recoveries: 0, entryTimeMs: 0)
+            let own = order.after == nil || order.checksum != nil ? try await checksum(of: last, in: order.group) : nil
+            part.progress = .shipped(last: last, end: end, recoveries: 0, entryTimeMs: 0, checksum: own)
+            if let own, let saved = order.checksum, own != saved { return part }
             while !piece.bytes.isEmpty {
                 last = try RetainedLog.check(piece.bytes, group: order.group, after: last)
-                timeMs = try RetainedLog.entries(piece.bytes, GroupID(order.group)).last?.time ?? timeMs
+                let newest = try RetainedLog.entries(piece.bytes, GroupID(order.group)).last
+                timeMs = newest?.time ?? timeMs
                 let page = try LogObject.Page(piece.bytes, of: order.group)
                 part.pages.append(page)
                 if piece.hasSplits { part.hasSplits = true }
                 part.bytes += piece.bytes.count
-                part.progress = .shipped(last: last, end: end, recoveries: 0, entryTimeMs: timeMs)
+                part.progress = .shipped(
+                    last: last,
+                    end: end,
+                    recoveries: 0,
+                    entryTimeMs: timeMs,
+                    checksum: newest?.checksum
+                )
                 let total = compressedBytes.add(page.compressed.count, ordering: .relaxed).newValue
                 guard last < end, total < Self.objectBytes else { break }
                 piece = try await read(order.group, from: last + 1)
@@ -78,7 +93,16 @@ final class LogCollector: Sendable {
         return part
     }
 
-    private func read(_ group: UInt32, from index: UInt64) async throws -> LogPiece {
-        try await answer { host.backups.readLog(GroupID(group), from: index, bytesMax: Self.pageBytes, completion: $0) }
+    /// Nil if the replica lacks the entry.
+    private func checksum(of index: UInt64, in group: UInt32) async throws -> UInt32? {
+        guard index > 0 else { return nil }
+        do {
+            let page = try await read(group, from: index, bytesMax: 1).bytes
+            return page.isEmpty ? nil : try RetainedLog.entries(page, GroupID(group)).first?.checksum
+        } catch let error as ServiceError where error.code == .notFound || error.code == .corruption { return nil }
+    }
+
+    private func read(_ group: UInt32, from index: UInt64, bytesMax: Int = pageBytes) async throws -> LogPiece {
+        try await answer { host.backups.readLog(GroupID(group), from: index, bytesMax: bytesMax, completion: $0) }
     }
 }

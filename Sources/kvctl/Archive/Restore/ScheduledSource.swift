@@ -74,12 +74,13 @@ struct ScheduledSource {
     }
 
     private func show(_ contents: ArchiveContents, isVerified: Bool, _ output: OutputFormat) throws -> CtlExit {
+        let damage = contents.forkedAt == nil ? "missing or damaged objects" : "the backups of two clusters"
         let failure: CtlFailure? =
             if !contents.problems.isEmpty {
                 CtlFailure(
                     .corruption,
                     "corruption",
-                    "\(destination.location) has missing or damaged objects; only the times shown can be restored"
+                    "\(destination.location) has \(damage); only the times shown can be restored"
                 )
             } else if contents.spans.isEmpty, isVerified || contents.cluster == nil {
                 CtlFailure(
