@@ -87,15 +87,22 @@ struct SnapshotLogCommand: AsyncParsableCommand {
                 if let from = fetch.from { rows.append(Row(group: group, from: from, last: fetch.last)) }
             } catch { failures.append((group, replicas.contains { !$0.state.shards.isEmpty }, error)) }
         }
-        try await saveState(into: folder, nodes.map(\.endpoint), client)
+        let omission = try await saveState(into: folder, nodes.map(\.endpoint), client)
         try conclude(folder, groups, failures, startedMs: startedMs)
+        if let omission { throw omission }
         return rows
     }
 
     /// Reads the users, settings and eviction rules after the log, so that they are at least as new as its entries.
+    ///
+    /// - Returns: the command's failure, if no node could supply them.
     @inline(never)
-    private func saveState(into folder: BackupFolder, _ endpoints: [Endpoint], _ client: KVClient) async throws {
-        guard let ends = try folder.logIndex()?.ends else { return }
+    private func saveState(
+        into folder: BackupFolder,
+        _ endpoints: [Endpoint],
+        _ client: KVClient
+    ) async throws -> CtlFailure? {
+        guard let ends = try folder.logIndex()?.ends else { return nil }
         var failure: ClientError?
         for endpoint in endpoints {
             do {
@@ -103,15 +110,13 @@ struct SnapshotLogCommand: AsyncParsableCommand {
                     continue
                 }
                 let mark = LogMark(timeMs: UInt64(Date().timeIntervalSince1970 * 1_000), indexes: ends)
-                return try folder.note(StateSighting(read.bytes, rulesSinceMs: read.rulesSinceMs, at: mark))
+                try folder.note(StateSighting(read.bytes, rulesSinceMs: read.rulesSinceMs, at: mark))
+                return nil
             } catch let error as ClientError { failure = error }
         }
-        guard let failure else { return }
-        write(
-            "warning: the log was saved without the current users, settings and eviction rules (\(failure));"
-                + " run the command again\n",
-            to: .standardError
-        )
+        guard let failure else { return nil }
+        let problem = "the log was saved without the current users, settings and eviction rules (\(failure))"
+        return CtlFailure(.partial, "partial", "\(problem); run the command again")
     }
 
     @inline(never)
@@ -159,6 +164,9 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         var endpoints = replicas.ordered { $0.state.appliedIndex > $1.state.appliedIndex }.map(\.endpoint)
         let (term, applied) = (replicas.map(\.state.term).max() ?? 0, replicas.map(\.state.appliedIndex).max() ?? 0)
         var fetch = try LogFetch(group, term: term, applied: applied, into: folder, startedMs: startedMs)
+        if let from = fetch.from, from > 0, let piece = try await overlap(group, at: from, endpoints, client) {
+            try fetch.checkOverlap(with: piece)
+        }
         while let index = fetch.nextRead {
             let piece: LogPiece?
             do throws(ClientError) { piece = try await read(group, from: index, &endpoints, client) } catch {
@@ -168,6 +176,21 @@ struct SnapshotLogCommand: AsyncParsableCommand {
             try fetch.add(piece)
         }
         return fetch
+    }
+
+    /// The nodes' log from the last saved entry on; nil if they have deleted that entry.
+    @inline(never)
+    private func overlap(
+        _ group: UInt32,
+        at index: UInt64,
+        _ endpoints: [Endpoint],
+        _ client: KVClient
+    ) async throws -> LogPiece? {
+        var endpoints = endpoints
+        do throws(ClientError) { return try await read(group, from: index, &endpoints, client) } catch {
+            guard error.isNotFound else { throw error }
+            return nil
+        }
     }
 
     /// Asks the replicas in turn, and moves the one that answers to the front.

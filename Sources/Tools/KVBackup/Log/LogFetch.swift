@@ -17,6 +17,9 @@ package struct LogFetch {
     private let group: UInt32
     private let startedMs: UInt64
     private let recoveries: UInt64
+    /// The term of the entry at which the saved log ends; nil if that entry is in a log file.
+    private let capturedTerm: Term?
+    private let folder: BackupFolder
     /// The candidates for the oldest usable index, until it is found.
     private var search: ClosedRange<LogIndex>?
     /// The index to read up to: the end of the group's log when it was first read.
@@ -45,6 +48,7 @@ package struct LogFetch {
         (log, self.group, self.startedMs) = (RetainedLog(folder, group), group, startedMs)
         let files = try folder.logIndex()?.files(of: group) ?? []
         let captured = try folder.manifest().groups.first { $0.group == group }
+        (self.folder, capturedTerm) = (folder, files.isEmpty ? captured?.term : nil)
         var savedTerm = captured?.term
         if savedTerm == nil, let file = files.last {
             savedTerm = try SavedLog(folder, [file]).cursor(of: group, after: file.last - 1).next()?.term
@@ -54,6 +58,29 @@ package struct LogFetch {
         (savedIndex, readIndex) = (from ?? 0, from ?? 0)
         if from == nil { search = 1...min(applied, .max - 1) + 1 }
         try checkContinues(term)
+    }
+
+    /// Compares the saved log's last entry with the nodes' entry; `piece` is their log from the index `last` on.
+    ///
+    /// A cluster that was started from copies of the data directories has the same id, but writes other entries.
+    /// - Precondition: `from` is at least 1, and nothing was added yet.
+    /// - Throws: `usage` if the nodes' log does not continue the saved log.
+    package func checkOverlap(with piece: LogPiece) throws(BackupError) {
+        var isSame = piece.applied >= last
+        if !piece.bytes.isEmpty, let entry = try RetainedLog.entries(piece.bytes, GroupID(group)).first {
+            if let capturedTerm {
+                isSame = entry.term == capturedTerm
+            } else {
+                let saved = SavedLog(folder, try folder.logIndex()?.files(of: group) ?? [])
+                isSame = try saved.cursor(of: group, after: last - 1).next()?.checksum == entry.checksum
+            }
+        }
+        guard !isSame else { return }
+        throw BackupError(
+            .usage,
+            "the nodes lack entry \(last) of group \(group) as the backup has it, so they or the backup come from a copy"
+                + " of the data directories; make a new backup with 'kvctl snapshot save'"
+        )
     }
 
     /// The index from which to read next; nil once the log is saved.
