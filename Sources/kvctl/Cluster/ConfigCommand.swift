@@ -109,7 +109,9 @@ private struct ConfigUnset: AsyncParsableCommand {
                 return try SettingsReport(await client.resetSetting(name)) { $0 == name }.show(global.output)
             }
             try await storeSetting(name, as: nil, client)
-            return try await SettingsReport(of: name, client, whenStoredIs: nil).show(global.output)
+            let report = try await SettingsReport(of: name, client, whenStoredIs: nil)
+            let isGone = report.settings.allSatisfy { $0.stored == nil }
+            return try report.show(global.output, trouble: isGone ? nil : "some nodes still have the stored value")
         }
     }
 }

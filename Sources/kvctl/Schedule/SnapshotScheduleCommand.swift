@@ -88,12 +88,13 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         var line = ProgressLine()
         defer { line.end() }
         while let schedule = status.schedule {
-            if status.restorableUntil != nil, !status.backupRequested,
+            let failure = status.director == nil ? "no node directs the backups" : status.lastError?.lasting
+            // An old span proves nothing while the backups are failing and behind.
+            if status.restorableUntil != nil, !status.backupRequested, status.alarm == nil || failure == nil,
                 status.gaps.last?.until != nil || status.gaps.isEmpty
             {
                 return status
             }
-            let failure = status.director == nil ? "no node directs the backups" : status.lastError?.lasting
             if failure == nil { failingSince = .now }
             if let failure, failingSince.duration(to: .now) > .seconds(schedule.alarmAfterSeconds) {
                 throw CtlFailure(
