@@ -122,6 +122,9 @@ struct ExportCommand: AsyncParsableCommand {
                 try output.synchronize()
                 try output.close()
             }
+            if (try? await session.client.readableEtcdKeyspaces())?.isEmpty == false {
+                write("warning: \(EtcdKeyspaceCommand.omission)\n", to: .standardError)
+            }
             return try report(summary, "\(summary.records) records, \(summary.bytes) bytes", problem: summary.problem)
         }
     }

@@ -30,8 +30,10 @@ extension EndToEnd.`backups of a cluster` {
             try importKeyspace(into: cluster)
             let older = try HTTPExchange.send("POST", "/admin/v1/snapshots", port: cluster.node(1).http, within: 30)
             #expect(older.status == 400 && "\(older.object)".contains("has an etcd keyspace"))
-            let export = try succeed(cluster.kvctl("export", folder.file("dump.rdb").path))
-            #expect(export.errors.contains("etcd keyspaces are left out"))
+            for name in ["dump.rdb", "dump.jsonl"] {
+                let export = try succeed(cluster.kvctl("export", folder.file(name).path))
+                #expect(export.errors.contains("etcd keyspaces are left out"))
+            }
 
             try succeed(cluster.kvctl("snapshot", "schedule", destination, "--wait"))
             let drill = try cluster.kvctl("snapshot", "drill", destination, "--check", "--dir", folder.file("d").path)
