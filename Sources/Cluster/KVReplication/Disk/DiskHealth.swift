@@ -57,6 +57,7 @@ package struct DiskHealth {
     private var read = Stall()
     private var write = Stall()
     private var errors = Stall()
+    private var lastSample = Sample()
     private var sampledAt: UInt64 = 0
     private var readErrors: (count: UInt64, until: UInt64) = (0, 0)
     private(set) var hasReadErrors = false
@@ -70,7 +71,7 @@ package struct DiskHealth {
 
     mutating func observe(_ sample: Sample, at now: UInt64) {
         let elapsed = min(now - sampledAt, Self.stepNanosecondsMax)
-        sampledAt = now
+        (lastSample, sampledAt) = (sample, now)
         if sample.readErrorCount != readErrors.count {
             readErrors = (sample.readErrorCount, now + Self.readErrorNanoseconds)
         }
@@ -81,6 +82,13 @@ package struct DiskHealth {
         errors.observe(sample.hasFailedJob || hasReadErrors ? 0 : nil, isAwaited: sample.isAwaited, after: elapsed)
         failure = problem { $0.isFailure } ?? (write.nanoseconds >= Self.unawaitedNanosecondsMax ? .writesHang : nil)
         suspicion = failure ?? problem { $0.isSuspect } ?? (hasReadErrors ? .readsFail : nil)
+    }
+
+    /// Repeats the last sample with a newer count of read errors.
+    mutating func observe(readErrorCount: UInt64, at now: UInt64) {
+        var sample = lastSample
+        sample.readErrorCount = readErrorCount
+        observe(sample, at: now)
     }
 
     private func problem(where isBad: (Stall) -> Bool) -> Problem? {

@@ -10,8 +10,6 @@ package import KVShard
 package final class GroupHost: @unchecked Sendable {
     package let fileSystem: any FileSystem
     let diskActivity: DiskActivity
-    /// The latest input of `disk`.
-    var diskSample = DiskHealth.Sample()
     package internal(set) var disk = DiskHealth()
     /// The scheduler that owns the state of all groups.
     package let home: any Scheduler

@@ -1,5 +1,6 @@
 package import KVBase
 package import KVRaft
+package import KVRequests
 package import KVShard
 
 // Read-only access to a replica's state, for its node and for tests.
@@ -29,6 +30,8 @@ extension GroupReplica {
     package var isOwnDiskFull: Bool { pressure.local.isDiskFull }
     /// Whether full disks make the group refuse writes.
     package var refusesWrites: Bool { pressure.isFull }
+    /// Nil while the group has space for ordinary writes.
+    package var diskShortage: DiskShortage? { pressure.isFull ? FullDiskGate(self).shortage : nil }
     /// Whether writes wait because memtables are not flushed fast enough.
     package var isStorageBehind: Bool { pressure.local.isBehind }
     /// The last complete count of the group's keys; nil if there is no count yet or this replica is not the leader.

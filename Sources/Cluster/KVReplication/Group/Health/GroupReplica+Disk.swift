@@ -5,29 +5,6 @@ package import KVRequests
 
 // Keeps requests away from a disk that hangs or fails. See "Failing disks" in docs/design/core.md.
 
-extension GroupHost {
-    /// Updates `disk`; call it on every tick, with the replicas that are awake.
-    package func checkDisks(of replicas: [GroupReplica], at now: UInt64) {
-        diskSample = diskActivity.sample()
-        for replica in replicas where replica.stopReason == nil {
-            // A log that waits for space does not hang, and its node must keep serving reads.
-            if !log.isDiskFull, let since = replica.durability.waitingSince {
-                diskSample.logWrite = min(since, diskSample.logWrite ?? .max)
-            }
-            if replica.pressure.local.hasFailedJob { diskSample.hasFailedJob = true }
-            if replica.isStorageBehind || replica.pipeline.isPaused { diskSample.isAwaited = true }
-        }
-        disk.observe(diskSample, at: now)
-    }
-
-    /// Whether a read has recently failed with an I/O error, even since the last tick.
-    fileprivate func checkReadErrors() -> Bool {
-        diskSample.readErrorCount = diskActivity.readErrorCount
-        disk.observe(diskSample, at: clock.monotonicNanoseconds)
-        return disk.hasReadErrors
-    }
-}
-
 extension GroupReplica {
     /// Whether the follower on `node` reports a disk that hangs or fails; meaningful only on the leader.
     package func hasSuspectDisk(on node: NodeID) -> Bool {

@@ -18,7 +18,7 @@ extension GroupReplica {
             // the next leader instead of failing.
             if isOwnDiskFull { leaveLeadershipToFitterNode(host.clock.monotonicNanoseconds) }
             let fits =
-                (!pressure.isFull || fitsFullDisk(request))
+                (!pressure.isFull || FullDiskGate(self).admits(request))
                 && proposals.bytes + request.item.queuedBytes <= settings.uncommittedBytesMax
             guard pressure.admitWrite(fits: fits, joinsPrevious: request.item.joinsPrevious) else {
                 return origin.fail(writeRefusal)

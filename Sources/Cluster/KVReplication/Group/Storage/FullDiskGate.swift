@@ -1,37 +1,37 @@
 import KVBase
 import KVRaft
-package import KVRequests
+import KVRequests
 import KVShard
 import KVStorage
 
-// Decides what a leader accepts while its disk, or too many of its followers' disks, are full.
+/// Decides what a leader accepts while its disk, or too many of its followers' disks, are full.
+struct FullDiskGate {
+    private let group: GroupReplica
 
-extension GroupReplica {
-    /// Nil while the group has space for ordinary writes.
-    package var diskShortage: DiskShortage? {
-        guard pressure.isFull else { return nil }
-        if host.log.isOutOfInodes || tablets.contains(where: \.tablet.isOutOfInodes) {
+    init(_ group: GroupReplica) { self.group = group }
+
+    var shortage: DiskShortage {
+        if group.host.log.isOutOfInodes || group.tablets.contains(where: \.tablet.isOutOfInodes) {
             let remedy = "delete keys, or remove files of other programs from that disk; writes resume automatically"
             return DiskShortage(room, ServiceError(.diskFull, "the leader's disk is out of inodes: \(remedy)"))
         }
         let problem =
-            pressure.lacksQuorum(in: core.configuration)
+            group.pressure.lacksQuorum(in: group.core.configuration)
             ? "the disks of too many nodes are full or out of inodes (see their alarms)"
             : "the disk of the leader is full"
         return DiskShortage(room, problem: problem)
     }
 
-    private var room: SpaceUse.Room { tablets.first?.tablet.isReserveLow == true ? .exhausted : .bookkeeping }
+    private var room: SpaceUse.Room { group.tablets.first?.tablet.isReserveLow == true ? .exhausted : .bookkeeping }
 
-    /// Whether a write is admitted although a disk is full.
-    func fitsFullDisk(_ request: RoutedRequest) -> Bool {
+    func admits(_ request: RoutedRequest) -> Bool {
         // During a leadership transfer, writes wait for the new leader.
-        guard core.transferTarget == nil else { return true }
+        guard group.core.transferTarget == nil else { return true }
         return switch request.item.operation {
         // The leader executor and the coordinator judge a request by what it wrote, after it has run.
         case .program, .across, .coordinated: true
         case .round:
-            observer?.coordinatorHeedsFullDisks == true || RoundCommand(request: request.bytes)?.unlocks == true
+            group.observer?.coordinatorHeedsFullDisks == true || RoundCommand(request: request.bytes)?.unlocks == true
         default: SpaceUse(of: request.bytes).fits(room)
         }
     }
