@@ -48,6 +48,15 @@ struct DiskHealthTests {
         #expect(health.suspicion == nil)
     }
 
+    @Test mutating func `one long turn does not count as a stalled log`() {
+        run(milliseconds: 20, .init(logWrite: 1))
+        now += 3_000_000_000
+        run(milliseconds: 20, .init(logWrite: 1))
+        #expect(!health.isLogStalled)
+        run(milliseconds: 500, .init(logWrite: 1))
+        #expect(health.isLogStalled)
+    }
+
     @Test mutating func `after a read error the disk is avoided for five seconds, but the node stays ready`() {
         run(milliseconds: 4_900, .init(readErrorCount: 1))
         #expect(health.isAvoided && health.failure == nil)

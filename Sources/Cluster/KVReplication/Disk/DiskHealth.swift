@@ -68,6 +68,8 @@ package struct DiskHealth {
     package private(set) var failure: Problem?
     /// Whether this node should leave leadership and reads to other nodes.
     var isAvoided: Bool { failure != nil || hasReadErrors }
+    /// Whether the log has made no progress over several samples, which one long turn or a pause cannot explain.
+    var isLogStalled: Bool { logWrite.nanoseconds >= 2 * Self.stepNanosecondsMax }
 
     mutating func observe(_ sample: Sample, at now: UInt64) {
         let elapsed = min(now - sampledAt, Self.stepNanosecondsMax)

@@ -100,7 +100,10 @@ extension GroupReplica {
         {
             return stepAway(to: node, at: now)
         }
-        let isSlow = core.log.commit > core.durableIndex && durability.isStalled(longerThan: limit, at: now)
+        // After a long turn, the followers' answers and this tick can come before the news of a finished log write.
+        let isSlow =
+            core.log.commit > core.durableIndex && durability.isStalled(longerThan: limit, at: now)
+            && host.disk.isLogStalled
         let isStuck = handover.isAdoptionStalled(longerThan: limit, at: now)
         let isUnfit = isSlow || isOwnDiskFull || pressure.local.isReadOnly || isStuck
         guard isLeader, isUnfit || hasWrongClock, core.transferTarget == nil,
