@@ -21,6 +21,12 @@ package final class DiskActivity: Sendable {
 
         package func end(_ generation: UInt64) { _ = add(-1, to: generation) }
 
+        func during<Value>(_ operation: @autoclosure () -> Value) -> Value {
+            let generation = begin()
+            defer { end(generation) }
+            return operation()
+        }
+
         /// Returns the oldest generation with an open operation, if any; only one thread may call it.
         func sample() -> UInt64? {
             let current = generation.load(ordering: .relaxed)
@@ -37,7 +43,7 @@ package final class DiskActivity: Sendable {
     }
 
     package let reads = OpenOperations()
-    /// Writes, syncs and changes of directories.
+    /// Writes and syncs, and the operations on names and sizes, since those can block a flush too.
     package let writes = OpenOperations()
     private let syncs = Atomic<UInt64>(0)
     private let readErrors = Atomic<UInt64>(0)

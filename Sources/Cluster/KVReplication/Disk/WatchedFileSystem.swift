@@ -18,11 +18,11 @@ package struct WatchedFileSystem: FileSystem {
     }
     package func remove(_ path: String) throws(FileError) { try activity.writing(base.remove(path)) }
     package func removeTree(_ path: String) throws(FileError) { try activity.writing(base.removeTree(path)) }
-    package func list(_ path: String) throws(FileError) -> [String] { try base.list(path) }
-    package func size(_ path: String) throws(FileError) -> UInt64 { try base.size(path) }
+    package func list(_ path: String) throws(FileError) -> [String] { try activity.writing(base.list(path)) }
+    package func size(_ path: String) throws(FileError) -> UInt64 { try activity.writing(base.size(path)) }
     package func lock(_ path: String) throws(FileError) -> any FileLock { try base.lock(path) }
-    package func space(_ path: String) throws(FileError) -> DiskSpace { try base.space(path) }
-    package func exists(_ path: String) -> Bool { base.exists(path) }
+    package func space(_ path: String) throws(FileError) -> DiskSpace { try activity.writing(base.space(path)) }
+    package func exists(_ path: String) -> Bool { activity.writes.during(base.exists(path)) }
     package func rename(_ from: String, to: String) throws(FileError) {
         try activity.writing(base.rename(from, to: to))
     }
@@ -52,11 +52,7 @@ private final class WatchedFile: File {
     func reserve(_ bytes: UInt64) throws(FileError) { try activity.writing(base.reserve(bytes)) }
     func bypassCache() { base.bypassCache() }
     func useCache() { base.useCache() }
-    func close() { base.close() }
+    func close() { activity.writes.during(base.close()) }
 
-    func startWriteback(_ range: Range<UInt64>) {
-        let generation = activity.writes.begin()
-        base.startWriteback(range)
-        activity.writes.end(generation)
-    }
+    func startWriteback(_ range: Range<UInt64>) { activity.writes.during(base.startWriteback(range)) }
 }
