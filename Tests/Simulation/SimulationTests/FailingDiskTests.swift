@@ -152,6 +152,15 @@ struct FailingDiskTests {
         #expect(try ask { $0.readOn(cursor, Slot(key: key), tag: 0, consistency: .stale) }.value?.isEmpty == false)
     }
 
+    @Test func `a node whose table disk hangs also gives up group 0`() throws {
+        let stage = try Stage()
+        let broken = try stage.placed.leader(of: .controller)
+        stage.placed.setTableDiskFault(.readsHang, at: broken)
+        try stage.expectRead(at: broken, .stale)
+        try stage.placed.run(for: .seconds(1))
+        #expect(try stage.placed.leader(of: .controller) != broken)
+    }
+
     @Test func `a read fails if no replica can read its tables`() throws {
         let stage = try Stage()
         for id in stage.placed.running { stage.placed.setTableDiskFault(.readsFail, at: id) }

@@ -3,6 +3,7 @@ import KVEnvironment
 import KVReplication
 import KVRequests
 import KVShard
+import Synchronization
 
 /// One batch of jobs at the coordinator, from its first lock to its decision.
 ///
@@ -49,6 +50,8 @@ final class Round: @unchecked Sendable {
     private var open: [ShardID: UInt64] = [:]
     private var lastProgress: UInt64 = 0
     private var result = RoundWork.PassResult()
+    /// Whether a pass waits for a worker; the thread that clears it owns `work`.
+    private let isPassQueued = Atomic(false)
 
     init(
         _ id: RoundID,
@@ -65,11 +68,12 @@ final class Round: @unchecked Sendable {
         (self.host, self.calls, self.canRun, self.completion) = (host, calls, canRun, completion)
     }
 
-    /// Abandons the round if no shard has answered for too long.
+    /// Abandons the round if no shard has answered for too long, or if the disk keeps all workers from the pass.
     ///
     /// The timeout doubles, up to three times, for each round that the first job has already lost in this way. A round
     /// that transfers much data starts with a longer timeout.
     func review(patienceNanoseconds: UInt64, now: UInt64) {
+        if host.disk.failure == .readsHang, claimQueuedPass() { return end(.givenUp(silent: [])) }
         guard !open.isEmpty, let first = jobs.first else { return }
         let isLarge =
             work.fetchedBytes > Self.partBytes || work.slotCount > JobQueue.roundSlotsMax || !result.shares.isEmpty
@@ -132,10 +136,14 @@ final class Round: @unchecked Sendable {
         }
     }
 
+    private func claimQueuedPass() -> Bool { isPassQueued.exchange(false, ordering: .acquiringAndReleasing) }
+
     private func runPass() {
         passCount += 1
         let requests = jobs.map { ($0.request, $0.seed) }
+        isPassQueued.store(true, ordering: .releasing)
         host.readers.submit { [self, home = host.home, clock = host.clock, runner = host.programRunner] in
+            guard claimQueuedPass() else { return }
             let result = work.runPass(requests, runner) { clock.monotonicNanoseconds }
             home.execute { self.judge(result) }
         }

@@ -42,6 +42,16 @@ struct OutageRaces {
         try RoundInvariant.coverage.require(false, "the disks do not fill up")
     }
 
+    /// The coordinator's workers hang in reads of its disk; the next coordinator runs the job that waited for them.
+    func hungCoordinatorDisk() throws {
+        try clients.ask(clients.appending(to: stage.a, stage.b))
+        let coordinator = try placed.leader(of: stage.coordinatorGroup)
+        placed.setTableDiskFault(.readsHang, at: coordinator)
+        try clients.ask(clients.appending(to: stage.a, stage.b))
+        placed.setTableDiskFault(nil, at: coordinator)
+        try stage.run(milliseconds: 1_000)
+    }
+
     /// A participant loses its majority after a decision, and gets it back later.
     func lostMajority() throws {
         stage.holdOutcome()

@@ -32,6 +32,7 @@ package enum TransactionRace: String, CaseIterable, Sendable {
     case slowScriptsInTurn = "slow-scripts-in-turn"
     case lostSecondLock = "lost-second-lock"
     case fullDisk = "full-disk"
+    case hungCoordinatorDisk = "hung-coordinator-disk"
     case lostMajority = "lost-majority"
     case recoveredParticipant = "recovered-participant"
     case recoveredCoordinator = "recovered-coordinator"
@@ -80,6 +81,7 @@ package enum TransactionRace: String, CaseIterable, Sendable {
         case .slowScriptsInTurn: try SlowScriptRaces(stage: stage).slowScriptsInTurn()
         case .lostSecondLock: try OutageRaces(stage: stage).lostSecondLock()
         case .fullDisk: try OutageRaces(stage: stage).fullDisk()
+        case .hungCoordinatorDisk: try OutageRaces(stage: stage).hungCoordinatorDisk()
         case .lostMajority: try OutageRaces(stage: stage).lostMajority()
         case .recoveredParticipant: try OutageRaces(stage: stage).recoveredParticipant()
         case .recoveredCoordinator: try OutageRaces(stage: stage).recoveredCoordinator()
