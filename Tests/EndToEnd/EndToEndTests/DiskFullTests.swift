@@ -92,14 +92,19 @@ extension EndToEnd {
                 }
                 let take = "EVAL redis.call('HSET','jobs',redis.call('LPOP',KEYS[1])or'none','active') 1"
                 #expect(try error(of: "RPUSH q a b c d e;SADD red 1;XADD s * f v;XGROUP CREATE s g 0;\(take) q") == nil)
+                #expect(try error(of: "SET lock token EX 999;ZADD leases 1 job") == nil)
                 var acknowledged = Acknowledged()
                 _ = try SmallDisk.fill(node.data)
                 try Self.writeUntilFull(&acknowledged, node.resp)
-                let adding = ["\(take) empty", "MULTI;DEL red;SET new 1;EXEC", "SUNIONSTORE copy red", "COPY q copy"]
+                let renew = "EVAL redis.call('SET',KEYS[1],'token','EX',999) 1"
+                let adding = [
+                    "\(take) empty", "MULTI;DEL red;SET new 1;EXEC", "SUNIONSTORE copy red", "COPY q copy",
+                    "\(renew) new", "GET lock;SET lock longer-token EX 999", "ZADD leases 1 new",
+                ]
                 for lines in adding { #expect(try error(of: lines)?.contains("DISKFULL") == true, "\(lines)") }
                 let draining = [
                     "SINTER red blue", "LMOVE q active LEFT LEFT", "BRPOPLPUSH q active 1", "\(take) q",
-                    "EXPIRE red 99",
+                    "EXPIRE red 99", "SET lock token EX 999", "\(renew) lock", "ZADD leases XX 2 job",
                     "XREADGROUP GROUP g c STREAMS s >", "MULTI;ZADD done 1 b;LREM active 1 b;EXEC",
                 ]
                 for lines in draining { #expect(try error(of: lines) == nil, "\(lines)") }

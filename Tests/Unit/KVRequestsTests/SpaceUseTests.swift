@@ -41,6 +41,31 @@ struct SpaceUseTests {
         #expect(!use((.lpush, "q job"), (.ltrim, "q 0 99")).fits(.bookkeeping))
     }
 
+    /// Counts commands that have run, each with the first token of its reply.
+    private func use(after steps: [(call: Call, token: ResultToken)]) -> SpaceUse {
+        var use = SpaceUse()
+        for (call, token) in steps {
+            let bytes = batch([call]).bytes
+            var (effect, result) = (SpaceUse.Effect(), [UInt8]())
+            result.append(token: token)
+            result.withUnsafeBytes { effect.note(Reply(.result, value: $0)) }
+            effect.loggedBytes = call.command.isWrite ? bytes.count : 0
+            bytes.withUnsafeBytes { use.add($0, after: effect) }
+        }
+        return use
+    }
+
+    @Test func `a script may record each of the jobs that it takes`() {
+        let record: (call: Call, token: ResultToken) = (
+            (.rpush, "q " + String(repeating: "x", count: 50_000)), .integer(1)
+        )
+        #expect(use(after: [((.zremrangebyrank, "late 0 99"), .integer(100)), record]).fits(.bookkeeping))
+        #expect(!use(after: [((.zremrangebyrank, "late 0 99"), .integer(1)), record]).fits(.bookkeeping))
+        let trim: (call: Call, token: ResultToken) = ((.ltrim, "late 100 -1"), .ok)
+        #expect(use(after: [((.lrange, "late 0 99"), .array(100)), trim, record]).fits(.bookkeeping))
+        #expect(!use(after: [((.lrange, "late 0 99"), .array(0)), trim, record]).fits(.bookkeeping))
+    }
+
     @Test func `no chain is formed if a full disk would misjudge it by its first part`() {
         for calls: [Call] in [[(.hdel, "a f"), (.hset, "b f v")], [(.zadd, "a 1 job"), (.zrem, "b job")]] {
             #expect(batch(calls).atomicRoute(from: 0, in: ShardLayout(), memberBytesMax: 4 << 20) == .tried)

@@ -89,14 +89,19 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
 
     private func perform(_ request: Request, _ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
         guard space != nil, !request.holdsCommands else { return dispatch(request, bytes, body) }
+        var effect = SpaceUse.Effect()
+        if let renewal = Renewal(bytes) {
+            _ = renewal.probe.bytes.withUnsafeBytes { probe in
+                trial.run(probe) { if renewal.isConfirmed(by: $0) { effect.renewal = renewal } }
+            }
+        }
         let bytesBefore = trial.writtenBytes
-        var replyBytes = 0
         dispatch(request, bytes) { reply in
-            replyBytes = reply.value?.count ?? 0
+            effect.note(reply)
             body(reply)
         }
-        let loggedBytes = trial.writtenBytes - bytesBefore
-        if loggedBytes > 0 { space?.add(bytes, replyBytes: replyBytes, loggedBytes: loggedBytes) }
+        effect.loggedBytes = trial.writtenBytes - bytesBefore
+        space?.add(bytes, after: effect)
     }
 
     private func dispatch(_ request: Request, _ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {

@@ -32,7 +32,25 @@ struct FullDiskGate {
         case .program, .across, .coordinated: true
         case .round:
             group.observer?.coordinatorHeedsFullDisks == true || RoundCommand(request: request.bytes)?.unlocks == true
-        default: SpaceUse(of: request.bytes).fits(room)
+        default: SpaceUse(of: request.bytes).fits(room) || (room == .bookkeeping && isRenewal(request))
+        }
+    }
+
+    /// Whether the applied state shows, without waiting for the disk, that a write only replaces what is stored.
+    ///
+    /// A write in flight may remove those rows first. The renewal then takes their place, and still adds nothing.
+    private func isRenewal(_ request: RoutedRequest) -> Bool {
+        guard let renewal = Renewal(request.bytes), let shards = group.machine as? ShardGroupMachine,
+            let machine = shards.machine(of: request.shard), machine.serves(request.epoch)
+        else { return false }
+        let time = shards.loggedTime
+        return renewal.probe.bytes.withUnsafeBytes { bytes in
+            guard let probe = try? Request(bytes, from: .logged) else { return false }
+            var isConfirmed = false
+            let progress = try? machine.reader.read(probe, loggedTime: time, wallTime: time, memoryOnly: true) {
+                isConfirmed = renewal.isConfirmed(by: $0)
+            }
+            return progress == .needsDisk ? renewal.isLikelyIfUncached : isConfirmed
         }
     }
 }
