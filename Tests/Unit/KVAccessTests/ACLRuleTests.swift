@@ -83,7 +83,7 @@ extension AccessState.Outcome {
         #expect(!refusal.isEmpty && !refusal.contains("absent") && state == before)
     }
 
-    @Test(arguments: ["-hotkeys", "-config|newer", "-debug|sleep", "-json.set", "-@search"])
+    @Test(arguments: ["-hotkeys", "-config|newer", "-debug|sleep", "-json.set", "-@search", "-@array"])
     func `a rule that forbids what kv lacks is kept and reported`(_ rule: String) throws {
         var state = AccessState()
         #expect(try state.set("a +@all -del \(rule) (+get \(rule))") == .applied)

@@ -19,9 +19,9 @@ package struct CommandCatalog: Sendable {
     }
 
     static let unknownName = "Unknown command or category name in ACL"
-    /// The categories of Redis's and Valkey's modules, none of whose commands kv has.
+    /// The categories of Redis's arrays and of modules, none of whose commands kv has.
     private static let moduleCategories: Set = [
-        "@bloom", "@cms", "@cuckoo", "@json", "@search", "@tdigest", "@timeseries", "@topk", "@vectorset",
+        "@array", "@bloom", "@cms", "@cuckoo", "@json", "@search", "@tdigest", "@timeseries", "@topk", "@vectorset",
     ]
 
     let entries: [Entry]
