@@ -80,6 +80,13 @@ struct EtcdGatewayTests {
         }
     }
 
+    @Test func `a transaction's response in pieces is refused with a status`() throws {
+        let client = try Client(bench, post("/v3/kv/txn", "{}"))
+        bench.keyspace.answerInPieces()
+        try bench.keyspace.supply(Etcdserverpb_TxnResponse.with { $0.succeeded = true }, bytesLeft: 7)
+        #expect(try client.read().hasPrefix("HTTP/1.1 429") && bench.keyspace.fetches.isEmpty)
+    }
+
     @Test func `a watch outlives its body, and sends one line in each chunk`() throws {
         let client = try Client(bench, "")
         let body = #"{"create_request":{"key":"YQ=="}} {"progress_request":{}}"#

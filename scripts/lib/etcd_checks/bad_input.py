@@ -178,6 +178,14 @@ class Cases:
         page = {"key": b"large/", "range_end": b"large0", "limit": self.response_mib // 2}
         for client in (self.client, self.gateway):
             expect("the number of keys in a long page", len(client.call("Range", page)["kvs"]), page["limit"])
+        # At full scale, these responses do not fit into one read.
+        count = self.response_mib * 3 // 4
+        newest = {**page, "limit": count, "sort_order": "DESCEND", "sort_target": "MOD"}
+        for client in (self.client, self.gateway):
+            revisions = [int(pair["mod_revision"]) for pair in client.call("Range", newest)["kvs"]]
+            expect("the revisions in a sorted page", revisions, [revision_of(listed) - 1 - n for n in range(count)])
+        (inner,) = self.client.must("Txn", success=[{"request_range": {**page, "limit": count}}])["responses"]
+        expect("the number of keys in a transaction's page", len(inner["response_range"]["kvs"]), count)
         return refusal(self.client.call("Range", EVERYTHING), RESOURCE_EXHAUSTED)
 
 

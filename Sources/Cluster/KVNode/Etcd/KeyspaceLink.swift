@@ -92,8 +92,10 @@ struct KeyspaceLink: Sendable {
 extension Result where Failure == EtcdFailure {
     func decoding<Value>(_ decode: (Success) throws -> Value) -> Result<Value, EtcdFailure> {
         flatMap { answer in
-            Result<Value, any Error> { try decode(answer) }.mapError {
-                .failed(ServiceError(.internalError, "a replica's answer cannot be read (\($0)); is its node newer?"))
+            Result<Value, any Error> { try decode(answer) }.mapError { error in
+                if let refusal = error as? EtcdRefusal { return .refused(refusal) }
+                let text = "a replica's answer cannot be read (\(error)); is its node newer?"
+                return .failed(ServiceError(.internalError, text))
             }
         }
     }

@@ -38,7 +38,14 @@ final class KeyspaceServer: EtcdKeyspace, @unchecked Sendable {
         link.home.perform { [self] in
             if case .failure(let refusal) = checked { return completion(.failure(.refused(refusal))) }
             if case .step(.range(let range)) = command, !range.keys.isSingle { return ranges.run(range, completion) }
-            start(command) { [seen] in completion($0.map { seen.reply($0) }) }
+            start(command) { [self] result in
+                if case .failure(.refused(.responseTooLarge)) = result, case .step(let step) = command,
+                    let divided = DividedRead(step)
+                {
+                    return ranges.run(divided, completion)
+                }
+                completion(result.map { seen.reply($0) })
+            }
         }
     }
 

@@ -4,30 +4,35 @@ import KVEnvironment
 import KVEtcd
 import KVRequests
 
-/// Reads the parts of ranges, as each one's `RangeAssembly` plans them.
+/// Reads the parts of long responses, as each one's `ResponseAssembly` plans them.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class RangeServer: @unchecked Sendable {
     /// SENDABLE: touched on the home scheduler only, but any thread may release it.
     private final class Listing: @unchecked Sendable {
-        let range: EtcdRange
+        /// The state in which to begin again after a compaction; nil if the client has chosen the revision.
+        let start: (any ResponseAssembly)?
         let budget: ByteBudget
-        var assembly: RangeAssembly { didSet { _ = budget.add(assembly.keptBytes - oldValue.keptBytes) } }
+        var assembly: any ResponseAssembly {
+            didSet { _ = budget.add(assembly.keptBytes - exchange(&chargedBytes, with: assembly.keptBytes)) }
+        }
+        private var chargedBytes = 0
         /// How many more failures of later parts the listing survives.
         var retriesLeft = 3
 
-        init(_ range: EtcdRange, _ counts: PageCounts, _ budget: ByteBudget) {
-            (self.range, self.budget) = (range, budget)
-            assembly = RangeAssembly(range, counts)
+        init(_ assembly: any ResponseAssembly, mayRestart: Bool, _ budget: ByteBudget) {
+            (self.assembly, self.budget, start) = (assembly, budget, mayRestart ? assembly : nil)
         }
 
-        deinit { budget.remove(assembly.keptBytes) }
+        deinit { budget.remove(chargedBytes) }
     }
 
     private struct OpenListing { weak var listing: Listing? }
 
     /// How many later parts are read concurrently; the others wait here, where no timeout runs.
     private static let readsMax = 4
+    /// A longer sorted response is sent in pieces, because a listener may have no room for it as a whole.
+    private static let sortedBytesMax = 3 << 20
 
     private let sender: CommandSender
     private let budget: ByteBudget
@@ -42,15 +47,36 @@ final class RangeServer: @unchecked Sendable {
     }
 
     /// The oldest revision that an unfinished response reads.
-    var oldestNeeded: Int64? { open.compactMap { $0.listing?.assembly.next?.revision }.min() }
+    var oldestNeeded: Int64? { open.compactMap { $0.listing?.assembly.oldestNeeded }.min() }
 
     func run(_ range: EtcdRange, _ completion: @escaping EtcdKeyspace.Completion) {
-        let listing = Listing(range, counts, budget)
-        read(listing) { [self] result in completion(result.map { reply(to: listing, first: $0) }) }
+        let listing = Listing(RangeAssembly(range, counts), mayRestart: range.revision <= 0, budget)
+        read(listing) { [self] result in
+            let isTooLong =
+                switch result {
+                case .success(let first): first.message.count > Self.sortedBytesMax
+                case .failure(let failure): failure == .refused(.responseTooLarge)
+                }
+            guard isTooLong, let divided = DividedRead(.range(range)) else {
+                let isWhole = listing.assembly.isMeasured
+                return completion(result.map { isWhole ? sender.seen.reply($0) : reply(to: listing, $0) })
+            }
+            // Release the whole answer, which the first assembly has counted against the budget.
+            listing.assembly = divided
+            guard case .success(let whole) = result, whole.message.count <= budget.bytesMax - budget.bytes,
+                let pieces = try? DividedRead(cutting: whole)
+            else { return run(divided, completion) }
+            listing.assembly = pieces
+            completion(.success(reply(to: listing, whole)))
+        }
     }
 
-    private func reply(to listing: Listing, first: EtcdResult) -> EtcdReply {
-        guard !listing.assembly.isMeasured else { return sender.seen.reply(first) }
+    func run(_ divided: DividedRead, _ completion: @escaping EtcdKeyspace.Completion) {
+        let listing = Listing(divided, mayRestart: true, budget)
+        read(listing) { [self] result in completion(result.map { reply(to: listing, $0) }) }
+    }
+
+    private func reply(to listing: Listing, _ first: EtcdResult) -> EtcdReply {
         open.removeAll { $0.listing == nil }
         open.append(OpenListing(listing: listing))
         var reply = sender.seen.reply([], at: first.revision, first.compacted)
@@ -82,8 +108,11 @@ final class RangeServer: @unchecked Sendable {
     }
 
     private func read(_ listing: Listing, _ completion: @escaping KeyspaceLink.Completion) {
-        guard let next = listing.assembly.next else { preconditionFailure("a finished response has no further piece") }
-        sender.submit(.step(.range(next))) { [self] result in
+        guard let next = listing.assembly.nextStep else { preconditionFailure("a finished response has no next piece") }
+        sender.submit(.step(next)) { [self] result in
+            if case .failure(.refused(.responseTooLarge)) = result, listing.assembly.shrinkNextStep() {
+                return read(listing, completion)
+            }
             let added = result.decoding {
                 try listing.assembly.add($0, &counts, roomBytes: budget.bytesMax - budget.bytes)
             }
@@ -98,8 +127,9 @@ final class RangeServer: @unchecked Sendable {
         switch failure {
         case _ where listing.retriesLeft < 0: return false
         case .failed(let error): return error.isRetryable
-        case .refused(.compacted) where listing.range.revision <= 0 && !listing.assembly.isMeasured:
-            listing.assembly = RangeAssembly(listing.range, counts)
+        case .refused(.compacted) where !listing.assembly.isMeasured:
+            guard let start = listing.start else { return false }
+            listing.assembly = start
             return true
         case .refused: return false
         }

@@ -20,7 +20,7 @@ package struct EtcdLimits: Sendable {
     package var operationsMax = 128
     /// The size at which events are divided for a watch that accepts fragments.
     package var fragmentBytes = 2 << 20
-    /// The maximum size of a `Range` response.
+    /// The maximum size of a response that is sent in parts.
     package var responseBytesMax = 2 << 30
     /// The memory for the parts of all long `Range` responses; further parts are read twice.
     package var keptBytesMax = 64 << 20

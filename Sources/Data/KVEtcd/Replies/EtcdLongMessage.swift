@@ -5,7 +5,7 @@ package final class EtcdLongMessage: Sendable, Equatable {
     package enum Step: Sendable {
         /// The message's size is not known yet, so fetch again.
         case measuring
-        /// Some whole fields of the message, and the size of all later pieces.
+        /// The next bytes of the message, and the size of all later pieces; a `RangeResponse` comes in whole fields.
         case piece(EtcdReply, bytesLeft: Int)
     }
 

@@ -13,6 +13,12 @@ extension [UInt8] {
 
     mutating func append(field: UInt8, _ flag: Bool) { append(field: field, flag ? 1 : 0) }
 
+    /// Starts a field whose bytes follow later.
+    mutating func append(field: UInt8, length: Int) {
+        append(field << 3 | 2)
+        append(varint: UInt64(length))
+    }
+
     /// Appends a field with bytes or a message, even an empty one.
     mutating func append(field: UInt8, bytes: some Collection<UInt8>) {
         append(field << 3 | 2)

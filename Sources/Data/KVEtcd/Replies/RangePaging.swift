@@ -19,19 +19,27 @@ struct RangeStop {
     }
 }
 
-/// Plans the reads of one answer to `Range`, and yields its message in pieces.
+extension EtcdRange {
+    /// Turns this range into the request for its next part.
+    mutating func resume(after stop: RangeStop) {
+        keys.key = stop.lastKey + [0]
+        if limit > 0 { limit -= stop.returnedCount }
+        // Protobuf omits a count of 0, so later parts do not overwrite the first part's count.
+        knownCount = 0
+    }
+}
+
+/// Plans the reads of one answer to `Range`.
 ///
-/// gRPC sends a message's length first, so a first pass reads all parts to measure them. A second pass reads the parts
-/// again for which there was no memory. Concatenating the parts concatenates their repeated fields.
+/// The first pass reads all parts to measure them. The second pass reads the parts again for which there was no memory.
+/// Concatenating the parts concatenates their repeated fields.
 ///
 /// Later parts are reads at the first part's revision, so no replica holds a cursor, and the leader may change.
-package struct RangeAssembly: Sendable {
+package struct RangeAssembly: ResponseAssembly {
     /// The request for the next part; nil once all parts are read.
     package private(set) var next: EtcdRange?
-    /// The keyspace's revision when the first part was read.
     package private(set) var revision: Int64 = 0
     package private(set) var isMeasured = false
-    /// The measured bytes that have not been taken.
     package private(set) var bytesLeft = 0
     private var kept: [[UInt8]] = []
     /// The request for the first part that was not kept.
@@ -43,19 +51,22 @@ package struct RangeAssembly: Sendable {
         next?.knownCount = counts[range]
     }
 
+    package var nextStep: EtcdStep? { next.map(EtcdStep.range) }
+    package var oldestNeeded: Int64? { next?.revision }
     package var keptBytes: Int { kept.reduce(0) { $0 + $1.count } }
+
+    package func shrinkNextStep() -> Bool { false }
 
     /// Takes the answer to `next`; the first pass keeps it only if it fits into `roomBytes`.
     package mutating func add(_ part: EtcdResult, _ counts: inout PageCounts, roomBytes: Int) throws {
         guard var range = next.take() else { return }
         let stop = part.details.isEmpty ? nil : try part.details.decoded(RangeStop.read)
         if range.revision <= 0 { range.revision = part.revision }
-        // Protobuf omits a count of 0, so later parts do not overwrite the first part's count.
+        // A second read of this part omits the count too.
         range.knownCount = 0
         if isMeasured { kept.append(part.message) } else { measure(part, of: range, stop, roomBytes) }
         if let stop {
-            range.keys.key = stop.lastKey + [0]
-            if range.limit > 0 { range.limit -= stop.returnedCount }
+            range.resume(after: stop)
             if stop.isCut {
                 next = range
             } else if !isMeasured, let remainingCount {
@@ -68,7 +79,6 @@ package struct RangeAssembly: Sendable {
         }
     }
 
-    /// Takes the next piece of the message; nil if another part must be read first.
     package mutating func takePiece() -> [UInt8]? {
         guard isMeasured, !kept.isEmpty else { return nil }
         bytesLeft -= kept[0].count

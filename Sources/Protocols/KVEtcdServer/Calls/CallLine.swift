@@ -14,7 +14,7 @@ protocol CallLine: AnyObject {
     func discardInput()
     /// Sends one message in two parts, and returns false if the call has ended.
     @discardableResult func send(head: [UInt8], message: [UInt8]) -> Bool
-    /// Sends some whole fields of a long `RangeResponse`; only the first part has a `head`.
+    /// Sends a piece of an `EtcdLongMessage`; only the first has a `head`.
     func send(head: [UInt8]?, part: [UInt8], bytesLeft: Int)
     /// Sends the call's status, and releases the handler.
     func end(_ error: EtcdError?)

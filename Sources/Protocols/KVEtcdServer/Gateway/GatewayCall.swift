@@ -106,6 +106,10 @@ final class GatewayCall: CallLine, @unchecked Sendable {
 
     func send(head: [UInt8]?, part: [UInt8], bytesLeft: Int) {
         guard !hasEnded else { return }
+        // The parts of a transaction's response end inside nested messages, so they cannot be converted one by one.
+        guard method.response == Etcdserverpb_RangeResponse.self else {
+            return refuse(EtcdError(EtcdRefusal.responseTooLarge))
+        }
         (range, hasLastPart) = (range ?? RangeJSON(), bytesLeft == 0)
         let bytes = head.map { $0 + part } ?? part
         _ = server.limits.unread.add(bytes.count)
