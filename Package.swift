@@ -558,7 +558,7 @@ let tree: [[Module]] = [
                 "KVArchive",
                 "KVAccess", "KVSetup",
                 "KVAdminModel", "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment",
-                "KVEtcd", "KVFakeStream", "KVObjectStore",
+                "KVEtcd", "KVEtcdServer", "KVFakeStream", "KVObjectStore",
                 "KVFakeService", "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESP", "KVRESPReader",
                 "KVRaft", "KVRedisCommands", "KVRedisFormat", "KVReplication", "KVRequests", "KVScript", "KVService",
                 "KVShard", "KVSimulation", "KVStandalone", "KVStorage", "KVTelemetry", "KVTransport", "Logging",

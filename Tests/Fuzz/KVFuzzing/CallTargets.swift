@@ -32,6 +32,15 @@ enum CallTargets {
         consume(try? SilenceNotice(decoding: payload))
         consume(try? Introduction(decoding: payload))
         receiveMessages(payload)
+        readWaitingRequests(payload)
+    }
+
+    /// Decoding a `WaitOrder` checks only the first byte of its requests; the leader reads the rest later.
+    private static func readWaitingRequests(_ payload: [UInt8]) {
+        for source in (try? WaitOrder(decoding: payload))?.sources ?? [] {
+            consume(CollectionCommand(ofProbe: source.probe))
+            for request in [source.probe, source.take] { consume(RequestBatch(waiting: [request], .linearizable)) }
+        }
     }
 
     private static func seeds() -> [[UInt8]] {

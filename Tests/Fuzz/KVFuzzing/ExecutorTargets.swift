@@ -17,6 +17,7 @@ enum ExecutorTargets {
             consume(try? LoggedRows(fields, in: Slot(rawValue: 1)).changes.keys.count)
         }
         if case .runParts(let fields)? = logged?.body { consume(try? LoggedParts(fields, in: Slot(rawValue: 1)).count) }
+        consume(SpaceUse(of: bytes).fits(.bookkeeping))
         var batch = RequestBatch()
         guard (try? batch.append(encoded: bytes, tag: 0, consistency: .linearizable, joinsPrevious: false)) != nil
         else { return }

@@ -13,7 +13,7 @@ package struct FuzzTarget: Sendable {
         StorageTargets.all + LogTargets.all + RecordTargets.all + NetworkTargets.all + HTTPTargets.all
         + SessionTargets.all + ScriptTargets.all + CallTargets.all + RedisFormatTargets.all + CollectionTargets.all
         + ExecutorTargets.all + ChangeFeedTargets.all + HistoryTargets.all + RoundTargets.all + KeyspaceTargets.all
-        + ACLTargets.all + ConsoleTargets.all + SetupTargets.all + ObjectStoreTargets.all
+        + ACLTargets.all + ConsoleTargets.all + SetupTargets.all + ObjectStoreTargets.all + EtcdListenerTargets.all
         + ArchiveTargets.all + EvictionTargets.all + ClusterStateTargets.all + UsageTargets.all
 
     package static func named(_ name: String) -> FuzzTarget? { all.first { $0.name == name } }

@@ -18,6 +18,12 @@ enum KeyspaceTargets {
         .step(.list(at: 2, limit: 1)), .events(from: 2, .everything), .timeToLive(lease: 7, withKeys: true), .state,
     ]
 
+    private static var dividedSteps: [EtcdStep] {
+        var sorted = EtcdRange(.everything)
+        sorted.order = .descending
+        return [.range(sorted), .all([.list(), .all([.range(sorted)])])]
+    }
+
     private static func usedKeyspace() -> MemoryEtcdRows {
         let store = MemoryEtcdRows()
         for command in writes { consume(try? store.run(command)) }
@@ -54,6 +60,13 @@ enum KeyspaceTargets {
         var (counts, hub) = (PageCounts(), WatchHub(EtcdLimits()))
         var assembly = RangeAssembly(EtcdRange(.everything), counts)
         for _ in 0..<2 { try? assembly.add(result, &counts, roomBytes: 16) }
+        for step in dividedSteps {
+            guard var divided = DividedRead(step) else { return require(false, "a step cannot be divided") }
+            for _ in 0..<4 where divided.nextStep != nil {
+                guard (try? divided.add(result, &counts, roomBytes: 16)) != nil else { break }
+                consume(divided.takePiece())
+            }
+        }
         guard let page = try? result.events() else { return }
         hub.open(1)
         hub.handle(.create(EtcdWatch(.everything)), on: 1, EtcdState())
@@ -83,7 +96,9 @@ enum KeyspaceTargets {
         }
     }
 
-    private static func resultSeeds() -> [[UInt8]] { reads.compactMap { try? usedKeyspace().run($0).encoded() } }
+    private static func resultSeeds() -> [[UInt8]] {
+        (reads + dividedSteps.map(EtcdCommand.step)).compactMap { try? usedKeyspace().run($0).encoded() }
+    }
 
     private static func rowSeeds() -> [[UInt8]] {
         usedKeyspace().rows.ordered { $0.key.lexicographicallyPrecedes($1.key) }.map { key, value in
