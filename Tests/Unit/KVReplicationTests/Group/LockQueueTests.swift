@@ -55,4 +55,22 @@ import Testing
         #expect(queue.mustWait(.firstLock(next), at: [], held))
         #expect(!queue.mustWait(.firstLock(round), at: [], held))
     }
+
+    @Test func `a long queue is not searched for late requests in every tick`() {
+        var queue = queue(with: .read, at: [hot])
+        #expect(!queue.hasLateWaiters(at: 1_599, waitNanosecondsMax: 1_600))
+        #expect(queue.hasLateWaiters(at: 1_600, waitNanosecondsMax: 1_600))
+        for since: UInt64 in 1...1_000 { queue.add(.init(kind: .read, places: [hot], requests: [], since: since)) }
+        #expect(!queue.hasLateWaiters(at: 1_699, waitNanosecondsMax: 1_600))
+        #expect(queue.hasLateWaiters(at: 1_700, waitNanosecondsMax: 1_600))
+    }
+
+    @Test func `an entry of the leader waits only once, and can wait again after it has left`() {
+        var queue = LockQueue()
+        for _ in 0..<2 {
+            for _ in 0..<3 { queue.add(.init(kind: .upkeep(.removals), places: [hot], requests: [], since: 0)) }
+            let waiters = queue.takeWaiters()
+            #expect(waiters.count == 1)
+        }
+    }
 }

@@ -172,7 +172,7 @@ struct LockKeeper {
             group.locks.uncertainThrough = nil
             serveWaiters()
         }
-        if let since = group.locks.queue.oldestSince, now - since >= waitNanosecondsMax { serveWaiters() }
+        if group.locks.queue.hasLateWaiters(at: now, waitNanosecondsMax: waitNanosecondsMax) { serveWaiters() }
         if group.hasAppliedItsTerm, !mayLackLocks, group.locks.queue.isIdle, !shards.hasLocks {
             group.locks.isActive = false
         }

@@ -48,14 +48,20 @@ struct LockQueue {
 
     static let countMax = 100_000
     static let bytesMax = 64 << 20
+    private static let longQueueMin = 256
 
     private var waiters: [Waiter] = []
     private(set) var count = 0
     private var bytes = 0
     /// The places of the waiting writes that name no connection; any later write there could be from the same client.
     private var writtenPlaces: Set<Place> = []
+    /// The shards of `writtenPlaces`.
+    private var writtenShards: Set<ShardID> = []
     /// The connections of the waiting writes, whose later writes must wait too.
     private var writingConnections: Set<UInt32> = []
+    // These two summarize `waiters`, so that it need not be searched.
+    private var upkeeps: [Upkeep] = []
+    private var hasFirstLocks = false
     /// The locks that are queued or logged but not yet applied, by ticket; `unappliedPlaces` counts them by place.
     private var unapplied: [UInt64: (round: RoundID, places: [Place])] = [:]
     private var unappliedPlaces: [Place: Int] = [:]
@@ -107,13 +113,17 @@ struct LockQueue {
     }
 
     private func followsWrite(at place: Place) -> Bool {
-        guard place.slot != nil else { return writtenPlaces.contains { $0.shard == place.shard } }
+        guard place.slot != nil else { return writtenShards.contains(place.shard) }
         return writtenPlaces.contains(place) || writtenPlaces.contains(Place(shard: place.shard, slot: nil))
     }
 
     /// Adds a waiter, unless it is an `Upkeep` entry that is already in the queue.
     mutating func add(_ waiter: Waiter) {
-        if case .upkeep = waiter.kind, waiters.contains(where: { $0.kind == waiter.kind }) { return }
+        if case .upkeep(let upkeep) = waiter.kind {
+            guard !upkeeps.contains(upkeep) else { return }
+            upkeeps.append(upkeep)
+        }
+        if case .firstLock = waiter.kind { hasFirstLocks = true }
         waiters.append(waiter)
         count += waiter.requests.count
         bytes += waiter.requests.reduce(0) { $0 + $1.item.queuedBytes }
@@ -121,8 +131,12 @@ struct LockQueue {
         if let connection = waiter.requests.first?.origin.connection {
             writingConnections.insert(connection)
         } else {
-            writtenPlaces.formUnion(waiter.places)
+            for place in waiter.places { noteWrite(at: place) }
         }
+    }
+
+    private mutating func noteWrite(at place: Place) {
+        if writtenPlaces.insert(place).inserted { writtenShards.insert(place.shard) }
     }
 
     /// Adds a write to the last waiter; returns false if that waiter is not a write of the same caller.
@@ -134,7 +148,7 @@ struct LockQueue {
         (count, bytes) = (count + 1, bytes + write.item.queuedBytes)
         guard let place = Place(write.item.operation, write.item.slot, in: write.shard) else { return true }
         waiters[waiters.count - 1].places.append(place)
-        if write.origin.connection == nil { writtenPlaces.insert(place) }
+        if write.origin.connection == nil { noteWrite(at: place) }
         return true
     }
 
@@ -143,11 +157,13 @@ struct LockQueue {
     /// The caller must add back, in order, the waiters that are still blocked.
     mutating func takeWaiters() -> [Waiter] {
         (count, bytes, writtenPlaces, writingConnections) = (0, 0, [], [])
+        (writtenShards, upkeeps, hasFirstLocks) = ([], [], false)
         return exchange(&waiters, with: [])
     }
 
     /// Removes and returns the waiting `lock` commands.
     mutating func takeFirstLocks() -> [HeldRequest] {
+        guard exchange(&hasFirstLocks, with: false) else { return [] }
         var taken: [HeldRequest] = []
         waiters.removeAll { waiter in
             guard case .firstLock = waiter.kind else { return false }
@@ -171,8 +187,14 @@ struct LockQueue {
         }
     }
 
-    /// When the longest wait began; nil if nothing waits.
-    var oldestSince: UInt64? { waiters.first?.since }
+    /// Whether it is time to fail the requests that have waited for `waitNanosecondsMax`.
+    ///
+    /// That takes a pass over the whole queue, and under steady load some request is late in every tick. In a long
+    /// queue, requests may therefore be late by a sixteenth, so that each request is in at most 17 such passes.
+    func hasLateWaiters(at now: UInt64, waitNanosecondsMax: UInt64) -> Bool {
+        guard let since = waiters.first?.since else { return false }
+        return now - since >= waitNanosecondsMax + (waiters.count < Self.longQueueMin ? 0 : waitNanosecondsMax / 16)
+    }
 
     mutating func forgetUnapplied() { (unapplied, unappliedPlaces) = ([:], [:]) }
 }
