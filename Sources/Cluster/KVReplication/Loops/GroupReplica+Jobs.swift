@@ -1,3 +1,4 @@
+import DequeModule
 import KVBase
 import KVRaft
 import KVRequests

@@ -1,3 +1,4 @@
+import DequeModule
 import KVBase
 import KVRequests
 
@@ -33,7 +34,7 @@ struct ReadLookups {
 
     private(set) var tried: [Tried] = []
     /// The reads that were not looked up, oldest first.
-    private(set) var untouched: [PendingReads.Batch] = []
+    private(set) var untouched: Deque<PendingReads.Batch> = []
 
     mutating func add(_ batch: PendingReads.Batch) { untouched.append(batch) }
 
@@ -57,7 +58,7 @@ struct ReadLookups {
                 return cost < bytesMax
             }
             tried.append(Tried(batch: batch, replies: replies, unansweredPositions: unanswered))
-            if let rest { untouched.insert(rest, at: 0) }
+            if let rest { untouched.prepend(rest) }
         }
     }
 }

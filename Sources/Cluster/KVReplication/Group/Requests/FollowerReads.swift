@@ -58,7 +58,9 @@ package struct FollowerReads {
     func tick(at now: UInt64) {
         let applied = group.core.log.applied
         group.followerReadPause.tick(at: now, applied: applied)
-        guard group.reads.count > 0, now > FollowerReadPause.patienceNanoseconds else { return }
+        guard group.core.role != .leader, group.reads.count > 0, now > FollowerReadPause.patienceNanoseconds else {
+            return
+        }
         let late = group.reads.takeLagging(applied: applied, confirmedBy: now - FollowerReadPause.patienceNanoseconds)
         forward(late, at: now)
     }

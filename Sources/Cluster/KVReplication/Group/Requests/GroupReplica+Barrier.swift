@@ -1,3 +1,4 @@
+import DequeModule
 import KVBase
 import KVRaft
 package import KVRequests
@@ -13,18 +14,21 @@ struct Barriers {
     }
 
     private var asked: [UInt64: Waiting] = [:]
-    private var confirmed: [(index: LogIndex, waiting: Waiting)] = []
+    private var confirmed = ApplyWaiters<Waiting>()
+    /// No barrier has an earlier deadline.
+    private var deadlineMin = UInt64.max
 
-    var count: Int { asked.count + confirmed.count }
+    var count: Int { asked.count + confirmed.all.count }
 
     mutating func add(_ context: UInt64, deadline: UInt64, _ completion: @escaping @Sendable (ServiceError?) -> Void) {
         asked[context] = Waiting(deadline: deadline, completion: completion)
+        deadlineMin = min(deadlineMin, deadline)
     }
 
     /// Sets the index that a barrier waits for; returns false if `context` is not a barrier's.
     mutating func confirm(_ context: UInt64, at index: LogIndex) -> Bool {
         guard let waiting = asked.removeValue(forKey: context) else { return false }
-        confirmed.append((index, waiting))
+        confirmed.add(waiting, at: index)
         return true
     }
 
@@ -36,24 +40,21 @@ struct Barriers {
     }
 
     mutating func pass(applied: LogIndex) {
-        guard !confirmed.isEmpty else { return }
-        let ready = confirmed.filter { $0.index <= applied }
-        confirmed.removeAll { $0.index <= applied }
-        for (_, waiting) in ready { waiting.completion(nil) }
+        while let waiting = confirmed.takeReady(applied: applied) { waiting.completion(nil) }
     }
 
     mutating func failAll(_ error: ServiceError) {
-        let all = asked.keys.ordered().compactMap { asked[$0] } + confirmed.map(\.waiting)
+        let all = asked.keys.ordered().compactMap { asked[$0] } + confirmed.take { _ in true }
         asked = [:]
-        confirmed = []
         for waiting in all { waiting.completion(error) }
     }
 
     mutating func expire(at now: UInt64, _ error: ServiceError) {
-        for context in asked.keys.ordered() where (asked[context]?.deadline ?? 0) <= now { _ = fail(context, error) }
-        let late = confirmed.filter { $0.waiting.deadline <= now }
-        confirmed.removeAll { $0.waiting.deadline <= now }
-        for (_, waiting) in late { waiting.completion(error) }
+        guard deadlineMin <= now else { return }
+        for context in asked.filter({ $0.value.deadline <= now }).keys.ordered() { _ = fail(context, error) }
+        for waiting in confirmed.take(where: { $0.deadline <= now }) { waiting.completion(error) }
+        deadlineMin = asked.values.reduce(.max) { min($0, $1.deadline) }
+        for waiter in confirmed.all { deadlineMin = min(deadlineMin, waiter.read.deadline) }
     }
 }
 

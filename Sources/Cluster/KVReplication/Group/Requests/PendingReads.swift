@@ -106,7 +106,7 @@ struct PendingReads {
     /// The reads from this turn that asked to use the leader's lease instead of a heartbeat round.
     private var leased = Batch()
     private var rounds: [UInt64: Batch] = [:]
-    private var confirmed: Deque<(index: LogIndex, batch: Batch)> = []
+    private var confirmed = ApplyWaiters<Batch>()
     private var lastContext: UInt64 = 0
     /// The size of the previous batch, used to reserve capacity for the next batch.
     private var lastRound = (count: 0, bytes: 0)
@@ -136,7 +136,7 @@ struct PendingReads {
         leased.confirmed = now
         leased.index = index
         let count = leased.items.count
-        confirmed.append((index, leased))
+        confirmed.add(leased, at: index)
         leased = Batch()
         return count
     }
@@ -177,27 +177,29 @@ struct PendingReads {
             }
             batch.leaderTime = leaderTime
         }
-        confirmed.append((index, batch))
+        confirmed.add(batch, at: index)
         return nil
     }
 
     /// Removes and returns a follower's reads that were confirmed by `time`, and still cannot be served.
     mutating func takeLagging(applied: LogIndex, confirmedBy time: UInt64) -> [Batch] {
-        func lags(_ batch: Batch) -> Bool { batch.isOfFollower && batch.index > applied && batch.confirmed <= time }
-        let batches = confirmed.compactMap { lags($0.batch) ? $0.batch : nil }
-        if !batches.isEmpty { confirmed.removeAll { lags($0.batch) } }
+        let batches = confirmed.take { $0.isOfFollower && $0.index > applied && $0.confirmed <= time }
         count -= batches.reduce(0) { $0 + $1.items.count }
         return batches
     }
 
     func servableCount(applied: LogIndex) -> Int {
-        confirmed.reduce(0) { $0 + ($1.index <= applied ? $1.batch.items.count : 0) }
+        var count = 0
+        for (index, batch) in confirmed.all {
+            guard index <= applied else { break }
+            count += batch.items.count
+        }
+        return count
     }
 
     /// Takes reads that may be served at this applied index.
     mutating func takeServable(applied: LogIndex) -> Batch? {
-        guard let position = confirmed.firstIndex(where: { $0.index <= applied }) else { return nil }
-        let batch = confirmed.remove(at: position).batch
+        guard let batch = confirmed.takeReady(applied: applied) else { return nil }
         count -= batch.items.count
         return batch
     }
@@ -207,11 +209,11 @@ struct PendingReads {
     /// A long batch is divided, because each turn that serves only a part of a batch copies the rest.
     mutating func putBack(_ batch: Batch) {
         count += batch.items.count
-        guard batch.items.count > Self.putBackCountMax else { return confirmed.prepend((batch.index, batch)) }
+        guard batch.items.count > Self.putBackCountMax else { return confirmed.putBack(batch, at: batch.index) }
         for start in stride(from: 0, to: batch.items.count, by: Self.putBackCountMax).reversed() {
             var part = batch
             part.items = Array(batch.items[start...].prefix(Self.putBackCountMax))
-            confirmed.prepend((batch.index, part))
+            confirmed.putBack(part, at: batch.index)
         }
     }
 
@@ -236,8 +238,7 @@ struct PendingReads {
 
     /// Removes and returns all reads, because the replica has stopped, is quarantined, or waits for its disk.
     mutating func takeAll() -> [Batch] {
-        let batches = confirmed.map(\.batch)
-        confirmed = []
+        let batches = confirmed.take { _ in true }
         count -= batches.reduce(0) { $0 + $1.items.count }
         return takeUnconfirmed() + batches
     }
@@ -253,8 +254,7 @@ struct PendingReads {
         for context in rounds.filter({ $0.value.isLate(at: now) }).keys.sorted() {
             takeRound(context)?.fail("no majority confirmed leadership in time; try again")
         }
-        while let position = confirmed.firstIndex(where: { $0.batch.isLate(at: now) }) {
-            let batch = confirmed.remove(at: position).batch
+        for batch in confirmed.take(where: { $0.isLate(at: now) }) {
             count -= batch.items.count
             batch.fail("timed out: this node has not yet applied the writes that this read must see; try again")
         }
