@@ -29,6 +29,8 @@ final class Coordinator {
     private let finisher: Finisher
     private var phase = Phase.idle
     private var queue = JobQueue()
+    /// The silent groups at the time when the queue last skipped jobs.
+    private var silentGroups: Set<GroupID> = []
     /// The last round of this node's generation; nil if the node must begin a new generation.
     private var lastRound: RoundID?
     private var newestGeneration: UInt64 = 0
@@ -162,6 +164,7 @@ final class Coordinator {
         let work = RoundWork(inputs)
         let canRun = { [finisher] (job: Job) in finisher.silentGroup(among: job.shards) == nil }
         let now = context.clock.monotonicNanoseconds
+        if exchange(&silentGroups, with: finisher.silentGroups) != silentGroups { queue.reconsiderSkipped() }
         let jobs = queue.takeRound(for: work) { $0.deadline > now && canRun($0) }
         guard !jobs.isEmpty else { return }
         id.counter += 1

@@ -40,11 +40,14 @@ final class Finisher {
         (self.context, self.cluster, self.calls) = (context, cluster, calls)
     }
 
+    var silentGroups: Set<GroupID> {
+        silentShards.isEmpty ? [] : Set(silentShards.map { cluster.shardMap.owner(of: $0).group })
+    }
+
     /// A silent group that owns one of the shards; nil if there is none.
     func silentGroup(among shards: Set<ShardID>) -> GroupID? {
         guard !silentShards.isEmpty else { return nil }
-        let groups = Set(silentShards.map { cluster.shardMap.owner(of: $0).group })
-        return shards.map { cluster.shardMap.owner(of: $0).group }.filter(groups.contains).min()
+        return shards.map { cluster.shardMap.owner(of: $0).group }.filter(silentGroups.contains).min()
     }
 
     func commit(_ round: Round, _ result: RoundWork.PassResult) {

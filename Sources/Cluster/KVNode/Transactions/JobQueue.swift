@@ -35,9 +35,11 @@ struct JobQueue {
     static let roundSlotsMax = 1_024
 
     private var jobs: Deque<Job> = []
+    /// The jobs that could not run; they are kept apart, because every turn would otherwise examine them again.
+    private var skipped: [Job] = []
     private var bytes = 0
 
-    var count: Int { jobs.count }
+    var count: Int { jobs.count + skipped.count }
     var isFull: Bool { count >= Self.countMax || bytes >= Self.bytesMax }
 
     mutating func add(_ job: Job) {
@@ -51,8 +53,11 @@ struct JobQueue {
     }
 
     mutating func take(where isTaken: (Job) -> Bool) -> [Job] {
-        guard jobs.contains(where: isTaken) else { return [] }
+        guard skipped.contains(where: isTaken) || jobs.contains(where: isTaken) else { return [] }
         var taken: [Job] = []
+        for job in exchange(&skipped, with: []) {
+            if isTaken(job) { taken.append(job) } else { skipped.append(job) }
+        }
         for job in exchange(&jobs, with: []) {
             if isTaken(job) { taken.append(job) } else { jobs.append(job) }
         }
@@ -60,24 +65,28 @@ struct JobQueue {
         return taken
     }
 
+    /// Makes the next `takeRound` examine the skipped jobs again.
+    mutating func reconsiderSkipped() { jobs.prepend(contentsOf: exchange(&skipped, with: [])) }
+
     /// Takes the oldest jobs that can run, and registers their keys with `work` to be locked and fetched.
+    ///
+    /// A job that cannot run is skipped until `reconsiderSkipped` is called.
     mutating func takeRound(for work: RoundWork, where canRun: (Job) -> Bool) -> [Job] {
-        var (taken, skipped) = ([Job](), [Job]())
+        var taken: [Job] = []
         while let job = jobs.popFirst() {
-            bytes -= job.queuedBytes
             guard canRun(job) else {
                 skipped.append(job)
                 continue
             }
             guard taken.isEmpty || !job.runsAlone else {
-                skipped.append(job)
+                jobs.prepend(job)
                 break
             }
+            bytes -= job.queuedBytes
             work.want(job.keys)
             taken.append(job)
             if job.runsAlone || taken.count >= Self.roundJobsMax || work.slotCount >= Self.roundSlotsMax { break }
         }
-        putBack(skipped)
         return taken
     }
 }
