@@ -239,4 +239,13 @@ import Testing
         let effects = queues.takeEffects()
         #expect(effects == [.answer(try ticket(2), .success(.nothing))])
     }
+
+    @Test mutating func `a client that is served causes no read of its other keys`() throws {
+        for client: UInt64 in 1...2 { add(Self.order(client, keys: [1, 2, 3]), finds: [0, 0, 0]) }
+        #expect(push(count: 1) == ["1 takes 1"])
+        queues.taken(try ticket(1), .success(Self.element))
+        var probedKeys: [[UInt8]] = []
+        for case .probe(let id) in queues.takeEffects() { probedKeys.append(id.key) }
+        #expect(probedKeys == [[1]])
+    }
 }

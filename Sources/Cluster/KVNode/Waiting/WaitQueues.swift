@@ -408,11 +408,11 @@ struct WaitQueues {
         waiters[waiter.ticket.id] = nil
         if let answer { effects.append(.answer(waiter.ticket, answer)) }
         let (place, mayHoldElements) = (waiter.place, waiter.state != .waiting)
-        for source in waiter.order.sources {
+        for (index, source) in waiter.order.sources.enumerated() {
             Self.remove(place, probe: source.probe, from: &queues[source.key])
             guard mayHoldElements, let queue = queue(source.queueID) else { continue }
-            // A waiter that was only looking has kept nobody from a key in which no element was found.
-            if waiter.state != .looking || queue.isFilled || queue.isProbing || queue.hasYielding {
+            // The waiter has kept nobody from a key in which no element was found, and it may have hundreds of those.
+            if waiter.state == .taking(source: index) || queue.isFilled || queue.isProbing || queue.hasYielding {
                 probeSoon(source.queueID)
             }
         }
