@@ -1,5 +1,4 @@
 import KVBase
-import KVClusterSimulation
 import KVController
 import KVNode
 import KVReplication
@@ -7,6 +6,8 @@ import KVRequests
 import KVService
 import KVShard
 import Testing
+
+@testable import KVClusterSimulation
 
 /// A client waits for a hundred lists, which belong to two groups.
 @Suite struct ManyQueuesTests {
@@ -64,5 +65,23 @@ import Testing
         _ = try placed.submit(command.batch(in: slot), at: placed.leader(of: GroupID(2)))[0].get()
         #expect(try pop(at: NodeID(1), client: 1) == nil)
         #expect(try sum(\.timings.lockWaits.total) > 0)
+    }
+
+    @Test func `idle streams are read only once, and again after a change`() throws {
+        let streams = (0..<100).map { JobQueue("{queue-\($0)}", .stream) }
+        func read(client: UInt64) throws -> OwnedReply? {
+            let claim = ClaimStamp(client: client, sequence: 0)
+            let request = BlockingRequest(claim: claim, sources: streams.map { $0.source() }, timeoutMilliseconds: 200)
+            return try placed.ask(NodeID(1)) { $0.block(request, completion: $1) }.get()
+        }
+        for stream in streams { _ = try placed.submit(stream.push([]), at: NodeID(1))[0].get() }
+        #expect(try read(client: 1) == nil)
+        let before = try sum(\.timings.reads.total)
+        #expect(try read(client: 2) == nil)
+        #expect(try sum(\.timings.reads.total) - before < 20)
+        var entry = RequestBatch()
+        KeyCommand.collection(.xadd, [streams[40].name, "*", "job", "1"]).append(to: &entry)
+        _ = try placed.submit(entry, at: NodeID(1))[0].get()
+        #expect(try read(client: 3) != nil)
     }
 }

@@ -24,6 +24,7 @@ struct Blocking: CommandHandlers {
         fileprivate var endsSilently = false
         /// Set while KV.CHANGES waits.
         fileprivate var follower: ChangeFollower?
+        var consumerNotes = ConsumerNotePace()
     }
 
     let session: RedisSession

@@ -48,7 +48,10 @@ struct StreamReads: CommandHandlers {
             group: options.group.map { words[$0] },
             milliseconds: UInt64(options.blockMilliseconds ?? 0)
         )
-        Self.noteConsumer(options, arguments, in: &read.notes)
+        let pace = session.blockingState.consumerNotes
+        if read.group != nil, pace.isDue(for: read.options + keys, streamCount: keys.count, at: loop.turnTime()) {
+            Self.noteConsumer(options, arguments, in: &read.notes)
+        }
         session.blocking.begin(arguments) { [read] sequence in findEnds(for: read, sequence) }
     }
 
@@ -66,7 +69,9 @@ struct StreamReads: CommandHandlers {
                 later.ids[index] = (try? CollectionResult(reply))?.bytes ?? []
                 if read.ids[index] == Array("$".utf8) { first.ids[index] = later.ids[index] }
             }
-            attempt(first, then: later, sequence)
+            // If every id is `$`, there is nothing to read yet.
+            let isAtEnds = read.ids.allSatisfy { $0.elementsEqual("$".utf8) }
+            if isAtEnds { wait(for: later, sequence) } else { attempt(first, then: later, sequence) }
         }
     }
 
@@ -85,21 +90,29 @@ struct StreamReads: CommandHandlers {
             guard replies[0].isEmptyHanded else {
                 return session.blocking.endBlocking(sequence, .success(replies[0]), Blocking.writeAsResult)
             }
-            if !first.notes.items.isEmpty { service.submit(first.notes, to: session) }
-            let sources = zip(later.keys, later.ids).map { key, id in
-                var batch = RequestBatch()
-                session.blocking.addRequest(.xready, [key, id] + (later.group.map { [$0] } ?? []), to: &batch)
-                session.blocking.addRequest(later.command, later.options + [key, id], to: &batch)
-                return BlockingRequest.Source(key: key, batch)
+            if !first.notes.items.isEmpty {
+                service.submit(first.notes, to: session)
+                session.blockingState.consumerNotes.noteSent(for: first.options + first.keys, at: loop.turnTime())
             }
-            session.blocking.wait(
-                sequence,
-                for: sources,
-                milliseconds: later.milliseconds,
-                endsWithProbeError: later.group != nil,
-                Blocking.writeAsResult
-            )
+            wait(for: later, sequence)
         }
+    }
+
+    private func wait(for read: StreamRead, _ sequence: UInt64) {
+        var batch = RequestBatch()
+        let sources = zip(read.keys, read.ids).map { key, id in
+            batch.removeAll()
+            session.blocking.addRequest(.xready, read.group.map { [key, id, $0] } ?? [key, id], to: &batch)
+            session.blocking.addRequest(read.command, read.options + [key, id], to: &batch)
+            return BlockingRequest.Source(key: key, batch)
+        }
+        session.blocking.wait(
+            sequence,
+            for: sources,
+            milliseconds: read.milliseconds,
+            endsWithProbeError: read.group != nil,
+            Blocking.writeAsResult
+        )
     }
 
     /// Submits a batch, and passes its replies to `next` on the event loop.

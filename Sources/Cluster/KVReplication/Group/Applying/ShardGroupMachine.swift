@@ -122,10 +122,16 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     package func machine(of shard: ShardID) -> ShardStateMachine<Tablet>? { applier[shard] }
 
-    /// Whether a key is certainly absent; false if the key is locked, its shard is not served, or only the disk knows.
-    package func lacks(_ key: UnsafeRawBufferPointer, in slot: Slot, of shard: ShardID, _ epoch: Epoch) -> Bool {
-        guard let machine = applier[shard], machine.serves(epoch), !machine.isLocked(slot) else { return false }
-        return (try? machine.reader.withRow(key, true) { _ in }) == .absent
+    /// A key's version, or 0 if the key is absent.
+    ///
+    /// It is nil if the key has an expiry or is locked, if its shard is not served, or if only the disk knows.
+    package func version(of key: UnsafeRawBufferPointer, in slot: Slot, of shard: ShardID, _ epoch: Epoch) -> UInt64? {
+        guard let machine = applier[shard], machine.serves(epoch), !machine.isLocked(slot) else { return nil }
+        var version: UInt64?
+        let presence = try? machine.reader.withRow(key, true) { bytes in
+            if let row = try? StoredValue(bytes), row.expiresAt == 0, row.version > 0 { version = row.version }
+        }
+        return presence == .absent ? 0 : version
     }
 
     var hasLocks: Bool { tablets.contains { applier[$0.shard]?.isLocked == true } }
