@@ -42,7 +42,7 @@ struct Session {
         if let text = options.endpoints ?? variables["KVCTL_ENDPOINTS"] ?? context?.endpoints {
             endpoints = try Self.parse(text)
         } else {
-            endpoints = await Self.local()
+            endpoints = LocalNodes.endpoints
         }
         if let text = options.httpEndpoints ?? variables["KVCTL_HTTP_ENDPOINTS"] ?? context?.httpEndpoints {
             httpEndpoints = try Self.parse(text)
@@ -131,23 +131,5 @@ struct Session {
         }
         guard !endpoints.isEmpty else { throw ValidationError("no address in '\(text)'") }
         return endpoints
-    }
-
-    /// The default endpoints: the local three-node cluster, or the local single node if only that is running.
-    private static func local() async -> [Endpoint] {
-        let cluster = [6401, 6402, 6403].map { Endpoint(host: "127.0.0.1", port: $0) }
-        let single = Endpoint(host: "127.0.0.1", port: 6400)
-        for endpoint in cluster where await listens(endpoint) { return cluster }
-        return await listens(single) ? [single] : cluster
-    }
-
-    private static func listens(_ endpoint: Endpoint) async -> Bool {
-        do {
-            let options = RESPConnection.Options(requestTimeout: .seconds(1))
-            try await RESPConnection.connect(to: endpoint, options: options).close()
-            return true
-        } catch {
-            return false
-        }
     }
 }
