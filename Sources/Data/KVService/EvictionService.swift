@@ -19,6 +19,11 @@ package protocol EvictionService: AnyObject, Sendable {
     /// Calls `observer` now, and after every change of the status, on any thread.
     func observe(_ observer: @escaping @Sendable (EvictionStatus) -> Void)
 
+    /// Finds an upper bound on the size of all keys in the cluster, before compression, without reading them.
+    ///
+    /// `completion` runs on any thread, with nil unless this node has an up-to-date replica of every shard.
+    func boundSize(completion: @escaping @Sendable (_ bytesMax: UInt64?) -> Void)
+
     /// Changes the rules of the whole cluster.
     ///
     /// `edit` runs again if a concurrent change commits first. Once `completion` reports success, no leader chooses

@@ -98,6 +98,29 @@ final class EvictionKeeper: @unchecked Sendable {
         for observer in observers { observer(status) }
     }
 
+    /// Implements `EvictionService.boundSize`.
+    func boundSize(on host: GroupHost, completion: @escaping @Sendable (UInt64?) -> Void) {
+        let (home, scanners) = (host.home, host.scanners)
+        ParallelBarriers.wait(for: groups.data, nanoseconds: Self.confirmationNanoseconds, on: home) {
+            [self] _, error in
+            guard error == nil, let bounds = sizeBounds else { return completion(nil) }
+            scanners.submit { completion(try? bounds.reduce(0) { try $0 &+ $1.bytesMax() }) }
+        }
+    }
+
+    /// One bound for each shard of the cluster; nil if this node cannot read them all.
+    private var sizeBounds: [TabletSizeBound]? {
+        var bounds: [TabletSizeBound] = []
+        for shard in cluster.shardMap.ranges.shards {
+            let owner = cluster.shardMap.owner(of: shard)
+            guard groups[owner.group].map(cluster.mayRead) == true, let shards = groups.shardMachine(of: owner.group),
+                shards.serves(shard, owner.epoch), let machine = shards.machine(of: shard)
+            else { return nil }
+            bounds.append(machine.store.sizeBound)
+        }
+        return bounds
+    }
+
     // MARK: Exchanging sizes
 
     private func report() {

@@ -45,6 +45,10 @@ final class EvictionOrders: EvictionService, @unchecked Sendable {
 
     // MARK: At the client's node
 
+    func boundSize(completion: @escaping @Sendable (UInt64?) -> Void) {
+        context.home.perform { [self] in keeper.boundSize(on: host, completion: completion) }
+    }
+
     func changeRules(
         _ edit: @escaping @Sendable (inout EvictionRules) -> Void,
         completion: @escaping @Sendable (ServiceError?) -> Void

@@ -59,8 +59,13 @@ struct ConfigCommands: CommandHandlers {
             let usage = shared.service.usage
         else { return order(nil) }
         shared.service.status { status in
-            let storedBytes = status.storage.dataBytes
-            InheritedLimitCheck(limit: inherited, storedBytes: storedBytes, usage: usage, completion: order).start()
+            let check = InheritedLimitCheck(
+                storedBytes: status.storage.dataBytes,
+                usage: usage,
+                proceed: { turn in loop.eventLoop.execute { if !session.isClosed { turn() } } },
+                completion: order
+            )
+            check.start(inherited, eviction)
         }
     }
 

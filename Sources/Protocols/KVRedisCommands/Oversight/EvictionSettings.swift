@@ -106,11 +106,13 @@ struct EvictionSettings: Sendable {
         guard status.rules[.general] != nil else {
             return InheritedLimit(databases: covered, bytesMax: bytesMax, usedBytes: nil)
         }
-        let added = DatabaseSet(rawValue: covered.rawValue & ~status.rules.databases(of: .general).rawValue)
+        let before = status.rules.databases(of: .general)
+        let added = DatabaseSet(rawValue: covered.rawValue & ~before.rawValue)
+        let staying = DatabaseSet(rawValue: covered.rawValue & before.rawValue)
         guard added != .none else { return nil }
-        // If the size is unknown, assume that the cache is full.
-        let usedBytes = status.bytes[.general] ?? min(bytesMax, .max / 2)
-        return InheritedLimit(databases: added, bytesMax: bytesMax, usedBytes: usedBytes)
+        // The leaders' estimate is too low while they are still reading the keys, so it serves only as a lower bound.
+        let usedBytes = staying == before ? status.bytes[.general] ?? 0 : 0
+        return InheritedLimit(databases: added, bytesMax: bytesMax, usedBytes: usedBytes, others: staying)
     }
 
     /// This node's own limit after the command, given the rules before it; nil if that limit stays as it is.

@@ -9,6 +9,8 @@ struct InheritedLimit: Equatable, Sendable {
     enum Verdict: Equatable {
         case fits
         case undecided
+        /// The keys fit only if those of further databases fit this limit.
+        case dependsOn(InheritedLimit)
         /// The reason, for the client.
         case refused(String)
     }
@@ -16,19 +18,32 @@ struct InheritedLimit: Equatable, Sendable {
     /// The databases that come under the limit.
     let databases: DatabaseSet
     let bytesMax: UInt64
-    /// The size of the keys that already count toward the limit; nil if the limit has been this node's own.
+    /// A lower bound on the size of the other keys under the limit; nil if the limit has been this node's own.
     let usedBytes: UInt64?
+    /// The databases of those other keys, unless `usedBytes` is their exact size.
+    var others = DatabaseSet.none
+
+    /// Up to about this many rows, the leaders know the exact size; above that, they estimate it from a sample.
+    private static let exactRowsMax: UInt64 = 16_384
+
+    /// The size up to which no key is evicted, even if the leaders' estimate errs.
+    var safeBytes: UInt64 { bytesMax - bytesMax / 50 }
 
     /// Judges the size of `databases` before compression, which is a lower bound unless `isComplete` is set.
     ///
     /// `storedBytes` is the size that this node's own limit counts.
-    func verdict(measuredBytes: UInt64, isComplete: Bool, storedBytes: UInt64) -> Verdict {
+    func verdict(measuredBytes: UInt64, keyCount: UInt64, isComplete: Bool, storedBytes: UInt64) -> Verdict {
         // A node above its own limit is meant to evict, so it is enough that both ways of counting roughly agree.
-        // Otherwise, leave a margin for the error of the leaders' estimate.
         let isExceeded = usedBytes == nil && storedBytes > bytesMax
-        let room = isExceeded ? storedBytes + storedBytes / 10 : bytesMax - bytesMax / 50
+        // A large collection has a row for each page.
+        let isExact = usedBytes == nil && keyCount + measuredBytes / 1_024 <= Self.exactRowsMax
+        let room = isExceeded ? storedBytes + storedBytes / 10 : isExact ? bytesMax : safeBytes
         let total = measuredBytes + (usedBytes ?? 0)
-        guard measuredBytes > 0, total > room else { return isComplete ? .fits : .undecided }
+        guard measuredBytes > 0, total > room else {
+            guard isComplete else { return .undecided }
+            guard measuredBytes > 0, others != .none else { return .fits }
+            return .dependsOn(InheritedLimit(databases: others, bytesMax: bytesMax, usedBytes: measuredBytes))
+        }
         return .refused(
             "the change could evict keys: maxmemory is \(bytesMax) bytes, and would then count"
                 + " \(isComplete ? "" : "at least ")\(total) bytes, the size of the keys in the whole cluster before"

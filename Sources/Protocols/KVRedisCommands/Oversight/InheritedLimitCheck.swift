@@ -3,33 +3,45 @@ import KVBase
 import KVRequests
 import KVService
 
-/// Measures the keys that an `InheritedLimit` would cover, with a scan for big keys.
+/// Measures the keys that an `InheritedLimit` would cover.
+///
+/// If the sizes of the tables do not settle the matter, it reads the keys with a scan for big keys.
 struct InheritedLimitCheck: Sendable {
-    /// Each turn of the scan takes about a second, and the client waits meanwhile.
-    private static let turnsMax = 10
-
-    let limit: InheritedLimit
     let storedBytes: UInt64
     let usage: any UsageService
-    /// Called once, on any thread, with nil if the keys fit.
+    /// Runs the next turn of the scan, which takes about a second, unless the client has disconnected.
+    let proceed: @Sendable (_ turn: @escaping @Sendable () -> Void) -> Void
+    /// Called at most once, on any thread, with nil if the keys fit.
     let completion: @Sendable (_ refusal: String?) -> Void
 
-    func start() {
-        var query = SpaceQuery()
-        (query.databases, query.topCount) = (limit.databases, 1)
-        usage.bigKeys(query) { judge($0, turn: 1) }
+    func start(_ limit: InheritedLimit, _ eviction: any EvictionService) {
+        eviction.boundSize { bytes in
+            if let bytes, bytes <= limit.safeBytes { completion(nil) } else { scan(for: limit) }
+        }
     }
 
-    private func judge(_ result: Result<BigKeys, ServiceError>, turn: Int) {
-        let scan: BigKeys
-        do { scan = try result.get() } catch { return completion(limit.refusal(unmeasured: error.message)) }
-        let isComplete = scan.isFinished && scan.missingShards.isEmpty
-        switch limit.verdict(measuredBytes: scan.bytes, isComplete: isComplete, storedBytes: storedBytes) {
+    private func scan(for limit: InheritedLimit) {
+        var query = SpaceQuery()
+        (query.databases, query.topCount) = (limit.databases, 1)
+        usage.bigKeys(query) { judge($0, by: limit) }
+    }
+
+    private func judge(_ result: Result<BigKeys, ServiceError>, by limit: InheritedLimit) {
+        let found: BigKeys
+        do { found = try result.get() } catch { return completion(limit.refusal(unmeasured: error.message)) }
+        let verdict = limit.verdict(
+            measuredBytes: found.bytes,
+            keyCount: found.keyCount,
+            isComplete: found.isFinished && found.missingShards.isEmpty,
+            storedBytes: storedBytes
+        )
+        switch verdict {
         case .fits: completion(nil)
         case .refused(let reason): completion(reason)
-        case .undecided where scan.isFinished || turn == Self.turnsMax:
-            completion(limit.refusal(unmeasured: scan.missingShards.first?.reason ?? "measuring them takes too long"))
-        case .undecided: usage.bigKeys(continuing: scan.scan) { judge($0, turn: turn + 1) }
+        case .dependsOn(let next): scan(for: next)
+        case .undecided:
+            if let missing = found.missingShards.first { return completion(limit.refusal(unmeasured: missing.reason)) }
+            proceed { usage.bigKeys(continuing: found.scan) { judge($0, by: limit) } }
         }
     }
 }

@@ -137,4 +137,14 @@ import Testing
         command.append(to: &batch, in: CacheCluster.database)
         return batch
     }
+
+    @Test func `have a bound on their size, at any node and however well they compress`() throws {
+        let cache = try CacheCluster()
+        try cache.write(CacheCluster.names("key", 400))
+        let bytes = try cache.keys().bytes
+        for id in cache.placed.running {
+            let bound: UInt64? = try cache.placed.ask(id) { node, done in node.eviction?.boundSize(completion: done) }
+            #expect((bound ?? 0) >= bytes)
+        }
+    }
 }
