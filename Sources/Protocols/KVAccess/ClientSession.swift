@@ -26,6 +26,8 @@ package final class ClientSession: KeyValueService {
         ///
         /// If so, commands that are still in flight may never have been checked against a selector.
         var hadGrants = false
+        /// `standing`, with the widened principal unless `hadGrants` is set.
+        var widenedStanding = Standing.locked
         var firstKey: KeyStart?
     }
 
@@ -110,6 +112,10 @@ package final class ClientSession: KeyValueService {
             state.standing = principal.isAdministrator ? .free : .limited(principal)
         } else {
             state.standing = .locked
+        }
+        state.widenedStanding = state.standing
+        if case .limited(let principal) = state.standing, !state.hadGrants {
+            state.widenedStanding = .limited(principal.widened)
         }
     }
 
@@ -216,7 +222,7 @@ package final class ClientSession: KeyValueService {
 
     package func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
         if isForOneRequest, let item = batch.items.first { remember(KeyStart(of: item, in: batch)) }
-        switch standing {
+        switch standingOfRequests {
         case .free: pass(batch, to: sink)
         case .locked: for item in batch.items { sink.complete(item.tag, .failed(Self.lockedError)) }
         case .limited(let principal): submit(batch, to: sink, as: principal)
@@ -232,7 +238,7 @@ package final class ClientSession: KeyValueService {
 
     /// Whether every request in the batch is permitted.
     package func mayDo(_ batch: borrowing RequestBatch) -> Bool {
-        switch standing {
+        switch standingOfRequests {
         case .free: true
         case .locked: false
         case .limited(let principal): refusals(of: batch, to: principal).isEmpty
@@ -240,7 +246,7 @@ package final class ClientSession: KeyValueService {
     }
 
     package func mayDo(_ request: Request) -> Bool {
-        switch standing {
+        switch standingOfRequests {
         case .free: true
         case .locked: false
         case .limited(let principal): refusal(of: request, to: principal) == nil
@@ -249,10 +255,18 @@ package final class ClientSession: KeyValueService {
 
     @inline(__always)
     private func refusal(of request: Request, to principal: Principal) -> ServiceError? {
-        guard let permit = principal.permit else { return request.isAllowed(to: principal) ? nil : Self.deniedError }
-        guard checksCommands else { return request.refusal(to: principal, by: permit) }
-        return request.isAllowed(to: state.withLock { $0.hadGrants } ? principal : principal.widened)
-            ? nil : Self.deniedError
+        if !checksCommands, let permit = principal.permit { return request.refusal(to: principal, by: permit) }
+        return request.isAllowed(to: principal) ? nil : Self.deniedError
+    }
+
+    /// The standing by which the client's requests are judged; see `Principal.widened`.
+    private var standingOfRequests: Standing {
+        guard let control, control.isChecking else { return .free }
+        let generation = control.generation
+        return state.withLock { state in
+            if state.generation != generation { Self.renew(&state, control, generation) }
+            return checksCommands ? state.widenedStanding : state.standing
+        }
     }
 
     /// The errors of the requests that are not permitted, by their index in the batch.

@@ -207,7 +207,7 @@ final class ClusterView: @unchecked Sendable {
         layout.locate = { [map = controller.state.shardMap ?? shardMap] slot in
             (map.shard(of: slot), map.locate(slot).group)
         }
-        layout.isDivided = controller.state.hasFurtherGroups
+        layout.isDivided = controller.hasFurtherGroups
         layout.hasLeaderExecutor = connected.values.allSatisfy { $0.featureLevel >= FeatureLevel.applications }
         layout.hasCoordinator = hasCoordinator
         layout.plantedBugs = settings.plantedBugs

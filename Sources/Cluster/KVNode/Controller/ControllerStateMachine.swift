@@ -26,7 +26,11 @@ final class ControllerStateMachine: GroupStateMachine {
     private var hosted: HostedTablet
     private let supportedLevel: UInt32
     private let plantedBugs: PlantedBugs
-    private(set) var state: ControllerState
+    private(set) var state: ControllerState {
+        didSet { hasFurtherGroups = state.hasFurtherGroups }
+    }
+    /// Kept for the path of a request, where reading it from `state` would copy the whole state.
+    private(set) lazy var hasFurtherGroups = state.hasFurtherGroups
     private(set) var access = AccessState()
     /// Called after each change.
     var onChange: (() -> Void)?

@@ -21,6 +21,7 @@ final class HeavyWrites {
     func takes(_ batch: RequestBatch, for sink: any ReplySink, _ gate: MemoryGate, at router: Router) -> Bool {
         let id = ObjectIdentifier(sink)
         let isBehind = !held.isEmpty && held[id] != nil
+        guard isBehind || batch.items.contains(where: { $0.isWrite }) else { return false }
         var scale = WriteScale()
         guard isBehind || weight(of: batch, on: &scale, at: router) >= Self.weightMin else { return false }
         var (reads, rest) = (RequestBatch(), batch.items[...])

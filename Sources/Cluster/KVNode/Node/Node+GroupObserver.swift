@@ -80,7 +80,7 @@ extension Node: GroupObserver {
     package func knowsRanges(of group: GroupReplica) -> Bool { cluster.knowsRanges(of: group) }
 
     package var mayHaveRounds: Bool {
-        cluster.featureLevel >= FeatureLevel.transactions && controller.state.hasFurtherGroups
+        cluster.featureLevel >= FeatureLevel.transactions && controller.hasFurtherGroups
     }
 
     package func coordinate(_ request: RoutedRequest, origin: Origin) { coordinator.add(request, origin: origin) }

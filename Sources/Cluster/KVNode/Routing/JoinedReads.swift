@@ -36,7 +36,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
             || router.settings.plantedBugs.contains(.readsKeysApart)
         {
             for index in reads.indices { reads[index].joinsPrevious = false }
-        } else if router.controller.state.hasFurtherGroups {
+        } else if router.controller.hasFurtherGroups {
             reads.joinByGroup { router.cluster.shardMap.locate($0).group }
         }
         var rest = reads[...]

@@ -29,7 +29,7 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
 
     /// Routes a batch that holds only reads.
     static func route(_ batch: RequestBatch, to sink: any ReplySink, at router: Router) {
-        guard router.controller.state.hasFurtherGroups else {
+        guard router.controller.hasFurtherGroups else {
             return start(batch.items[...], countMax: .max, of: batch, to: sink, at: router)
         }
         let map = router.cluster.shardMap

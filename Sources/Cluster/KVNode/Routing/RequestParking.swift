@@ -50,7 +50,7 @@ final class RequestParking: @unchecked Sendable {
     /// If there is only one data group, a write waiting for any shard blocks all shards. This keeps the requests of
     /// one transaction together.
     func hasQueue(_ shard: ShardID) -> Bool {
-        controller.state.hasFurtherGroups ? parked.holds(shard) : parked.holdsAnyShard
+        controller.hasFurtherGroups ? parked.holds(shard) : parked.holdsAnyShard
     }
 
     /// Removes and returns all requests in a queue, so that they can be retried.
@@ -61,7 +61,7 @@ final class RequestParking: @unchecked Sendable {
         var requests = Array(parked.takeAll(cause))
         guard cluster.routesByPlacement else { return requests }
         requests.sort { $0.origin.arrival < $1.origin.arrival }
-        guard controller.state.hasFurtherGroups else { return requests }
+        guard controller.hasFurtherGroups else { return requests }
         // A second data group may have been added while these requests waited. Fail transactions that span shards,
         // because their parts could now go to different logs.
         for run in requests.map(\.item).dividedTransactions(cluster.shardMap.shard(of:)).reversed() {

@@ -93,7 +93,7 @@ final class Router: @unchecked Sendable {
     /// With several data groups, any shard can move to another log, so a transaction must stay within one shard.
     func withoutDivided(_ batch: borrowing RequestBatch, to sink: any ReplySink) -> RequestBatch? {
         batch.withoutDivided(
-            { controller.state.hasFurtherGroups ? cluster.shardMap.shard(of: $0) : nil },
+            { controller.hasFurtherGroups ? cluster.shardMap.shard(of: $0) : nil },
             refuse: { sink.complete($0, .failed(RequestBatch.dividedError)) }
         )
     }
@@ -134,7 +134,7 @@ final class Router: @unchecked Sendable {
         if let undivided = withoutDivided(batch, to: sink) { return routePastGate(undivided, to: sink) }
         countMultiSlotRequests(in: batch.items)
         var items = batch.items
-        if controller.state.hasFurtherGroups { items.joinByGroup { cluster.shardMap.locate($0).group } }
+        if controller.hasFurtherGroups { items.joinByGroup { cluster.shardMap.locate($0).group } }
         items.withUnsafeBufferPointer { routeEach($0, of: batch, to: sink) }
     }
 

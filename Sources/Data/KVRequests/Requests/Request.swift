@@ -89,6 +89,14 @@ package struct Request {
     package let key: UnsafeRawBufferPointer
     package let body: Body
 
+    /// The key of an encoded request, which is not checked otherwise; nil if the header is incomplete.
+    @inline(__always)
+    package static func key(of bytes: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+        // The operation, the flags and the slot come first.
+        var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes.dropFirst(4)))
+        return try? reader.readLengthPrefixed()
+    }
+
     /// Decodes all of `bytes`.
     ///
     /// - Throws: `truncated`, `badVarint` or `invalid`. A request is invalid if it has an unknown operation, flag,

@@ -269,12 +269,7 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// Prefetches the values of these GET requests into the CPU cache.
     func prefetch(_ requests: some Sequence<RoutedRequest>) {
         for request in requests where request.item.operation == .get {
-            // Decoding with `.logged` skips the validation of the key's slot. That is safe here, because prefetching is
-            // only a hint.
-            guard let tablet = applier[request.shard]?.store, let key = try? Request(request.bytes, from: .logged).key
-            else {
-                continue
-            }
+            guard let tablet = applier[request.shard]?.store, let key = Request.key(of: request.bytes) else { continue }
             TabletRows.withRowKey(of: key) { tablet.announceRead($0, to: &readPrefetch) }
         }
         readPrefetch.run()

@@ -11,7 +11,7 @@ extension GroupReplica {
         wake()
         if let stopReason {
             origin.fail(stoppedError(stopReason))
-        } else if let quarantineError {
+        } else if isQuarantined, let quarantineError {
             origin.fail(quarantineError)
         } else if request.item.isWrite {
             // A failed flush can reveal a full disk between ticks. Transfer leadership now, so that the write waits for

@@ -16,6 +16,7 @@ struct PendingReads {
         let epoch: Epoch
         let origin: Origin
 
+        @inline(__always)
         func request(in buffer: UnsafeRawBufferPointer) -> RoutedRequest {
             let bytes = UnsafeRawBufferPointer(rebasing: buffer[offset..<(offset + Int(item.length))])
             return RoutedRequest(bytes: bytes, item: item, shard: shard, epoch: epoch)
@@ -73,14 +74,17 @@ struct PendingReads {
             _ body: (RoutedRequest, Origin) -> Bool
         ) -> Int {
             bytes.withUnsafeBytes { buffer in
-                for position in items.indices {
-                    if position.isMultiple(of: ReadPrefetch.readsMax), position + 1 < items.count {
-                        let coming = position..<min(items.count, position + ReadPrefetch.readsMax)
-                        shards?.prefetch(coming.lazy.map { items[$0].request(in: buffer) })
+                // Reading an item from the array would retain the array and the item's sink.
+                items.withUnsafeBufferPointer { items in
+                    for position in items.indices {
+                        if position.isMultiple(of: ReadPrefetch.readsMax), position + 1 < items.count {
+                            let coming = position..<min(items.count, position + ReadPrefetch.readsMax)
+                            shards?.prefetch(coming.lazy.map { items[$0].request(in: buffer) })
+                        }
+                        if !body(items[position].request(in: buffer), items[position].origin) { return position + 1 }
                     }
-                    if !body(items[position].request(in: buffer), items[position].origin) { return position + 1 }
+                    return items.count
                 }
-                return items.count
             }
         }
 

@@ -29,7 +29,9 @@ struct Proposals {
         /// It is `mutating` only because the compiler would otherwise copy the entry and retain its arrays.
         @inline(__always)
         mutating func isFull(at bytesMax: Int) -> Bool {
-            entry.size >= bytesMax || transactions >= transactionsMax || isOfRounds
+            if isOfRounds { return true }
+            if transactions >= transactionsMax { return true }
+            return entry.payload.count >= bytesMax
         }
 
         @inline(__always)
