@@ -7,7 +7,9 @@ import KVStorage
 ///
 /// The leader stores them instead of running the entry's commands again. The other replicas run the commands and get
 /// the same rows, because the outcome depends only on the entry and on the state that `start` identifies.
-package struct ComputedChanges: Sendable {
+///
+/// It is a class, so that passing it on costs one retain instead of one for each buffer.
+package final class ComputedChanges: Sendable {
     package let shard: ShardID
     /// The shard's staged mark before the entry's first command, and after its last.
     fileprivate let start: TabletMark
@@ -19,6 +21,19 @@ package struct ComputedChanges: Sendable {
     fileprivate let hasLongRoot: Bool
     fileprivate let events: KeyEvents
     fileprivate let expiredCount: UInt64
+
+    @inline(__always)
+    fileprivate init<Store>(takenFrom overlay: ShardStateMachine<Store>, start: TabletMark) {
+        shard = overlay.shard
+        self.start = start
+        end = overlay.staged
+        demand = overlay.demand
+        batch = overlay.batch
+        pages = exchange(&overlay.collections.pages, with: PageChanges())
+        hasLongRoot = exchange(&overlay.collections.hasLongRoot, with: false)
+        events = exchange(&overlay.events, with: KeyEvents())
+        expiredCount = exchange(&overlay.expiredCount, with: 0)
+    }
 }
 
 extension ShardStateMachine {
@@ -31,18 +46,8 @@ extension ShardStateMachine {
         start.loggedTime = staged.loggedTime
         guard start != staged else { return nil }
         completeBatch()
-        let changes = ComputedChanges(
-            shard: shard,
-            start: start,
-            end: staged,
-            demand: demand,
-            batch: batch,
-            pages: exchange(&collections.pages, with: PageChanges()),
-            hasLongRoot: exchange(&collections.hasLongRoot, with: false),
-            events: exchange(&events, with: KeyEvents()),
-            expiredCount: exchange(&expiredCount, with: 0)
-        )
-        collections.earlierPages.merge(changes.pages)
+        let changes = ComputedChanges(takenFrom: self, start: start)
+        if !changes.pages.isEmpty { collections.earlierPages.merge(changes.pages) }
         // The next entry is probably as large, so a small batch is replaced by one of the same capacity.
         if batch.byteCount > 4 << 10 { batch = WriteBatch() } else { batch.removeAll() }
         recordedChanges.removeAll(keepingCapacity: true)

@@ -105,7 +105,10 @@ package final class GroupTrial<Store: RowStore> {
     /// Ends the round, and returns the changes of each shard whose overlay was not discarded by a rollback.
     package func endRound() -> [ComputedChanges] {
         hasEnded = true
-        return overlays.all.compactMap { $0.endTrials() }
+        var all: [ComputedChanges] = []
+        all.reserveCapacity(overlays.all.count)
+        for overlay in overlays.all { if let changes = overlay.endTrials() { all.append(changes) } }
+        return all
     }
 
     /// Starts another round on the same overlays.
