@@ -43,8 +43,11 @@ extension ShardStateMachine {
     func beginTrials(_ entry: EntryStamp) {
         precondition(isOnWorker, "only an overlay may block")
         begin(entry)
+        // Most overlays serve a few commands, for which growing the buffers would cost more than running the commands.
         known.reserveCapacity(12)
         arena.reserveCapacity(960)
+        batch.reserveCapacity(bytes: 480)
+        if staged.flags.contains(.keepsHistory) { recordedChanges.reserveCapacity(224) }
     }
 
     /// Starts executing the next entry speculatively; `endTrials` must have ended the previous entry.

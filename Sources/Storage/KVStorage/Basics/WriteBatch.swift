@@ -72,6 +72,8 @@ package struct WriteBatch: Sendable {
         start.withUnsafeBytes { start in end.withUnsafeBytes { deleteRange(start, $0) } }
     }
 
+    package mutating func reserveCapacity(bytes byteCount: Int) { bytes.reserveCapacity(byteCount) }
+
     /// Removes all operations, but keeps the buffer for reuse.
     package mutating func removeAll() {
         bytes.removeAll(keepingCapacity: true)
