@@ -3,6 +3,8 @@ package import KVRequests
 import KVStorage
 
 /// One client request that runs on overlays: a program, a multi-slot request, or a request too long for one entry.
+///
+/// Each call of `run` starts a new job, so the requests of a round can share one object.
 package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     /// The callbacks to run after the job's writes have been applied.
     package private(set) var afterCommit: [@Sendable () -> Void] = []
@@ -23,13 +25,15 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         shortage: DiskShortage? = nil
     ) {
         self.shortage = shortage
-        if shortage != nil || trial.pass?.work.hasFullParticipant == true { space = SpaceUse() }
         (self.trial, self.runner, self.millisecondsAhead) = (trial, runner, millisecondsAhead)
     }
 
     /// Runs the request; after a failure, none of its writes remain.
     package func run(_ bytes: UnsafeRawBufferPointer) -> Result<OwnedReply, ServiceError> {
         trial.beginJob()
+        if !afterCommit.isEmpty { afterCommit = [] }
+        if !unlessDiscarded.isEmpty { unlessDiscarded = [] }
+        if shortage != nil || trial.pass?.work.hasFullParticipant == true { space = SpaceUse() } else { space = nil }
         var answer = Result<OwnedReply, ServiceError>.failure(Self.undecodable)
         let writeCount = trial.writes.count
         trial.attempt {

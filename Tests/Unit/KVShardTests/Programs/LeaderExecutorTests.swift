@@ -110,6 +110,21 @@ private final class ExecutorHarness {
     private let harness = ExecutorHarness()
     private let many = (0..<300).map { "m\($0)" }.joined(separator: " ")
 
+    @Test func `a job does not inherit the callbacks of the job before it`() {
+        struct Publisher: ProgramRunner {
+            func run(_ program: UnsafeRawBufferPointer, on keys: any ProgramKeys) -> ProgramOutcome {
+                ProgramOutcome(answer: [], isCommitted: true, afterCommit: [{}])
+            }
+        }
+        var batch = RequestBatch()
+        batch.program([1], key: .empty, tag: 0)
+        let job = ExecutorJob(harness.makeTrial(), Publisher(), millisecondsAhead: 0)
+        for _ in 0..<2 {
+            _ = batch.bytes.withUnsafeBytes(job.run)
+            #expect(job.afterCommit.count == 1)
+        }
+    }
+
     @Test func `no shard shows an entry while another has no room for it`() throws {
         try harness.call(.sadd, "{a}from m")
         let payload = harness.decide { $0.across(.smove, "{a}from {b}to m") }.payload

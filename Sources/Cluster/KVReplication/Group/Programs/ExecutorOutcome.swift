@@ -10,6 +10,20 @@ struct ExecutorOutcome {
     /// Set if the request had no effect, and must wait for a lock or go to the coordinator.
     let obstacle: GroupTrial<Tablet>.Obstacle?
     let changesNothing: Bool
+    /// Whether the round's entry answers the request.
+    private(set) var isLogged = false
+
+    init(
+        origin: Origin,
+        answer: Result<OwnedReply, ServiceError>,
+        afterCommit: [@Sendable () -> Void],
+        obstacle: GroupTrial<Tablet>.Obstacle?,
+        changesNothing: Bool
+    ) {
+        (self.origin, self.answer, self.afterCommit) = (origin, answer, afterCommit)
+        (self.obstacle, self.changesNothing) = (obstacle, changesNothing)
+        isLogged = obstacle == nil && !isMoving && lackOfRoom == nil
+    }
 
     /// Whether the request needs a shard that is moving; if so, it had no effect and must be routed again.
     var isMoving: Bool { if case .failure(let error) = answer { error.code == .moving } else { false } }
@@ -18,9 +32,6 @@ struct ExecutorOutcome {
     var lackOfRoom: ServiceError? {
         if case .failure(let error) = answer, error.code == .diskFull { error } else { nil }
     }
-
-    /// Whether the round's entry answers the request.
-    var isLogged: Bool { obstacle == nil && !isMoving && lackOfRoom == nil }
 
     /// Answers the caller, given the reply to the request's placeholder in the entry.
     fileprivate func deliver(after reply: borrowing Reply) {

@@ -87,8 +87,8 @@ final class ExecutorRound: @unchecked Sendable {
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
         defer { endRun() }
         outcomes.reserveCapacity(programs.count)
+        let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead, shortage: shortage)
         for program in programs {
-            let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead, shortage: shortage)
             let writeCount = trial.writes.count
             let answer = program.bytes.withUnsafeBytes { job.run($0) }
             if trial.needsAppliedState { return }
