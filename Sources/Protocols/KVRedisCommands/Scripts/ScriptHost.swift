@@ -131,6 +131,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
 
     // MARK: Requests
 
+    @_specialize(where Keys == LeaderKeys)
     func answer(_ request: ScriptRequest, _ reply: ScriptReplyArena) -> Int? {
         let before = handledBytes
         argumentBytes += request.bytes.count

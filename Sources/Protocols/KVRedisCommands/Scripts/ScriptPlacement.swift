@@ -84,7 +84,7 @@ struct ScriptPlacement {
         let slot = Slot(key: first)
         writesHere = prefersHere || !isUpgraded
         let wouldMove = isUpgraded && history.neededLeader || history.preferredLeader && !writesHere
-        isAtLeader = wouldMove || keys.count > Self.keysMax || keys.contains { Slot(key: $0) != slot }
+        isAtLeader = wouldMove || keys.count > Self.keysMax || keys.dropFirst().contains { Slot(key: $0) != slot }
         return isAtLeader ? .leader(first) : .here(slot)
     }
 

@@ -140,7 +140,7 @@ extension ServiceError {
 }
 
 /// Gives a script access to the leader's keys, and enforces its user's permissions.
-private struct LeaderKeys: ScriptKeys {
+struct LeaderKeys: ScriptKeys {
     private let keys: any ProgramKeys
     /// The session against which permissions are checked; nil if the user is unrestricted.
     private let session: ClientSession?
