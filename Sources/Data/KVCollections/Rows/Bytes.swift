@@ -8,18 +8,19 @@ package typealias Bytes = ArraySlice<UInt8>
 @inline(__always)
 func compare(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Int {
     let shared = min(a.count, b.count)
+    guard shared >= 8 else {
+        for offset in 0..<shared where a[offset] != b[offset] { return Int(a[offset]) - Int(b[offset]) }
+        return a.count &- b.count
+    }
     var offset = 0
-    while offset + 8 <= shared {
+    while true {
         let x = a.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
         let y = b.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
         if x != y { return x.bigEndian < y.bigEndian ? -1 : 1 }
-        offset += 8
+        if offset == shared &- 8 { return a.count &- b.count }
+        // The last word may overlap bytes that are already known to be equal.
+        offset = min(offset &+ 8, shared &- 8)
     }
-    while offset < shared {
-        if a[offset] != b[offset] { return Int(a[offset]) - Int(b[offset]) }
-        offset += 1
-    }
-    return a.count - b.count
 }
 
 /// The first eight bytes as a big-endian number, padded with zeros.

@@ -97,6 +97,25 @@ struct CellReader {
         }
         return count
     }
+
+    /// Like `skipCells`, but for cells whose sizes vary too often for a fixed stride, such as those of a branch.
+    @inline(__always)
+    mutating func skipUnevenCells(below word: UInt64, last: inout Int) -> Int {
+        guard let base = bytes.baseAddress else { return 0 }
+        let end = bytes.count &- 8
+        var (start, previous, count) = (offset, last, 0)
+        while start < end, base.loadUnaligned(fromByteOffset: start &+ 1, as: UInt64.self).bigEndian < word {
+            let keyLength = Int(base.load(fromByteOffset: start, as: UInt8.self))
+            let keyEnd = start &+ 1 &+ keyLength
+            guard keyEnd < bytes.count else { break }
+            let valueLength = Int(base.load(fromByteOffset: keyEnd, as: UInt8.self))
+            let next = keyEnd &+ 1 &+ valueLength
+            guard keyLength | valueLength < 0x80, next <= bytes.count else { break }
+            (previous, start, count) = (start, next, count &+ 1)
+        }
+        (offset, last) = (start, previous)
+        return count
+    }
 }
 
 extension ByteReader {

@@ -146,23 +146,20 @@ struct CountedTree {
     static func step(in branch: Page, to place: Place) throws -> (cell: Page.Cell, child: Child, skipped: Int) {
         var found: (cell: Page.Cell, child: Child, skipped: Int)?
         var before = 0
-        @inline(__always)
-        func take(_ cell: Page.Cell, _ value: UnsafeRawBufferPointer) throws {
-            let child = try Child(value)
-            found = (cell, child, before)
-            before += child.count
-        }
+        // A local function for the lines that both cases share would move these two variables to the heap.
         switch place {
         case .rank(let rank):
             _ = try branch.first { cell, _, value in
-                try take(cell, value)
+                let child = try Child(value)
+                (found, before) = ((cell, child, before), before + child.count)
                 return before > rank
             }
         case .element(let element):
             _ = try element.withUnsafeBytes { element in
                 try branch.first { cell, key, value in
                     if cell.start > 0, compare(key, element) > 0 { return true }
-                    try take(cell, value)
+                    let child = try Child(value)
+                    (found, before) = ((cell, child, before), before + child.count)
                     return false
                 }
             }
@@ -176,9 +173,9 @@ struct CountedTree {
         switch place {
         case .rank: return try step(in: branch, to: place)
         case .element(let element):
-            guard let first = try branch.cell(at: 0),
-                let cell = try branch.cell(at: branch.seek(above: element, orEqual: false, from: first.end).previous)
-            else { throw DecodingError.inconsistent("an empty branch") }
+            guard let first = try branch.cell(at: 0) else { throw DecodingError.inconsistent("an empty branch") }
+            let start = try branch.seek(above: element, orEqual: false, from: first.end, isBranch: true).previous
+            let cell = try branch.cell(at: start) ?? first
             return (cell, try Child(cell, of: branch), 0)
         }
     }

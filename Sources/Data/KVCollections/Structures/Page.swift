@@ -75,18 +75,30 @@ struct Page {
     /// - Returns: that cell's offset (the page size if there is none), the previous cell's offset, and the number of
     ///   cells skipped.
     @inline(__always)
-    func seek(above bound: Bytes, orEqual: Bool, from offset: Int = 0) throws -> (start: Int, previous: Int, index: Int)
-    {
+    func seek(
+        above bound: Bytes,
+        orEqual: Bool,
+        from offset: Int = 0,
+        isBranch: Bool = false
+    ) throws -> (start: Int, previous: Int, index: Int) {
         try bound.withUnsafeBytes { bound in
             try bytes.withUnsafeBytes { bytes in
                 let wanted = leadingWord(of: bound)
                 var (reader, previous, index) = (CellReader(bytes, at: offset), 0, 0)
+                // Keys ascend, so nothing more can be skipped after a key that shares the bound's first eight bytes.
+                var canSkip = true
                 while true {
-                    index &+= reader.skipCells(below: wanted, last: &previous)
+                    if canSkip, isBranch {
+                        index &+= reader.skipUnevenCells(below: wanted, last: &previous)
+                    } else if canSkip {
+                        index &+= reader.skipCells(below: wanted, last: &previous)
+                    }
                     guard !reader.isAtEnd else { return (bytes.count, previous, index) }
-                    let (start, order) = (reader.offset, compare(try reader.readView(), bound))
+                    let (start, key) = (reader.offset, try reader.readView())
+                    let order = compare(key, bound)
                     if order > 0 || order == 0 && orEqual { return (start, previous, index) }
                     _ = try reader.readField()
+                    canSkip = canSkip && (key.count < 8 || leadingWord(of: key) != wanted)
                     previous = start
                     index &+= 1
                 }
