@@ -11,7 +11,11 @@ struct PackedReadTests {
         return try batch.bytes.withUnsafeBytes { bytes in
             guard case .collection(let request) = try Request(bytes).body, let row = run.keys[Array(words[0].utf8)]
             else { return nil }
-            return row.bytes.withUnsafeBytes { PackedRead(request)?.reply(from: (row.kind, $0)) }
+            var tokens: [UInt8]?
+            row.bytes.withUnsafeBytes { bytes in
+                PackedRead(request)?.reply(from: (row.kind, bytes)) { tokens = Array($0) }
+            }
+            return tokens
         }
     }
 

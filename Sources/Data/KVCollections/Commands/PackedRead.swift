@@ -34,30 +34,42 @@ package struct PackedRead {
         guard reader.isAtEnd else { return nil }
     }
 
-    /// Returns the encoded reply; nil if the row is not a packed collection of the type that the command expects.
-    package func reply(from row: (kind: ValueKind, bytes: UnsafeRawBufferPointer)) -> [UInt8]? {
-        guard let (cells, count) = PackedAddition.cells(of: row, type) else { return nil }
+    /// Passes the encoded reply to `body`.
+    ///
+    /// Does not call `body` unless the row is a packed collection of the type that the command expects.
+    package func reply(
+        from row: (kind: ValueKind, bytes: UnsafeRawBufferPointer),
+        to body: (UnsafeRawBufferPointer) -> Void
+    ) {
+        guard let (cells, count) = PackedAddition.cells(of: row, type) else { return }
         switch selection {
-        case .field(let name): return try? reply(field: name, cells)
-        case .ranks(let start, let stop): return try? reply(ranks(from: start, through: stop, count: count), cells)
+        case .field(let name): try? reply(field: name, cells, to: body)
+        case .ranks(let start, let stop):
+            try? reply(ranks(from: start, through: stop, count: count), cells)?.withUnsafeBytes(body)
         }
     }
 
-    private func reply(field name: UnsafeRawBufferPointer, _ cells: UnsafeRawBufferPointer) throws -> [UInt8]? {
-        var (reader, token) = (CellReader(cells), ResultToken.null)
-        var valueBytes = 0
+    private func reply(
+        field name: UnsafeRawBufferPointer,
+        _ cells: UnsafeRawBufferPointer,
+        to body: (UnsafeRawBufferPointer) -> Void
+    ) throws {
+        var reader = CellReader(cells)
         while !reader.isAtEnd {
             let (key, stored) = (try reader.readView(), try reader.readView())
             guard key.count == name.count, compare(key, name) == 0 else { continue }
             // The first byte holds the field's flags. If it is 0, the value follows directly.
-            guard stored.first == 0 else { return nil }
-            (token, valueBytes) = (.bytes(.init(rebasing: stored[1...])), stored.count)
-            break
+            guard stored.first == 0 else { return }
+            let value = UnsafeRawBufferPointer(rebasing: stored[1...])
+            return CellWriter.lend(count: 1 + CellWriter.size(ofField: value.count)) { writer in
+                writer.write(UInt64(ResultToken.bytesTag))
+                writer.write(UInt64(value.count))
+                writer.write(value)
+            } to: {
+                body($0)
+            }
         }
-        var tokens: [UInt8] = []
-        tokens.reserveCapacity(valueBytes + 8)
-        tokens.append(token: token)
-        return tokens
+        withUnsafeBytes(of: ResultToken.nullTag, body)
     }
 
     private func reply(_ wanted: Range<Int>, _ cells: UnsafeRawBufferPointer) throws -> [UInt8]? {

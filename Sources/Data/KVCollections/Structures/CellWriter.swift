@@ -27,6 +27,21 @@ struct CellWriter {
         return bytes
     }
 
+    /// Like `make`, but lends the bytes to `use`, so that short ones need no allocation.
+    @inline(__always)
+    static func lend(
+        count: Int,
+        _ fill: (inout CellWriter) -> Void,
+        to use: (UnsafeRawBufferPointer) throws -> Void
+    ) rethrows {
+        try withUnsafeTemporaryAllocation(byteCount: count, alignment: 1) { memory in
+            var writer = CellWriter(memory)
+            fill(&writer)
+            precondition(writer.offset == count, "a part of a page was not written")
+            try use(UnsafeRawBufferPointer(memory))
+        }
+    }
+
     @inline(__always)
     static func size(of number: UInt64) -> Int { (70 - (number | 1).leadingZeroBitCount) / 7 }
 

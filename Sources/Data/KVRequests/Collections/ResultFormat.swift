@@ -46,16 +46,21 @@ package enum ResultToken {
     case decimal(UnsafeRawBufferPointer)
 }
 
+extension ResultToken {
+    package static var nullTag: UInt8 { 0 }
+    package static var bytesTag: UInt8 { 5 }
+}
+
 extension [UInt8] {
     package mutating func append(token: ResultToken) {
         switch token {
-        case .null: append(0)
+        case .null: append(ResultToken.nullTag)
         case .nullArray: append(1)
         case .ok: append(2)
         case .pair: append(3)
         case .integer(let number): append(tag: 4, UInt64(bitPattern: (number << 1) ^ (number >> 63)))
         case .bytes(let bytes):
-            append(5)
+            append(ResultToken.bytesTag)
             append(lengthPrefixed: bytes)
         case .score(let score):
             append(6)

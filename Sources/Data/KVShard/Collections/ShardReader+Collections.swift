@@ -60,11 +60,9 @@ extension ShardReader {
     ) throws(ApplyError) -> Bool {
         var isAnswered = false
         _ = try withRow(key, true) { bytes in
-            guard let row = try? StoredValue(bytes), !row.isExpired(at: time),
-                let tokens = read.reply(from: (row.kind, row.bytes))
-            else { return }
-            isAnswered = true
-            tokens.withUnsafeBytes {
+            guard let row = try? StoredValue(bytes), !row.isExpired(at: time) else { return }
+            read.reply(from: (row.kind, row.bytes)) {
+                isAnswered = true
                 body(Reply(.result, version: row.version, expiresAt: row.expiresAt, value: $0, type: row.kind.type))
             }
         }
