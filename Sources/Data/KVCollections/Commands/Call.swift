@@ -19,6 +19,8 @@ final class Call {
     var notices: [(event: KeyEvent, key: Bytes)] = []
     /// The stream that XADD has opened, which stays open for the rest of a series.
     var appended: StoredStream?
+    /// What trimming has looked up about the stream's oldest entry; a series reuses it until entries are removed.
+    var oldestEntry: (rank: Int?, fieldBytes: Int?) = (nil, nil)
     private var edited: [StoredCollection] = []
 
     init(_ command: CollectionCommand, _ arguments: [Bytes], _ workspace: Workspace) {

@@ -68,12 +68,13 @@ extension Call {
 
     func reply(id: StreamID) throws {
         let count = CellWriter.size(ofDecimal: id.milliseconds) + 1 + CellWriter.size(ofDecimal: id.sequence)
-        let text = CellWriter.make(count: count) { writer in
+        try CellWriter.lend(count: count) { writer in
             writer.write(decimal: id.milliseconds)
             withUnsafeBytes(of: UInt8(ascii: "-")) { writer.write($0) }
             writer.write(decimal: id.sequence)
+        } to: {
+            try reply(view: $0)
         }
-        try reply(text[...])
     }
 
     /// Replies with a number, or with null.

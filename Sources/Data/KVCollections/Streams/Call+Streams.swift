@@ -38,11 +38,13 @@ extension Call {
         if case .exactly(.zero) = wanted {
             throw ServiceError.refused("The ID specified in XADD must be greater than 0-0")
         }
-        appended = try appended ?? stream(arguments[0]) ?? (options.createsStream ? createStream(arguments[0]) : nil)
+        if appended == nil {
+            appended = try stream(arguments[0]) ?? (options.createsStream ? createStream(arguments[0]) : nil)
+        }
         guard let stream = appended else { return reply(.null) }
         let id = try resolve(wanted, after: stream.state.lastID)
         try stream.changeState { ($0.lastID, $0.addedCount) = (id, $0.addedCount.incremented) }
-        try stream.insert(StreamEntry(id, fields: fields))
+        try stream.records.add(Element(member: StreamEntry.record(id, fields: fields)))
         notice(.xadd, arguments[0])
         try trim(stream, options)
         try reply(id: id)
@@ -133,7 +135,9 @@ extension Call {
     @discardableResult
     private func trim(_ stream: StoredStream, _ options: TrimOptions) throws -> Int {
         guard let bound = options.bound else { return 0 }
-        let entries = try stream.entries()
+        let start = try oldestEntry.rank ?? stream.entries().lowerBound
+        oldestEntry.rank = start
+        let entries = start..<stream.records.count
         var count =
             switch bound {
             case .length(let length): max(0, entries.count - length)
@@ -150,7 +154,9 @@ extension Call {
             if options.isApproximate { count = try wholeBlocks(within: count, of: entries, stream) }
             try stream.records.remove(entries.prefix(count))
         }
-        if count > 0 { notice(.xtrim, arguments[0]) }
+        guard count > 0 else { return 0 }
+        oldestEntry = (nil, nil)
+        notice(.xtrim, arguments[0])
         return count
     }
 
@@ -169,8 +175,9 @@ extension Call {
     private func wholeBlocks(within count: Int, of entries: Range<Int>, _ stream: StoredStream) throws -> Int {
         let length = entries.count
         guard count < length else { return count }
-        let entryBytes = max(1, try stream.entry(at: entries.lowerBound).encodedFields.count)
-        let size = min(blockEntriesMax, max(1, StreamFormat.blockBytesMax / entryBytes))
+        let fieldBytes = try oldestEntry.fieldBytes ?? stream.entry(at: entries.lowerBound).encodedFields.count
+        oldestEntry.fieldBytes = fieldBytes
+        let size = min(blockEntriesMax, max(1, StreamFormat.blockBytesMax / max(1, fieldBytes)))
         let removedBefore = max(0, Int(stream.state.addedCount) - length)
         return max(0, count - (removedBefore % size + count) % size)
     }

@@ -28,7 +28,9 @@ final class StoredStream {
     func changeState(_ change: (inout StreamState) -> Void) throws {
         let old = state
         change(&state)
-        try replace(old.record, with: state.record)
+        guard state != old else { return }
+        // The state's key sorts before all others, so its record needs no search.
+        try records.replace(at: 0, with: state.record)
     }
 
     // MARK: Single records

@@ -220,6 +220,16 @@ extension StreamEntry {
         for field in fields { field.withUnsafeBytes { bytes.append(lengthPrefixed: $0) } }
         self.init(id: id, encodedFields: bytes[...])
     }
+
+    /// The same bytes as `StreamEntry(id, fields: fields).record`, built with one allocation.
+    static func record(_ id: StreamID, fields: ArraySlice<Bytes>) -> Bytes {
+        CellWriter.make(count: fields.reduce(1 + 16) { $0 + CellWriter.size(ofField: $1.count) }) { writer in
+            writer.write(UInt64(StreamSection.entry.rawValue))
+            writer.write(littleEndian: id.milliseconds.byteSwapped)
+            writer.write(littleEndian: id.sequence.byteSwapped)
+            for field in fields { writer.write(field: field) }
+        }[...]
+    }
 }
 
 /// Reads the parts of a record.

@@ -75,6 +75,23 @@ struct CommandSeriesTests {
         #expect(pageCountMax > 80)
     }
 
+    /// The size of a block depends on the oldest entry, which changes whenever a block is removed.
+    @Test func `a series trims the same blocks of a stream as single commands`() throws {
+        let replicas = makeReplicas()
+        for round in 0..<6 {
+            let payload = replicas[0].payload { batch in
+                for step in 0..<100 {
+                    let value = String(repeating: "v", count: 1 + (round + step) * 37 % 600)
+                    let words = ["stream", "MAXLEN", "~", "50", "*", "field", value]
+                    batch.collection(.xadd, words.map { Array($0.utf8) }, tag: 0)
+                }
+            }
+            let answers = try replicas.map { try $0.apply(payload) }
+            try #require(answers[0] == answers[1] && answers[2] == answers[1], "round \(round)")
+            try #require(stores.allSatisfy { $0.mark == stores[1].mark && $0.rows == stores[1].rows }, "round \(round)")
+        }
+    }
+
     @Test func `a series copies the key's row once, and so does less work`() throws {
         let replicas = makeReplicas()
         for _ in 0..<3 {
