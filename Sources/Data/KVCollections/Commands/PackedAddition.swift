@@ -6,6 +6,7 @@ package import KVRequests
 /// SAFETY: it holds views into the request and the row; the caller keeps both alive and unchanged.
 package struct PackedAddition: PackedEdit {
     package let type: ValueType
+    package private(set) var size = 0
     private var number = 1
 
     private var cells: UnsafeRawBufferPointer
@@ -35,12 +36,12 @@ package struct PackedAddition: PackedEdit {
             return nil
         }
         if request.command == .hincrby, (try? addToOldValue()) != true { return nil }
+        let cellBytes = self.cellBytes
         guard count <= request.packedElementsMax, cellBytes <= CollectionFormat.packedBytesMax else { return nil }
+        size = CellWriter.size(of: UInt64(count)) + cellBytes
     }
 
     package var reply: ResultToken { .integer(Int64(number)) }
-
-    package var size: Int { CellWriter.size(of: UInt64(count)) + cellBytes }
 
     package func write(to bytes: UnsafeMutableRawBufferPointer) {
         var writer = CellWriter(bytes)
