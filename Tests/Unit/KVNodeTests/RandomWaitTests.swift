@@ -96,7 +96,7 @@ private final class RandomLeader {
     private static let empty = OwnedReply(.result, value: [1])
 
     @Test func `no waiter spins, outlasts its timeout, or sleeps while its key has an element`() throws {
-        for seed: UInt64 in 0..<200 {
+        for seed: UInt64 in 0..<1_000 {
             let leader = RandomLeader(seed: seed)
             for _ in 0..<5 {
                 for _ in 0..<40 { leader.act() }

@@ -287,7 +287,9 @@ struct WaitQueues {
                 end(waiter.ticket, with: error.isPassing ? .elsewhere : .reply(.failure(error)))
             }
         }
-        if queue.isStale { probeSoon(id) } else if queue.hasYielding, !isFilled { resumeYielding(in: id) }
+        // If no count was expected, an earlier queue of the key has left a probe behind, and either count may be old.
+        guard !queue.isStale, queue.isProbing else { return probeSoon(id) }
+        if queue.hasYielding, !isFilled { resumeYielding(in: id) }
     }
 
     /// Handles the reply to a waiter's command.
