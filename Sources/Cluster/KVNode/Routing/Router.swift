@@ -35,7 +35,7 @@ final class Router: @unchecked Sendable {
     /// The number of reads that ran again, because they saw an older state than their client's previous read.
     var repeatedReads: UInt64 = 0
     var slotLoad = SlotLoad()
-    private var proxies: OutgoingProxies
+    private(set) var proxies: OutgoingProxies
     var gate = FeatureGate()
     /// The sequence number to store in the next request's `Origin.arrival`.
     private var nextArrival: UInt64 = 0
@@ -213,76 +213,6 @@ final class Router: @unchecked Sendable {
         case .refuseNoReplica:
             origin.fail(ServiceError(.unavailable, "group \(id) has no replica on node \(settings.node)"))
         }
-    }
-
-    /// Gathers the inputs of `Route.decide`.
-    ///
-    /// This runs for every request, so it skips each lookup unless a cheap flag, which is usually false, says that the
-    /// lookup is needed.
-    @inline(__always)
-    private func facts(
-        for request: RoutedRequest,
-        origin: Origin,
-        isRetry: Bool,
-        _ id: GroupID,
-        _ group: GroupReplica?
-    ) -> Route.Facts {
-        let item = request.item
-        var facts = Route.Facts(isForwarded: item.isForwarded, isRetry: isRetry, wantsRedirect: item.redirects)
-        facts.isRetired = lifecycle.isRetired
-        if group == nil {
-            facts.replica = cluster.routesByPlacement ? .elsewhere : groups.isOpening(id) ? .opening : .absent
-        }
-        facts.isStaleRead = !item.isWrite && (item.consistency == .stale || continuesAtFollower(request, group))
-        if facts.isStaleRead, facts.replica == .open || facts.replica == .elsewhere {
-            if let group, canReadStale(request, from: group, isRetry: isRetry) { return facts }
-            facts.replica = .elsewhere
-            facts.staleSource = leaders.staleSource(of: id, isRetry: isRetry)
-            facts.wantsRedirect = false
-        }
-        if let group, group.isLeader {
-            facts.leader = .here
-            facts.isShardFrozen = groups.mayHaveMovingShards && isHeld(request.shard, request.epoch, id)
-        } else if item.isForwarded {
-            facts.isShardFrozen = isAheadOfMove(request.shard, origin)
-        } else if let leader = leaders.remoteLeader(of: id, group), leader != settings.node {
-            facts.leader = cluster.isConnected(leader) ? .connected(leader) : .disconnected(leader)
-            if let group, !item.isWrite, !groups.leadersWatchReads {
-                facts.suitsFollower = group.followerReads.accepts(item)
-            }
-        }
-        facts.hasShardQueue = parking.parkedCount(.shard) > 0 && parking.hasQueue(request.shard)
-        facts.hasLeaderQueue =
-            parking.parkedCount(.leader) > 0 && (!cluster.routesByPlacement || parking.awaitsLeader(of: id))
-        facts.wouldOvertakeWrites = proxies.hasOutdatedWrites && item.isWrite && proxies.isBehind(origin.sink)
-        return facts
-    }
-
-    /// Whether the request continues a long reply from a snapshot of the local follower, which needs no leader.
-    @inline(__always)
-    private func continuesAtFollower(_ request: RoutedRequest, _ group: GroupReplica?) -> Bool {
-        guard request.item.operation == .readOn, let group else { return false }
-        return !group.isLeader && group.canContinue(request)
-    }
-
-    @inline(__always)
-    private func canReadStale(_ request: RoutedRequest, from group: GroupReplica, isRetry: Bool) -> Bool {
-        // Only the replica that began a long reply has its snapshot, even if a new read would now go elsewhere.
-        if request.item.operation == .readOn {
-            return group.canContinue(request) || group.isLeader || request.item.isForwarded
-        }
-        guard cluster.routesByPlacement else { return !group.defersReads }
-        guard cluster.mayRead(group) else { return false }
-        return !(groups.mayHaveMovingShards || isRetry)
-            || groups.shardMachine(of: group.id)?.serves(request.shard, request.epoch) == true
-    }
-
-    /// Whether the forwarding node already knows that a shard has moved here, while this node does not know yet.
-    ///
-    /// Such a request must wait here. If it were sent back, the sender's next write might overtake it.
-    private func isAheadOfMove(_ shard: ShardID, _ origin: Origin) -> Bool {
-        guard let target = controller.state.moves[shard]?.target, groups[target]?.isLeader == true else { return false }
-        return (origin.sink as? IncomingProxy)?.group == target
     }
 
     /// Creates a `LeaderSession` for a blocking command; `deadline` is in monotonic nanoseconds.
