@@ -17,7 +17,8 @@ struct ConfigurationErrorTests {
         Case(
             least + "raft: {electon_timeout: 5s}",
             "f.yaml:2:8: unknown key \"raft.electon_timeout\"; expected one of heartbeat, election_timeout, batch_bytes_max, "
-                + "inflight_messages, inflight_bytes, uncommitted_bytes_max, leases; nearest: election_timeout"
+                + "inflight_messages, inflight_bytes, uncommitted_bytes_max, leases, follower_reads; "
+                + "nearest: election_timeout"
         ),
         Case(
             least + "election_timeout: 5s",
@@ -73,7 +74,7 @@ struct ConfigurationErrorTests {
         Case(
             least + "raft: 5",
             "f.yaml:2:7: raft: found \"5\"; expected a mapping with heartbeat, election_timeout, batch_bytes_max, "
-                + "inflight_messages, inflight_bytes, uncommitted_bytes_max, leases"
+                + "inflight_messages, inflight_bytes, uncommitted_bytes_max, leases, follower_reads"
         ),
         Case(
             least + "storage: {compression: zst}",
