@@ -28,8 +28,9 @@ extension EndToEnd {
                 }
                 for exec in [["EXEC"], inSession, inSession] { _ = try drain(through: "0", exec) }
                 #expect(try client.ask("LLEN", "queue") == .number(15))
-                let metrics = try HTTPExchange.send("GET", "/metrics", port: cluster.node(1).http, within: 30).text
-                #expect(metrics.contains("kv_feature_level 4\n"))
+                // A node refreshes its metrics about once a second.
+                let node = cluster.node(1)
+                #expect(Poll.until(30) { metric("kv_feature_level", of: node) == 4 })
             }
         }
     }

@@ -133,7 +133,10 @@ import Testing
     }
 
     @Test(.thorough) func `two busy groups get different leaders`() throws {
-        let cluster = try PlacedCluster(seed: 9, nodes: 3) { $0.placement.shardsPerGroup = 2 }
+        // Reads that followers serve put no load on a leader.
+        let cluster = try PlacedCluster(seed: 9, nodes: 3) {
+            ($0.placement.shardsPerGroup, $0.group.followerReads) = (2, false)
+        }
         let map = try #require(cluster.state.shardMap)
         let led = try Dictionary(grouping: cluster.state.dataGroups, by: cluster.leader)
         let busy = try #require(led.values.first { $0.count == 2 })
