@@ -524,8 +524,8 @@ let tree: [[Module]] = [
             .test,
             [
                 "KVAdminModel", "KVBackup", "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment",
-                "KVInspection", "KVNode", "KVReplication", "KVRequests", "KVRestore", "KVService", "KVShard",
-                "KVSimulation", "KVStorage", "KVTestSupport", "KVTransport",
+                "KVInspection", "KVNode", "KVRaft", "KVReplication", "KVRequests", "KVRestore", "KVService",
+                "KVShard", "KVSimulation", "KVStorage", "KVTestSupport", "KVTransport",
                 "KVArchive", "KVFakeObjectStore", "KVObjectStore", "Logging",
             ]
         ),

@@ -1,7 +1,9 @@
 import KVBase
 import KVController
 import KVNode
+import KVRaft
 import KVRequests
+import KVTestSupport
 import Testing
 
 @testable import KVClusterSimulation
@@ -39,6 +41,10 @@ import Testing
         #expect(try stage.counts == [20, 0])
     }
 
+    @Test(.thorough) func `each planted bug breaks its invariant in a seed that passes without the bug`() throws {
+        try RecordedBug.checkAll(in: "follower-bugs.txt", SimulationOptions())
+    }
+
     @Test func `the setting sends all reads to the leader`() throws {
         let stage = try Stage { $0.group.followerReads = false }
         #expect(try stage.placed.get("k", at: stage.follower) == "old")
@@ -50,6 +56,15 @@ import Testing
         stage.placed.deafen(stage.follower, to: stage.group, for: .seconds(1))
         try stage.placed.put("k", "new", at: stage.leader)
         #expect(try stage.placed.get("k", at: stage.follower) == "new")
+    }
+
+    @Test func `after one request for an index has failed, further reads do not wait for theirs`() throws {
+        let stage = try Stage()
+        stage.placed.cluster.network.intercepts = { [group = stage.group] message, _, _ in
+            if case .raft(group, let request) = message { request.payload.kind == .readIndex } else { false }
+        }
+        for _ in 0..<5 { #expect(try stage.placed.get("k", at: stage.follower) == "old") }
+        #expect(try stage.counts == [1, 0])
     }
 
     @Test func `a lagging follower forwards reads until it has caught up`() throws {

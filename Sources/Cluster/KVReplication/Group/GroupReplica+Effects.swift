@@ -21,7 +21,9 @@ extension GroupReplica {
                 }
             }
             for context in effects.readsFailed where !barriers.fail(context, leadershipLost) {
-                returnToRouter(reads.takeRound(context))
+                let batch = reads.takeRound(context)
+                if batch?.isOfFollower == true { followerReads.noteFailedRound() }
+                returnToRouter(batch)
             }
             for request in effects.snapshotsToSend { observer?.snapshotNeeded(self, request) }
             if let offer = effects.snapshotToInstall { observer?.installSnapshot(self, offer) }

@@ -54,6 +54,9 @@ package struct FollowerReads {
     /// Forwards the reads that the leader confirmed without its time, because they cannot decide expiry here.
     func decline(_ batch: PendingReads.Batch) { forward([batch], at: group.host.clock.monotonicNanoseconds) }
 
+    /// Leaves further reads to the leader, which has not answered a request for a read index.
+    func noteFailedRound() { group.followerReadPause.begin(at: group.host.clock.monotonicNanoseconds, missing: 0) }
+
     /// Forwards the confirmed reads for which this replica is too far behind.
     func tick(at now: UInt64) {
         let applied = group.core.log.applied
