@@ -29,7 +29,7 @@ extension EndToEnd {
                 for exec in [["EXEC"], inSession, inSession] { _ = try drain(through: "0", exec) }
                 #expect(try client.ask("LLEN", "queue") == .number(15))
                 // A node refreshes its metrics about once a second.
-                let node = cluster.node(1)
+                let node = try cluster.node(1)
                 #expect(Poll.until(30) { metric("kv_feature_level", of: node) == 4 })
             }
         }

@@ -19,7 +19,8 @@ package enum SlowSnapshotRun {
     ///
     /// If `leaderMoves` is true, the leader hands over leadership after aborting the snapshot transfer.
     package static func run(seed: UInt64, leaderMoves: Bool = false) throws -> Outcome {
-        let calm = CalmCluster(seed: seed) { $0.snapshotLogBytesMax = 160 * 1_024 }
+        // The clients of the slow follower must keep their pace, so that the log grows.
+        let calm = CalmCluster(seed: seed) { ($0.snapshotLogBytesMax, $0.readsAtFollowers) = (160 * 1_024, false) }
         defer { calm.end() }
         let (world, cluster) = (calm.world, calm.cluster)
         let clients = calm.clients(cluster.options.clients)

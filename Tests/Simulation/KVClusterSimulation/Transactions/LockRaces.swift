@@ -119,16 +119,17 @@ struct LockRaces {
     func expiryUnderLock() throws {
         try putExpiring(stage.a, milliseconds: 40)
         stage.hold { [group = stage.participant] held in
-            guard case .raft(group, let message) = held.message, case .heartbeat = message.payload else { return false }
-            return true
+            guard case .raft(group, let message) = held.message else { return false }
+            return message.payload.kind == .heartbeat || message.payload.kind == .readIndexResponse
         }
         let read = clients.send(RequestBatch([.get(stage.a)]))
         try stage.run(milliseconds: 2)
         let job = clients.send(.job([.expire(stage.a, milliseconds: Self.hour), .get(stage.b)]))
         try stage.stallPass(milliseconds: 100)
         try stage.run(milliseconds: 50)
-        // This write advances the shard's logged time.
+        // This write advances the shard's logged time, and the followers learn of its commit at the next tick.
         try clients.ask(.put(stage.nearA))
+        try stage.run(milliseconds: 20)
         try RoundInvariant.coverage.require(read.result == nil, "the read was served early")
         stage.release()
         try clients.reply(to: job)
