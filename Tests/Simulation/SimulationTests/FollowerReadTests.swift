@@ -58,6 +58,14 @@ import Testing
         #expect(try stage.placed.get("k", at: stage.follower) == "new")
     }
 
+    @Test func `a follower that knows no leader takes no read`() throws {
+        let stage = try Stage()
+        stage.placed.deafen(stage.follower, to: stage.group, for: .milliseconds(1_500))
+        try stage.placed.run(for: .seconds(1))
+        #expect(try stage.placed.get("k", at: stage.follower) == "old")
+        #expect(try stage.counts == [0, 0])
+    }
+
     @Test func `after one request for an index has failed, further reads do not wait for theirs`() throws {
         let stage = try Stage()
         stage.placed.cluster.network.intercepts = { [group = stage.group] message, _, _ in

@@ -36,7 +36,8 @@ extension Router {
             facts.isShardFrozen = isAheadOfMove(request.shard, origin)
         } else if let leader = leaders.remoteLeader(of: id, group), leader != settings.node {
             facts.leader = cluster.isConnected(leader) ? .connected(leader) : .disconnected(leader)
-            if let group, !item.isWrite, !groups.leadersWatchReads {
+            // The node may know of a leader that its own replica has not heard from.
+            if let group, !item.isWrite, !groups.leadersWatchReads, group.leaderNode == leader {
                 facts.suitsFollower = group.followerReads.accepts(item)
             }
         }

@@ -21,9 +21,7 @@ extension GroupReplica {
                 }
             }
             for context in effects.readsFailed where !barriers.fail(context, leadershipLost) {
-                let batch = reads.takeRound(context)
-                if batch?.isOfFollower == true { followerReads.noteFailedRound() }
-                returnToRouter(batch)
+                abandonReadRound(context)
             }
             for request in effects.snapshotsToSend { observer?.snapshotNeeded(self, request) }
             if let offer = effects.snapshotToInstall { observer?.installSnapshot(self, offer) }

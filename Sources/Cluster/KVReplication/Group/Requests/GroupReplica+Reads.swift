@@ -24,8 +24,15 @@ extension GroupReplica {
         do {
             try core.readIndex(context: context)
         } catch {
-            returnToRouter(reads.takeRound(context))
+            abandonReadRound(context)
         }
+    }
+
+    /// Returns the reads of a round that has failed to the router.
+    func abandonReadRound(_ context: UInt64) {
+        let batch = reads.takeRound(context)
+        if batch?.isOfFollower == true { followerReads.noteFailedRound() }
+        returnToRouter(batch)
     }
 
     /// Serves the confirmed reads whose read index has been applied; stops after `readBytesMax` bytes of replies.
