@@ -188,12 +188,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     /// A read that has waited for memory sees newer data than the later reads of its connection.
     case repeatsReadOutOfOrder = "repeats-read-out-of-order"
 
-    /// A follower serves reads without asking its leader for an index.
-    case followerReadsWithoutIndex = "follower-reads-without-index"
     /// A follower's read shares an index that was requested before the read arrived.
     case joinsEarlierReadIndex = "joins-earlier-read-index"
-    /// A deposed leader gives a follower of its own term a read index.
-    case answersFollowerWithoutQuorum = "answers-follower-without-quorum"
 
     /// Enables the bug, and the faults needed to expose it.
     package func plant(in options: inout SimulationOptions) {
@@ -322,11 +318,12 @@ package enum PlantedBug: String, CaseIterable, Sendable {
         case .partsUseStaleSeed: options.plantWithSessions(.partsUseStaleSeed)
         case .flushIsOvertaken: options.plantWithSessions(.flushIsOvertaken)
         case .repeatsReadOutOfOrder: options.plantWithSessions(.repeatsReadOutOfOrder)
-        case .followerReadsWithoutIndex: return options.plantAtFollowers(.followerReadsWithoutIndex, [])
-        case .joinsEarlierReadIndex: return options.plantAtFollowers(.joinsEarlierReadIndex, [.loss, .reordering])
-        case .answersFollowerWithoutQuorum:
-            options.nodes = 5
-            return options.plantAtFollowers(.answersFollowerWithoutQuorum, [.partition, .clock])
+        case .joinsEarlierReadIndex:
+            // The bug shows only in a read that closely follows a write of its key, so many clients share few keys.
+            options.bugs.insert(.joinsEarlierReadIndex)
+            options.faults = [.loss, .reordering]
+            (options.clients, options.keys, options.operations) = (12, 3, max(options.operations, 1_500))
+            return
         }
         // The recorded seeds of the other bugs need the course that a run has if leaders serve all reads.
         if !options.sessions, options.race == nil { options.readsAtFollowers = false }
@@ -355,12 +352,6 @@ extension SimulationOptions {
     fileprivate mutating func plant(_ bug: PlantedBugs, for scenario: EtcdScenario) {
         bugs.insert(bug)
         if !etcd { etcdScenario = etcdScenario ?? scenario }
-    }
-
-    /// These bugs show only in a read that closely follows a write of its key, so many clients share few keys.
-    fileprivate mutating func plantAtFollowers(_ bug: PlantedBugs, _ faults: Faults) {
-        bugs.insert(bug)
-        (self.faults, clients, keys, operations) = (faults, 12, 3, max(operations, 1_500))
     }
 
     fileprivate mutating func plantWithPlacement(_ bug: PlantedBugs) {

@@ -45,6 +45,30 @@ import Testing
         try RecordedBug.checkAll(in: "follower-bugs.txt", SimulationOptions())
     }
 
+    @Test(arguments: [false, true])
+    func `a deposed leader and one of its four followers serve an old value only with the planted bug`(
+        isPlanted: Bool
+    ) throws {
+        let placed = try PlacedCluster(seed: 1, nodes: 5, spares: 0) {
+            ($0.placement.replicas, $0.placement.divide) = (.all, .never)
+            if isPlanted { $0.group.plantedBugs = .answersFollowerWithoutQuorum }
+        }
+        let leader = try placed.leader(of: GroupID(1))
+        let others = placed.running.filter { $0 != leader }
+        try placed.put("k", "old", at: leader)
+        try placed.run(for: .milliseconds(100))
+        // Paused, the two do not notice that the majority has moved on.
+        for id in [leader, others[0]] {
+            placed.pause(id)
+            for other in others.dropFirst() { placed.cut(id, other) }
+        }
+        try placed.run(for: .seconds(2))
+        try placed.put("k", "new", at: others[1])
+        for id in [leader, others[0]] { placed.resume(id) }
+        let value = try? placed.get("k", at: others[0])
+        #expect((value == "old") == isPlanted)
+    }
+
     @Test func `the setting sends all reads to the leader`() throws {
         let stage = try Stage { $0.group.followerReads = false }
         #expect(try stage.placed.get("k", at: stage.follower) == "old")

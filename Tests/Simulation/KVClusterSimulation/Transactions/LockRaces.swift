@@ -133,6 +133,7 @@ struct LockRaces {
         try RoundInvariant.coverage.require(read.result == nil, "the read was served early")
         stage.release()
         try clients.reply(to: job)
+        try stage.run(milliseconds: 20)
         try requireNoReturn(of: stage.a, after: clients.reply(to: read))
     }
 
