@@ -260,13 +260,15 @@ extension EndToEnd {
                 ]
                 for (name, port, request) in asked {
                     let sockets = try (0..<4).map { _ in try Socket(port: port, within: 1) }
+                    #expect(try establishedConnections(to: port) > 0)
                     let burst = Array(String(repeating: request, count: 2_000).utf8)
                     // Each client requests 500 MB of replies, or as much as it can send.
                     for socket in sockets { try? socket.send(burst) }
                     var most = try cluster.reading(1).residentBytes
                     let isOver = try Poll.eagerly(20) {
                         most = max(most, try cluster.reading(1).residentBytes)
-                        return try cluster.reading(1).descriptors <= before.descriptors
+                        // Descriptors cannot be compared, because a loop opens a pair when it is first busy.
+                        return try establishedConnections(to: port) == 0
                     }
                     let now = try cluster.reading(1)
                     #expect(isOver, "\(name): \(now)")

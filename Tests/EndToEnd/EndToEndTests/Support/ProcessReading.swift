@@ -26,6 +26,19 @@ struct ProcessReading: CustomStringConvertible {
     var description: String { "\(residentBytes >> 20) MiB, \(descriptors) descriptors" }
 }
 
+/// The number of connections that the server on a local IPv4 port has not closed.
+func establishedConnections(to port: Int) throws -> Int {
+    // The kernel returns this table one page at a time.
+    let file = try FileHandle(forReadingFrom: URL(fileURLWithPath: "/proc/net/tcp"))
+    var table = Data()
+    while let page = try file.read(upToCount: 1 << 16), !page.isEmpty { table += page }
+    return String(decoding: table, as: UTF8.self).split(separator: "\n").dropFirst().count { line in
+        // The second field is the local address and the fourth the state, both in hexadecimal.
+        let fields = line.split(separator: " ")
+        return Int(fields[1].suffix(4), radix: 16) == port && fields[3] == "01"
+    }
+}
+
 extension TestCluster {
     func processID(_ id: Int) throws -> Int32 {
         let text = try String(contentsOf: folder.file("n\(id).pid"), encoding: .utf8)
