@@ -109,6 +109,8 @@ final class NodeMetrics: Sendable {
         registry.gauge(.placementUnderReplicatedGroups).set(Double(driver.underReplicatedGroups))
         registry.counter(.placementMovedBytesTotal).set(driver.movedBytes)
         registry.counter(.multiSlotRequestsTotal).set(node.multiSlotRequests)
+        registry.counter(.directReadsTotal).set(node.directReads.answered)
+        registry.counter(.directReadsReturnedTotal).set(node.directReads.returned)
         registry.counter(.repeatedReadsTotal).set(node.repeatedReads)
     }
 

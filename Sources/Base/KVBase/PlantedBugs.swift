@@ -128,6 +128,17 @@ package struct PlantedBugs: OptionSet, Sendable {
     /// If a read runs late, the later reads of its connection keep their older results.
     package static let repeatsReadOutOfOrder = PlantedBugs(rawValue: 1 << 104)
 
+    // MARK: Direct reads
+
+    /// A loop's reads join a round that began before they arrived.
+    package static let viewJoinsRunningRound = PlantedBugs(rawValue: 1 << 120)
+    /// A replica publishes its shards although its round has failed, because its term has ended.
+    package static let publishesViewOfOldTerm = PlantedBugs(rawValue: 1 << 121)
+    /// A replica publishes a shard that has moved to another group.
+    package static let publishesMovedShard = PlantedBugs(rawValue: 1 << 122)
+    /// A connection's read is answered from a view although an earlier read, such as a WATCH, was handed back.
+    package static let viewOvertakesRoutedRead = PlantedBugs(rawValue: 1 << 123)
+
     // MARK: Blocking commands
 
     /// An element is popped for a blocked client without recording the claim that makes a retry safe.

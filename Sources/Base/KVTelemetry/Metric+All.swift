@@ -18,6 +18,8 @@ extension Metric {
         .tables, .tableBytes, .snapshotsInstalledTotal, .processCPU, .processResidentBytes, .processOpenDescriptors,
         .processStartTime, .buildInfo, .raftLeaderChangesTotal, .raftMessagesRefusedTotal, .raftLeaseReadsTotal,
         .raftFollowerReadsTotal, .raftFollowerReadsForwardedTotal,
+        .directReadsTotal,
+        .directReadsReturnedTotal,
         .repeatedReadsTotal,
         .raftBatchRequests,
         .raftReadBatchRequests, .slowRequestsTotal, .snapshotsSentTotal, .snapshotsFailedTotal, .snapshotTransfers,

@@ -33,6 +33,16 @@ extension Metric {
         labels: [.group],
         help: "Reads that a follower accepted and then forwarded, because it lagged or met a lock or an expired key."
     )
+    package static let directReadsTotal = Metric(
+        "kv_direct_reads_total",
+        .counter,
+        help: "Reads of Redis clients that were answered on the thread of their connection."
+    )
+    package static let directReadsReturnedTotal = Metric(
+        "kv_direct_reads_returned_total",
+        .counter,
+        help: "Reads that a connection's thread left to the replica, for example because they needed the disk."
+    )
     package static let repeatedReadsTotal = Metric(
         "kv_repeated_reads_total",
         .counter,

@@ -13,6 +13,11 @@ package protocol KeyValueService: ChangeService {
     /// durable on a majority and applied by the leader.
     func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink)
 
+    /// Runs the batches of a loop's connections, each as if it were submitted by itself.
+    ///
+    /// The service may look up the reads on `loop`, and deliver their replies there.
+    func submit(_ turn: TurnBatch, from loop: any ConnectionLoop)
+
     /// Reads a page of keys in key order, merged over all shards.
     ///
     /// Unless the scan is `stale`, it is linearizable within each shard, but not across shards. `completion` is called
@@ -130,6 +135,14 @@ extension KeyValueService {
     package var featureLevel: UInt8 { FeatureLevel.applications }
     package var shardLayout: ShardLayout { ShardLayout() }
     package func dismiss(_ claim: ClaimStamp, because error: ServiceError) { withdraw(claim.client) }
+
+    package func submit(_ turn: TurnBatch, from loop: any ConnectionLoop) {
+        var batch = RequestBatch()
+        for sender in turn.senders {
+            turn.copyRequests(at: sender.positions, to: &batch)
+            submit(batch, to: sender.sink)
+        }
+    }
 
     package func reserve(
         _ bytes: Int,

@@ -221,19 +221,29 @@ package final class ClientSession: KeyValueService {
     // MARK: KeyValueService
 
     package func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
+        submit(batch, to: sink) { service.submit($0, to: sink) }
+    }
+
+    /// Fails the requests that are not permitted, and gives the others to `send`, which must submit them.
+    @inline(__always)
+    package func submit(
+        _ batch: borrowing RequestBatch,
+        to sink: any ReplySink,
+        by send: (borrowing RequestBatch) -> Void
+    ) {
         if isForOneRequest, let item = batch.items.first { remember(KeyStart(of: item, in: batch)) }
         switch standingOfRequests {
-        case .free: pass(batch, to: sink)
+        case .free: pass(batch, by: send)
         case .locked: for item in batch.items { sink.complete(item.tag, .failed(Self.lockedError)) }
-        case .limited(let principal): submit(batch, to: sink, as: principal)
+        case .limited(let principal): submit(batch, to: sink, as: principal, by: send)
         }
     }
 
     /// Submits requests that are permitted.
     @inline(__always)
-    private func pass(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
+    private func pass(_ batch: borrowing RequestBatch, by send: (borrowing RequestBatch) -> Void) {
         sampler?.offer(batch, from: label)
-        service.submit(batch, to: sink)
+        send(batch)
     }
 
     /// Whether every request in the batch is permitted.
@@ -296,11 +306,16 @@ package final class ClientSession: KeyValueService {
         }
     }
 
-    private func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink, as principal: Principal) {
+    private func submit(
+        _ batch: borrowing RequestBatch,
+        to sink: any ReplySink,
+        as principal: Principal,
+        by send: (borrowing RequestBatch) -> Void
+    ) {
         let items = batch.items
-        if principal.isUnrestricted, !Self.mayNeedAdministrator(batch) { return pass(batch, to: sink) }
+        if principal.isUnrestricted, !Self.mayNeedAdministrator(batch) { return pass(batch, by: send) }
         let errors = refusals(of: batch, to: principal)
-        if errors.isEmpty { return pass(batch, to: sink) }
+        if errors.isEmpty { return pass(batch, by: send) }
         var rest = RequestBatch()
         var denied: [(tag: UInt64, error: ServiceError)] = []
         batch.bytes.withUnsafeBytes { bytes in
@@ -325,7 +340,7 @@ package final class ClientSession: KeyValueService {
             }
         }
         for (tag, error) in denied { sink.complete(tag, .failed(error)) }
-        if !rest.items.isEmpty { pass(rest, to: sink) }
+        if !rest.items.isEmpty { pass(rest, by: send) }
     }
 
     package func scan(

@@ -99,6 +99,7 @@ final class MetricsCollector: @unchecked Sendable {
         found.eviction = evictionKeeper.status
         found.loops = groupLoops?.counters ?? [GroupLoops.Counters()]
         found.multiSlotRequests = router.multiSlotRequests.values.reduce(0, +)
+        found.directReads = router.directReads.counts
         found.repeatedReads = router.repeatedReads
         found.transactions = coordinator.counters
         found.locks = (lockResolver.lockedShards.count, lockResolver.resolvedCount)

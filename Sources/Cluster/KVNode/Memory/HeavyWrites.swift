@@ -15,6 +15,12 @@ final class HeavyWrites {
     private var held: [ObjectIdentifier: Deque<RequestBatch>] = [:]
     private var recent = RecentLongWrites()
 
+    /// Whether `takes` could return true for any part of a batch.
+    func mayTake(_ batch: RequestBatch, at router: Router) -> Bool {
+        var scale = WriteScale()
+        return !held.isEmpty || weight(of: batch, on: &scale, at: router) >= Self.weightMin
+    }
+
     /// Takes over routing a batch whose writes may have to wait for memory.
     ///
     /// If the result is false, the caller must route the batch itself.

@@ -65,6 +65,9 @@ extension Node {
     /// How many linearizable reads this node's followers have accepted since the process started.
     package var readsAtFollowers: Int { groups.sorted.reduce(0) { $0 + Int($1.readsAtFollower) } }
 
+    /// How many reads the connections' threads have answered, and how many they have handed back.
+    package var directReads: (answered: UInt64, returned: UInt64) { router.directReads.counts }
+
     /// How many jobs the groups have run on their event loops since the process started.
     package var loopJobs: Int { groupLoops?.counters.reduce(0) { $0 + Int($1.jobs) } ?? 0 }
 

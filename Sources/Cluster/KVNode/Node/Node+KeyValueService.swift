@@ -18,6 +18,8 @@ extension Node: KeyValueService {
 
     package func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink) { router.submit(batch, to: sink) }
 
+    package func submit(_ turn: TurnBatch, from loop: any ConnectionLoop) { turnRouter.submit(turn, from: loop) }
+
     package func submit(
         _ request: ShardRequest,
         completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void

@@ -148,6 +148,7 @@ extension Node {
             if groups.count > 2 { groupLoops?.work(for: groups.roster.listed) }
             for group in groups.roster.listed { group.apply() }
         }
+        turnRouter.endTurn()
         messageRelay.sendMessages()
         proxyServer.sendReadyReplies()
         dispatch()

@@ -58,6 +58,7 @@ package final class Node: @unchecked Sendable {
     let services: ClusterServices
     private let parking: RequestParking
     let router: Router
+    let turnRouter: TurnRouter
     let roundCalls: RoundCalls
     let coordinator: Coordinator
     let lockResolver: LockResolver
@@ -164,6 +165,7 @@ package final class Node: @unchecked Sendable {
             parking,
             firstID: firstID
         )
+        turnRouter = TurnRouter(router)
         roundCalls = RoundCalls(context, cluster, leaders, router)
         coordinator = Coordinator(context, host, groups, lifecycle, cluster, router, roundCalls)
         lockResolver = LockResolver(context, groups, roundCalls)

@@ -101,8 +101,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
             memory.read(request.bytes, request.items[0], replyBytes: bytes, for: self, 0, at: router)
             return memory.lookSoon()
         }
-        let deadline = router.clock.monotonicNanoseconds + router.settings.group.requestTimeoutNanoseconds
-        Self.send(request.items[0], of: request, to: self, deadline: deadline, at: router)
+        Self.send(request.items[0], of: request, to: self, deadline: router.newDeadline, at: router)
     }
 
     private func divideAgain() {

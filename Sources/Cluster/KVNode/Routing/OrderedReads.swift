@@ -28,9 +28,10 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
     private var isOver = false
 
     /// Routes a batch that holds only reads.
-    static func route(_ batch: RequestBatch, to sink: any ReplySink, at router: Router) {
+    static func route(_ batch: RequestBatch, to sink: any ReplySink, at router: Router, after wait: EarlierWait? = nil)
+    {
         guard router.controller.hasFurtherGroups else {
-            return start(batch.items[...], countMax: .max, of: batch, to: sink, at: router)
+            return start(batch.items[...], countMax: .max, of: batch, to: sink, at: router, after: wait)
         }
         let map = router.cluster.shardMap
         var reads = batch.items
@@ -39,7 +40,7 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
         var rest = reads[...]
         while let group = rest.first.map({ map.locate($0.slot).group }) {
             let same = rest.prefix { map.locate($0.slot).group == group }
-            start(same, countMax: .max, of: batch, to: sink, at: router)
+            start(same, countMax: .max, of: batch, to: sink, at: router, after: wait)
             rest = rest[same.endIndex...]
         }
     }
@@ -50,14 +51,16 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
         countMax: Int,
         of batch: RequestBatch,
         to sink: any ReplySink,
-        at router: Router
+        at router: Router,
+        after wait: EarlierWait? = nil
     ) {
         // Joined reads see one state anyway.
         guard reads.dropFirst().contains(where: { !$0.joinsPrevious }) else {
-            return router.routeReads(reads, of: batch, to: sink)
+            return router.routeReads(reads, of: batch, to: sink, after: wait)
         }
         let end = reads.dropFirst(countMax).firstIndex { !$0.joinsPrevious } ?? reads.endIndex
-        router.routeReads(reads[..<end], of: batch, to: OrderedReads(reads[..<end], reads[end...], batch, sink, router))
+        let ordered = OrderedReads(reads[..<end], reads[end...], batch, sink, router)
+        router.routeReads(reads[..<end], of: batch, to: ordered, after: wait)
     }
 
     private init(_ sent: Reads, _ unsent: Reads, _ batch: RequestBatch, _ sink: any ReplySink, _ router: Router) {

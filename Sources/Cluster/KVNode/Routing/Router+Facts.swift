@@ -11,7 +11,7 @@ extension Router {
     @inline(__always)
     func facts(
         for request: RoutedRequest,
-        origin: Origin,
+        sink: (any ReplySink)?,
         isRetry: Bool,
         _ id: GroupID,
         _ group: GroupReplica?
@@ -33,7 +33,7 @@ extension Router {
             facts.leader = .here
             facts.isShardFrozen = groups.mayHaveMovingShards && isHeld(request.shard, request.epoch, id)
         } else if item.isForwarded {
-            facts.isShardFrozen = isAheadOfMove(request.shard, origin)
+            facts.isShardFrozen = isAheadOfMove(request.shard, sink)
         } else if let leader = leaders.remoteLeader(of: id, group), leader != settings.node {
             facts.leader = cluster.isConnected(leader) ? .connected(leader) : .disconnected(leader)
             // The node may know of a leader that its own replica has not heard from.
@@ -44,8 +44,19 @@ extension Router {
         facts.hasShardQueue = parking.parkedCount(.shard) > 0 && parking.hasQueue(request.shard)
         facts.hasLeaderQueue =
             parking.parkedCount(.leader) > 0 && (!cluster.routesByPlacement || parking.awaitsLeader(of: id))
-        facts.wouldOvertakeWrites = proxies.hasOutdatedWrites && item.isWrite && proxies.isBehind(origin.sink)
+        facts.wouldOvertakeWrites = proxies.hasOutdatedWrites && item.isWrite && sink.map(proxies.isBehind) == true
         return facts
+    }
+
+    /// The route that a client's new read would take.
+    func route(ofRead bytes: UnsafeRawBufferPointer, _ item: RequestBatch.Item, at group: GroupReplica) -> Route {
+        let (request, id) = cluster.slots.map.address(bytes, item)
+        return Route.decide(facts(for: request, sink: nil, isRetry: false, id, group))
+    }
+
+    /// Whether none of the facts about a write to a local leader depends on the write's shard or client.
+    var treatsWritesAlike: Bool {
+        !groups.mayHaveMovingShards && parking.parkedCount(.shard) == 0 && !proxies.hasOutdatedWrites
     }
 
     /// Whether the request continues a long reply from a snapshot of the local follower, which needs no leader.
@@ -70,8 +81,8 @@ extension Router {
     /// Whether the forwarding node already knows that a shard has moved here, while this node does not know yet.
     ///
     /// Such a request must wait here. If it were sent back, the sender's next write might overtake it.
-    private func isAheadOfMove(_ shard: ShardID, _ origin: Origin) -> Bool {
+    private func isAheadOfMove(_ shard: ShardID, _ sink: (any ReplySink)?) -> Bool {
         guard let target = controller.state.moves[shard]?.target, groups[target]?.isLeader == true else { return false }
-        return (origin.sink as? IncomingProxy)?.group == target
+        return (sink as? IncomingProxy)?.group == target
     }
 }

@@ -34,6 +34,7 @@ final class Router: @unchecked Sendable {
     private(set) var multiSlotRequests: [GroupID: UInt64] = [:]
     /// The number of reads that ran again, because they saw an older state than their client's previous read.
     var repeatedReads: UInt64 = 0
+    let directReads = DirectReadCounters()
     var slotLoad = SlotLoad()
     private(set) var proxies: OutgoingProxies
     var gate = FeatureGate()
@@ -100,7 +101,7 @@ final class Router: @unchecked Sendable {
 
     /// Routes the batch's joined reads and returns the remaining requests; returns nil if it has no joined reads.
     private func routingJoinedReads(_ batch: RequestBatch, to sink: any ReplySink) -> RequestBatch? {
-        let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
+        let deadline = newDeadline
         return batch.withoutJoinedReads { JoinedReads.route($0, of: batch, to: sink, deadline: deadline, at: self) }
     }
 
@@ -138,32 +139,43 @@ final class Router: @unchecked Sendable {
         items.withUnsafeBufferPointer { routeEach($0, of: batch, to: sink) }
     }
 
+    /// Routes a connection's reads that have waited for a view.
+    func routeReads(_ batch: RequestBatch, to sink: any ReplySink, after wait: EarlierWait) {
+        if stopsAtGate(batch, to: sink) { return }
+        guard !settings.plantedBugs.contains(.repeatsReadOutOfOrder) else { return routePastGate(batch, to: sink) }
+        OrderedReads.route(batch, to: sink, at: self, after: wait)
+    }
+
     /// Routes some reads of a batch, which may be joined.
-    func routeReads(_ reads: ArraySlice<RequestBatch.Item>, of batch: RequestBatch, to sink: any ReplySink) {
-        guard batch.joins else { return reads.withUnsafeBufferPointer { routeEach($0, of: batch, to: sink) } }
-        let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
-        JoinedReads.route(reads, of: batch, to: sink, deadline: deadline, at: self)
+    func routeReads(
+        _ reads: ArraySlice<RequestBatch.Item>,
+        of batch: RequestBatch,
+        to sink: any ReplySink,
+        after wait: EarlierWait?
+    ) {
+        guard batch.joins else {
+            return reads.withUnsafeBufferPointer { routeEach($0, of: batch, to: sink, after: wait) }
+        }
+        JoinedReads.route(reads, of: batch, to: sink, deadline: wait?.deadline ?? newDeadline, at: self)
     }
 
     private func routeEach(
         _ items: UnsafeBufferPointer<RequestBatch.Item>,
         of batch: borrowing RequestBatch,
-        to sink: any ReplySink
+        to sink: any ReplySink,
+        after wait: EarlierWait? = nil
     ) {
-        let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
-        let (slots, first) = (cluster.slots, takeArrivals(items.count))
-        batch.bytes.withUnsafeBytes { bytes in
-            // Retaining a replica is slow, because it has weak references, so consecutive requests share one lookup.
-            var (id, group) = (GroupID?.none, GroupReplica?.none)
-            for (arrival, item) in zip(first..., items) {
-                let range = Int(item.offset)..<Int(item.offset) + Int(item.length)
-                let (request, owner) = slots.map.address(.init(rebasing: bytes[range]), item)
-                if owner != id { (id, group) = (owner, groups[owner]) }
-                let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: arrival)
-                route(request, to: owner, group, origin: origin, isRetry: false)
-            }
-        }
+        var routing = BatchRouting(self, after: wait)
+        batch.bytes.withUnsafeBytes { routing.route(items, in: $0, to: sink) }
         turnEnd.ask()
+    }
+
+    /// The deadline of a request that arrives now, in monotonic nanoseconds.
+    var newDeadline: UInt64 { clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds }
+
+    /// Whether none of these requests can have to wait for memory or for a feature level.
+    func passesGates(_ batch: RequestBatch) -> Bool {
+        gate.isEmpty && batch.featureLevel <= cluster.featureLevel && memory?.writes.mayTake(batch, at: self) != true
     }
 
     /// Counts atomic multi-slot requests; if another node leads the group, that node counts them instead.
@@ -181,14 +193,25 @@ final class Router: @unchecked Sendable {
     }
 
     /// Routes a request to a group; `group` is this node's replica of it, if any.
-    @inline(never)
-    private func route(_ request: RoutedRequest, to id: GroupID, _ group: GroupReplica?, origin: Origin, isRetry: Bool)
-    {
+    ///
+    /// With a `barrier`, the local replica serves the read without another round.
+    @inline(never) @discardableResult
+    func route(
+        _ request: RoutedRequest,
+        to id: GroupID,
+        _ group: GroupReplica?,
+        origin: Origin,
+        isRetry: Bool,
+        after barrier: PassedBarrier? = nil
+    ) -> Route {
         let (bytes, item) = (request.bytes, request.item)
-        switch Route.decide(facts(for: request, origin: origin, isRetry: isRetry, id, group)) {
-        case .submit:
-            group?.servedCost &+= slotLoad.count(item)
-            group?.submit(request, origin: origin)
+        let route = Route.decide(facts(for: request, sink: origin.sink, isRetry: isRetry, id, group))
+        if let barrier, route == .submit || route == .readAtFollower {
+            group?.resume(request, origin: origin, after: barrier)
+            return route
+        }
+        switch route {
+        case .submit: if let group { submit(request, origin: origin, asLeaderOf: group) }
         case .readAtFollower:
             slotLoad.count(item)
             group?.submit(request, origin: origin)
@@ -200,7 +223,8 @@ final class Router: @unchecked Sendable {
         case .forward(let leader):
             guard proxies.hasRoom(for: item) else {
                 let text = "\(proxies.count) requests are already waiting for node \(leader); reduce the load"
-                return origin.fail(ServiceError(.overloaded, text))
+                origin.fail(ServiceError(.overloaded, text))
+                break
             }
             proxies.add(request, origin: origin, target: leader, group: id, joinsPrevious: item.joinsPrevious)
         case .redirect(let leader):
@@ -213,6 +237,13 @@ final class Router: @unchecked Sendable {
         case .refuseNoReplica:
             origin.fail(ServiceError(.unavailable, "group \(id) has no replica on node \(settings.node)"))
         }
+        return route
+    }
+
+    @inline(__always)
+    func submit(_ request: RoutedRequest, origin: Origin, asLeaderOf group: GroupReplica) {
+        group.servedCost &+= slotLoad.count(request.item)
+        group.submit(request, origin: origin)
     }
 
     /// Creates a `LeaderSession` for a blocking command; `deadline` is in monotonic nanoseconds.
@@ -366,8 +397,7 @@ final class Router: @unchecked Sendable {
     /// Delivers a leader's replies to the waiting clients.
     func receive(_ replies: ProxiedReplies) {
         guard !replies.payload.isEmpty else {
-            let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
-            return proxies.noteSignOfLife(replies.id, until: deadline)
+            return proxies.noteSignOfLife(replies.id, until: newDeadline)
         }
         var refuser: (node: NodeID, group: GroupID)?
         let parkedBefore = parking.parkedCount(.leader) + parking.parkedCount(.shard)
@@ -397,7 +427,7 @@ final class Router: @unchecked Sendable {
 
     private func answered(_ id: UInt64, _ position: UInt64, _ reply: borrowing Reply, readAt: ReadPosition?) {
         if let bytes = ForwardedReplies.refusedBytes(in: reply), let memory {
-            proxies.extend(id, until: clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds)
+            proxies.extend(id, until: newDeadline)
             guard let (origin, item) = proxies.answer(id, position) else { return }
             return memory.read(proxies.bytes(id, item), item, replyBytes: bytes, for: origin.sink, origin.tag, at: self)
         }

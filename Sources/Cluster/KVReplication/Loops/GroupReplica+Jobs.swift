@@ -48,7 +48,10 @@ extension GroupReplica {
     func beginReadJob() -> LoopJob? {
         guard let shards = workingShards else { return nil }
         var lookups = ReadLookups()
-        while let batch = reads.takeServable(applied: core.log.applied) { lookups.add(batch) }
+        while var batch = reads.takeServable(applied: core.log.applied) {
+            passViewRequests(of: &batch)
+            if !batch.items.isEmpty { lookups.add(batch) }
+        }
         let (now, bytesMax, position) = (logTime, settings.readBytesMax, readPosition)
         return LoopJob {
             lookups.run(in: shards, now: now, bytesMax: bytesMax)

@@ -54,7 +54,7 @@ struct ReadLookups {
                 }
                 if replies.count == start { unanswered.insert(position) }
                 position += 1
-                cost += request.cost(replyBytes: replies.count - start, of: bytesMax)
+                cost += request.item.cost(replyBytes: replies.count - start, of: bytesMax)
                 return cost < bytesMax
             }
             tried.append(Tried(batch: batch, replies: replies, unansweredPositions: unanswered))

@@ -77,8 +77,8 @@ package struct Reply {
 package protocol ReplySink: AnyObject, Sendable {
     /// Delivers the reply to the request that was submitted with `tag`.
     ///
-    /// Called exactly once per request, in any order, on the node's home scheduler or inside `submit`. The sink must
-    /// copy `reply.value` to use it later.
+    /// Called exactly once per request, in any order, on the node's home scheduler, on the loop of a `TurnBatch`, or
+    /// inside `submit`. The sink must copy `reply.value` to use it later.
     func complete(_ tag: UInt64, _ reply: borrowing Reply)
 
     /// Like `complete`, for a read whose position may be known.
@@ -101,7 +101,7 @@ package protocol ReplySink: AnyObject, Sendable {
 
     /// Keeps the memory reservation `charge` until the reply for `tag` has been sent.
     ///
-    /// Called on the home scheduler, before the reply is delivered.
+    /// Called before the reply is delivered, on the same thread.
     func keep(_ charge: ReplyCharge, for tag: UInt64)
 }
 

@@ -51,8 +51,7 @@ extension RequestBatch {
 
     /// Calls `body` with the encoded bytes of one request.
     package func withRequest<Result>(_ item: Item, _ body: (UnsafeRawBufferPointer) -> Result) -> Result {
-        let range = Int(item.offset)..<Int(item.offset) + Int(item.length)
-        return bytes.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
+        bytes.withUnsafeBytes { body(item.request(in: $0)) }
     }
 
     /// Removes the runs of joined reads, and passes each to `take`.

@@ -47,6 +47,20 @@ package struct RequestBatch: Sendable {
         ///
         /// This is never set for a `get` or `head` request.
         package var hasWaitedForTime = false
+
+        /// The request within the bytes of its batch.
+        @inline(__always)
+        package func request(in bytes: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+            UnsafeRawBufferPointer(rebasing: bytes[Int(offset)..<Int(offset) &+ Int(length)])
+        }
+
+        /// How many bytes a read counts toward the per-turn limit `bytesMax`.
+        ///
+        /// A collection read can be expensive even if its reply is short, so it counts as at least 1/256 of the limit.
+        @inline(__always)
+        package func cost(replyBytes: Int, of bytesMax: Int) -> Int {
+            usesCollections ? max(replyBytes, bytesMax / 256) : replyBytes
+        }
     }
 
     /// Whether `joinsPrevious` is set on any item in the batch.
@@ -155,6 +169,26 @@ package struct RequestBatch: Sendable {
         featureLevel = max(featureLevel, item.featureLevel)
         bytes.append(contentsOf: request)
         items.append(copy)
+    }
+
+    /// Copies all requests of another batch.
+    mutating func append(contentsOf other: borrowing RequestBatch) {
+        let start = UInt32(bytes.count)
+        other.withContents { otherItems, otherBytes in
+            bytes.append(byteCount: otherBytes.count) { $0.copyMemory(from: otherBytes) }
+            for var item in otherItems {
+                item.offset += start
+                items.append(item)
+            }
+        }
+        (joins, redirects) = (joins || other.joins, other.redirects)
+        featureLevel = max(featureLevel, other.featureLevel)
+    }
+
+    /// Lends the items and the bytes, so that a loop over them counts no references.
+    @inline(__always)
+    package func withContents<Result>(_ body: (UnsafeBufferPointer<Item>, UnsafeRawBufferPointer) -> Result) -> Result {
+        items.withUnsafeBufferPointer { items in bytes.withUnsafeBytes { body(items, $0) } }
     }
 
     /// Adds a request that another node encoded.

@@ -60,11 +60,7 @@ extension ShardReader {
     ) throws(ApplyError) -> Bool {
         var isAnswered = false
         _ = try withRow(key, true) { bytes in
-            guard let row = try? StoredValue(bytes), !row.isExpired(at: time) else { return }
-            read.reply(from: (row.kind, row.bytes)) {
-                isAnswered = true
-                body(Reply(.result, version: row.version, expiresAt: row.expiresAt, value: $0, type: row.kind.type))
-            }
+            if let row = try? StoredValue(bytes) { isAnswered = read.answer(from: row, at: time, body) }
         }
         if isAnswered { store.noteRead(of: key) }
         return isAnswered
@@ -107,6 +103,20 @@ extension ShardReader {
         }
         guard presence != .needsDisk else { throw Interruption.needsWorker }
         return page
+    }
+}
+
+extension PackedRead {
+    /// Returns false, without replying, if `CollectionEngine` must run the command.
+    @inline(__always)
+    func answer(from row: StoredValue, at time: UInt64, _ body: (borrowing Reply) -> Void) -> Bool {
+        guard !row.isExpired(at: time) else { return false }
+        var isAnswered = false
+        reply(from: (row.kind, row.bytes)) {
+            isAnswered = true
+            body(Reply(.result, version: row.version, expiresAt: row.expiresAt, value: $0, type: row.kind.type))
+        }
+        return isAnswered
     }
 }
 

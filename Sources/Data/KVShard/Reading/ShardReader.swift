@@ -86,25 +86,7 @@ package struct ShardReader<Store: RowStore>: Sendable {
         var damage: DecodingError?
         let presence = try withRow(key, memoryOnly) { row in
             do throws(DecodingError) {
-                let stored = try StoredValue(row)
-                if stored.isExpired(at: clocks.logged) {
-                    body(Reply(.absent))
-                } else if stored.isExpired(at: clocks.wall) {
-                    progress = .needsTime
-                } else if wantsValue, stored.kind.type != .string {
-                    body(.failed(.wrongType))
-                } else {
-                    body(
-                        Reply(
-                            .found,
-                            version: stored.version,
-                            expiresAt: stored.expiresAt,
-                            integer: Int64(stored.bytes.count),
-                            value: wantsValue ? stored.bytes : nil,
-                            type: stored.kind.type
-                        )
-                    )
-                }
+                if !(try StoredValue(row).answer(wantsValue: wantsValue, clocks, body)) { progress = .needsTime }
             } catch {
                 damage = error
             }
@@ -137,6 +119,24 @@ package struct ShardReader<Store: RowStore>: Sendable {
         case .success(let presence): return presence
         case .failure(let error): throw .storage(shard, error)
         }
+    }
+}
+
+extension StoredValue {
+    /// Answers a `get` or a `head`; returns false if the key has expired only by the leader's clock.
+    @inline(__always)
+    func answer(wantsValue: Bool, _ clocks: (logged: UInt64, wall: UInt64), _ body: (borrowing Reply) -> Void) -> Bool {
+        if isExpired(at: clocks.logged) {
+            body(Reply(.absent))
+        } else if isExpired(at: clocks.wall) {
+            return false
+        } else if wantsValue, kind.type != .string {
+            body(.failed(.wrongType))
+        } else {
+            let (length, value) = (Int64(bytes.count), wantsValue ? bytes : nil)
+            body(Reply(.found, version: version, expiresAt: expiresAt, integer: length, value: value, type: kind.type))
+        }
+        return true
     }
 }
 

@@ -42,6 +42,12 @@ final class CommandTable: Sendable {
         }
     }
 
+    /// A command's handlers; as elements of an array, closures would be called through a wrapper.
+    struct Handlers {
+        let direct: Command.Handler
+        let nested: Command.Handler
+    }
+
     private struct Bucket {
         var low: UInt64 = 0
         var high: UInt64 = 0
@@ -50,8 +56,7 @@ final class CommandTable: Sendable {
 
     let commands: [Command]
     let entries: [Entry]
-    let handlers: [Command.Handler]
-    let nestedHandlers: [Command.Handler]
+    let handlers: [Handlers]
     private let buckets: [Bucket]
     /// The commands with names of over 16 letters, by lower-case name.
     private let longNames: [String: Int]
@@ -69,8 +74,7 @@ final class CommandTable: Sendable {
         precondition(commands.count <= Self.bucketCount / 2, "\(commands.count) commands need more buckets")
         self.commands = commands
         entries = commands.map(Entry.init)
-        handlers = commands.map(\.handler)
-        nestedHandlers = commands.map(\.nestedHandler)
+        handlers = commands.map { Handlers(direct: $0.handler, nested: $0.nestedHandler) }
         var buckets = Array(repeating: Bucket(), count: Self.bucketCount)
         var longNames: [String: Int] = [:]
         for (index, command) in commands.enumerated() {

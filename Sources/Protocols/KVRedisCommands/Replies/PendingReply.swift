@@ -100,6 +100,8 @@ final class Aggregate {
 }
 
 /// A command whose reply has not arrived yet, or is waiting for earlier replies.
+///
+/// It holds no references, because every command copies it.
 struct PendingReply {
     /// Whether a command reads or writes, which decides how later commands are ordered after it.
     enum Access: UInt8 {
@@ -123,11 +125,9 @@ struct PendingReply {
     /// The position of the encoded reply in the stash, once `isDone` is set.
     var stashOffset = 0
     var stashCount = 0
-    var aggregate: Aggregate?
+    fileprivate(set) var hasAggregate = false
     /// The slot and consistency with which to fetch the rest of a long reply; nil if the reply is never split.
     var source: (slot: Slot, consistency: Consistency)?
-
-    var changesNothing: Bool { access == .read || isLoggedRead || aggregate?.capture?.changesNothing == true }
 }
 
 /// A ring buffer of a client's unanswered commands, indexed by sequence number.
@@ -136,6 +136,8 @@ struct PendingReply {
 /// immediately. The ring doubles when it is full.
 struct PendingReplies {
     private var slots: ContiguousArray<PendingReply>
+    /// The aggregate of each slot; empty until a command needs one.
+    private var aggregates: ContiguousArray<Aggregate?> = []
     /// The number of the oldest unanswered command.
     private(set) var head: UInt64 = 0
     /// The number that the next command gets.
@@ -172,6 +174,22 @@ struct PendingReplies {
             precondition(sequence >= head && sequence < tail, "reply \(sequence) is not among \(head) ..< \(tail)")
             yield &slots[Int(sequence) & (slots.count - 1)]
         }
+    }
+
+    subscript(aggregateOf sequence: UInt64) -> Aggregate? {
+        get { self[sequence].hasAggregate ? aggregates[Int(sequence) & (slots.count - 1)] : nil }
+        set {
+            guard newValue != nil || self[sequence].hasAggregate else { return }
+            if aggregates.isEmpty { aggregates = ContiguousArray(repeating: nil, count: slots.count) }
+            aggregates[Int(sequence) & (slots.count - 1)] = newValue
+            self[sequence].hasAggregate = newValue != nil
+        }
+    }
+
+    /// Whether the command only reads, even if it goes through the log.
+    func changesNothing(_ sequence: UInt64) -> Bool {
+        self[sequence].access == .read || self[sequence].isLoggedRead
+            || self[aggregateOf: sequence]?.capture?.changesNothing == true
     }
 
     func contains(_ sequence: UInt64) -> Bool { sequence >= head && sequence < tail }
@@ -220,18 +238,21 @@ struct PendingReplies {
     /// Frees the memory of an empty ring.
     mutating func shrink() {
         precondition(isEmpty, "\(count) commands are unanswered")
-        (slots, stash) = (ContiguousArray(repeating: Self.vacant, count: 16), ByteBuffer())
+        (slots, aggregates, stash) = (ContiguousArray(repeating: Self.vacant, count: 16), [], ByteBuffer())
     }
 
     private mutating func emptyStash() {
         if stash.capacity > 256 * 1024 { stash = ByteBuffer() } else { stash.clear() }
     }
 
+    @inline(never)
     private mutating func grow() {
+        let kept = (head..<tail).compactMap { sequence in self[aggregateOf: sequence].map { (sequence, $0) } }
         var larger = ContiguousArray(repeating: Self.vacant, count: slots.count * 2)
         for sequence in head..<tail {
             larger[Int(sequence) & (larger.count - 1)] = slots[Int(sequence) & (slots.count - 1)]
         }
-        slots = larger
+        (slots, aggregates) = (larger, [])
+        for (sequence, aggregate) in kept { self[aggregateOf: sequence] = aggregate }
     }
 }

@@ -1,9 +1,11 @@
 import KVRequests
 import Synchronization
 
-/// Holds copies of replies from other threads, until one task on the session's event loop takes them all.
+/// Holds copies of replies from other threads, until one task on the event loop takes them all.
 struct ReplyMailbox: ~Copyable {
-    struct Letter {
+    fileprivate struct Letter {
+        /// The recipient's index in `Letters.sessions`.
+        var session: Int
         var tag: UInt64
         var outcome: Reply.Outcome
         var version: UInt64
@@ -12,60 +14,69 @@ struct ReplyMailbox: ~Copyable {
         /// The value's position in `Letters.bytes`; the count is negative if the reply has no value.
         var value: ArgumentRange
         var type: ValueType
-        var error: ServiceError?
+        /// The error's index in `Letters.errors`, if there is one.
+        var error: Int?
     }
 
     struct Letters {
-        var letters: [Letter] = []
-        var bytes: [UInt8] = []
-        var isHopping = false
+        fileprivate var letters: [Letter] = []
+        fileprivate var bytes: [UInt8] = []
+        fileprivate var sessions: [RedisSession] = []
+        fileprivate var errors: [ServiceError] = []
+
+        /// Passes each reply to `body`, and removes them all.
+        mutating func deliver(_ body: (RedisSession, _ tag: UInt64, borrowing Reply) -> Void) {
+            bytes.withUnsafeBytes { [letters, sessions, errors] bytes in
+                for letter in letters {
+                    let (start, count) = (letter.value.offset, letter.value.count)
+                    let reply = Reply(
+                        letter.outcome,
+                        version: letter.version,
+                        expiresAt: letter.expiresAt,
+                        integer: letter.integer,
+                        value: count < 0 ? nil : UnsafeRawBufferPointer(rebasing: bytes[start..<start + count]),
+                        type: letter.type,
+                        error: letter.error.map { errors[$0] }
+                    )
+                    body(sessions[letter.session], letter.tag, reply)
+                }
+            }
+            // Free large buffers, because no budget counts them.
+            letters.removeAll(keepingCapacity: letters.capacity <= 8_192)
+            bytes.removeAll(keepingCapacity: bytes.capacity <= 512 << 10)
+            sessions.removeAll(keepingCapacity: sessions.capacity <= 8_192)
+            errors = []
+        }
     }
 
     private let state = Mutex(Letters())
 
     /// Copies a reply, and returns whether the caller must schedule a task to take it.
-    func post(_ tag: UInt64, _ reply: borrowing Reply) -> Bool {
-        let value = reply.value
-        let letter = (
-            outcome: reply.outcome, version: reply.version, expiresAt: reply.expiresAt, integer: reply.integer,
-            type: reply.type, error: reply.error
+    func post(_ reply: borrowing Reply, _ tag: UInt64, to session: RedisSession) -> Bool {
+        let (value, error) = (reply.value, reply.outcome == .failed ? reply.error : nil)
+        var letter = Letter(
+            session: 0,
+            tag: tag,
+            outcome: reply.outcome,
+            version: reply.version,
+            expiresAt: reply.expiresAt,
+            integer: reply.integer,
+            value: ArgumentRange(offset: 0, count: value?.count ?? -1),
+            type: reply.type
         )
         return state.withLock { state in
-            var range = ArgumentRange(offset: state.bytes.count, count: -1)
-            if let value {
-                range.count = value.count
-                state.bytes.append(contentsOf: value)
+            if state.sessions.last !== session { state.sessions.append(session) }
+            (letter.session, letter.value.offset) = (state.sessions.count - 1, state.bytes.count)
+            if let value { state.bytes.append(contentsOf: value) }
+            if let error {
+                letter.error = state.errors.count
+                state.errors.append(error)
             }
-            state.letters.append(
-                Letter(
-                    tag: tag,
-                    outcome: letter.outcome,
-                    version: letter.version,
-                    expiresAt: letter.expiresAt,
-                    integer: letter.integer,
-                    value: range,
-                    type: letter.type,
-                    error: letter.error
-                )
-            )
-            defer { state.isHopping = true }
-            return !state.isHopping
+            state.letters.append(letter)
+            return state.letters.count == 1
         }
     }
 
-    /// Frees the memory of an empty mailbox.
-    func free() { state.withLock { if !$0.isHopping { $0 = Letters() } } }
-
-    /// Moves all replies into `spare` by swapping buffers.
-    ///
-    /// The next `post` must schedule a new task.
-    func take(_ spare: inout Letters) {
-        spare.letters.removeAll(keepingCapacity: spare.letters.capacity <= 4_096)
-        spare.bytes.removeAll(keepingCapacity: spare.bytes.capacity <= 1 << 20)
-        state.withLock { state in
-            swap(&state.letters, &spare.letters)
-            swap(&state.bytes, &spare.bytes)
-            state.isHopping = false
-        }
-    }
+    /// Swaps the replies with the empty buffers of `spare`; the next `post` must schedule a new task.
+    func take(into spare: inout Letters) { state.withLock { swap(&$0, &spare) } }
 }

@@ -15,8 +15,6 @@ struct ReplyQueue: SessionPart {
         fileprivate var pending = PendingReplies()
         fileprivate var output = ByteBuffer()
         fileprivate var longReplies = LongReplies()
-        fileprivate let mailbox = ReplyMailbox()
-        fileprivate var letters = ReplyMailbox.Letters()
         fileprivate let charges: ReplyCharges?
 
         init(_ settings: RESPSettings) {
@@ -46,6 +44,11 @@ struct ReplyQueue: SessionPart {
     subscript(_ sequence: UInt64) -> PendingReply {
         get { state.pending[sequence] }
         nonmutating _modify { yield &state.pending[sequence] }
+    }
+
+    subscript(aggregateOf sequence: UInt64) -> Aggregate? {
+        get { state.pending[aggregateOf: sequence] }
+        nonmutating set { state.pending[aggregateOf: sequence] = newValue }
     }
 
     func contains(_ sequence: UInt64) -> Bool { state.pending.contains(sequence) }
@@ -92,7 +95,7 @@ struct ReplyQueue: SessionPart {
         state.longReplies = LongReplies()
         state.charges?.close()
         // Break retain cycles: an `Aggregate` can hold closures that capture the session.
-        for sequence in state.pending.head..<state.pending.tail { state.pending[sequence].aggregate = nil }
+        for sequence in state.pending.head..<state.pending.tail { state.pending[aggregateOf: sequence] = nil }
     }
 
     func takeSlot(_ shape: ReplyShape, _ access: PendingReply.Access) -> UInt64 {
@@ -162,74 +165,19 @@ struct ReplyQueue: SessionPart {
     }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
-        if loop.eventLoop.inEventLoop {
-            receive(tag, reply)
-        } else if state.mailbox.post(tag, reply) {
-            loop.eventLoop.execute { self.openMailbox() }
-        }
+        if loop.isCurrent { receive(tag, reply) } else { loop.post(reply, tag, to: session) }
     }
 
-    private func openMailbox() {
-        var letters = ReplyMailbox.Letters()
-        swap(&letters, &state.letters)
-        state.mailbox.take(&letters)
-        letters.bytes.withUnsafeBytes { bytes in
-            for letter in letters.letters {
-                var value: UnsafeRawBufferPointer?
-                if letter.value.count >= 0 {
-                    let end = letter.value.offset + letter.value.count
-                    value = UnsafeRawBufferPointer(rebasing: bytes[letter.value.offset..<end])
-                }
-                receive(
-                    letter.tag,
-                    Reply(
-                        letter.outcome,
-                        version: letter.version,
-                        expiresAt: letter.expiresAt,
-                        integer: letter.integer,
-                        value: value,
-                        type: letter.type,
-                        error: letter.error
-                    )
-                )
-            }
-        }
-        // Free a large buffer, because no budget counts the memory of an idle client.
-        if letters.bytes.capacity > 64 << 10 { letters.bytes = [] }
-        state.letters = letters
-    }
-
-    private func receive(_ tag: UInt64, _ reply: borrowing Reply) {
+    /// Takes a reply on the session's event loop.
+    func receive(_ tag: UInt64, _ reply: borrowing Reply) {
         let sequence = tag >> 20
         guard !session.isClosed, state.pending.contains(sequence) else { return state.charges?.noteDropped(tag) ?? () }
         let slot = state.pending[sequence]
-        if reply.outcome == .failed, let moved = moved(reply.error) {
-            return receive(tag, .failed(moved))
-        }
-        if reply.outcome == .failed, let error = reply.error, error.code == .unknownOutcome, slot.changesNothing {
-            return receive(tag, .failed(error.withoutEffect))
+        if reply.outcome == .failed, let reworded = noteFailure(reply.error, sequence) {
+            return receive(tag, .failed(reworded))
         }
         session.pipeline.countAnswered(slot.access)
-        if reply.outcome == .failed { shared.reject(reply.error) }
-        if reply.outcome == .failed, reply.error?.code == .overloaded, session.pipeline.sendsMuch {
-            session.reader.rest()
-        }
-        if reply.outcome == .failed, session.subscriber.isListening { session.tracking.distrustOwnWrites() }
-        if reply.outcome == .failed, reply.error?.code == .permissionDenied {
-            session.auditor.noteDenial(.key, of: Int(slot.command))
-        }
-        if let aggregate = slot.aggregate {
-            if slot.shape.isWhole { return finish(sequence, slot, aggregate, reply) }
-            aggregate.take(part: Int(tag & 0xfffff), reply, bytesMax: shared.settings.outputBytesMax)
-            if slot.shape == .values, sendsValuesEarly(aggregate, sequence, slot) { return }
-            guard aggregate.remaining == 0 else { return }
-            if slot.shape == .watched { session.transaction.noteVersions(aggregate) }
-            let outcome: OperationOutcome = aggregate.errorLine == nil ? .ok : .failed
-            if outcome == .failed, DividedChains(session: session).takes(aggregate) { return }
-            let now = shared.settings.now
-            emit(sequence, slot, outcome) { $0.write(aggregate, as: slot.shape, isRESP3: slot.isRESP3, now: now) }
-            return
-        }
+        if slot.hasAggregate { return aggregate(tag, reply) }
         if slot.source != nil {
             if reply.outcome == .result, reply.integer != 0 { return holdPart(sequence, reply) }
             state.longReplies.commandCount -= 1
@@ -238,12 +186,12 @@ struct ReplyQueue: SessionPart {
         if slot.isSilent { return emit(sequence, slot, outcome) { _ in } }
         if sequence == state.pending.head {
             let start = state.output.writerIndex
-            state.output.write(reply, as: slot.shape, isRESP3: slot.isRESP3, now: shared.settings.now)
+            state.output.write(reply, as: slot.shape, isRESP3: slot.isRESP3) { shared.settings.now() }
             if outcome != .ok { shared.errors.count(state.output, from: start) }
             state.pending.advance(&state.output)
         } else {
             let offset = state.pending.stash.writerIndex
-            state.pending.stash.write(reply, as: slot.shape, isRESP3: slot.isRESP3, now: shared.settings.now)
+            state.pending.stash.write(reply, as: slot.shape, isRESP3: slot.isRESP3) { shared.settings.now() }
             if outcome != .ok { shared.errors.count(state.pending.stash, from: offset) }
             state.pending.stashed(sequence, from: offset)
             state.pending.compactStash()
@@ -251,6 +199,40 @@ struct ReplyQueue: SessionPart {
         loop.record(slot.command, outcome, startedAt: slot.startedAt, of: session)
         session.markDirty()
         checkOutput()
+    }
+
+    /// Counts a failure, unless it returns the error that the client must get instead.
+    @inline(never)
+    private func noteFailure(_ error: ServiceError?, _ sequence: UInt64) -> ServiceError? {
+        if let moved = moved(error) { return moved }
+        if let error, error.code == .unknownOutcome, state.pending.changesNothing(sequence) {
+            return error.withoutEffect
+        }
+        shared.reject(error)
+        if error?.code == .overloaded, session.pipeline.sendsMuch { session.reader.rest() }
+        if session.subscriber.isListening { session.tracking.distrustOwnWrites() }
+        if error?.code == .permissionDenied {
+            session.auditor.noteDenial(.key, of: Int(state.pending[sequence].command))
+        }
+        return nil
+    }
+
+    /// Takes a reply for a command that has an `Aggregate`.
+    @inline(never)
+    private func aggregate(_ tag: UInt64, _ reply: borrowing Reply) {
+        let sequence = tag >> 20
+        guard case let slot = state.pending[sequence], let aggregate = state.pending[aggregateOf: sequence] else {
+            return
+        }
+        if slot.shape.isWhole { return finish(sequence, slot, aggregate, reply) }
+        aggregate.take(part: Int(tag & 0xfffff), reply, bytesMax: shared.settings.outputBytesMax)
+        if slot.shape == .values, sendsValuesEarly(aggregate, sequence, slot) { return }
+        guard aggregate.remaining == 0 else { return }
+        if slot.shape == .watched { session.transaction.noteVersions(aggregate) }
+        let outcome: OperationOutcome = aggregate.errorLine == nil ? .ok : .failed
+        if outcome == .failed, DividedChains(session: session).takes(aggregate) { return }
+        let now = shared.settings.now
+        emit(sequence, slot, outcome) { $0.write(aggregate, as: slot.shape, isRESP3: slot.isRESP3, now: now) }
     }
 
     /// Answers a command whose reply needs details from its aggregate.
@@ -277,18 +259,19 @@ struct ReplyQueue: SessionPart {
         _ outcome: OperationOutcome,
         _ write: (inout ByteBuffer) -> Void
     ) {
-        state.pending[sequence].aggregate = nil
-        defer { slot.aggregate?.capture?.runActions() }
+        let capture = state.pending[aggregateOf: sequence]?.capture
+        state.pending[aggregateOf: sequence] = nil
+        defer { capture?.runActions() }
         if sequence == state.pending.head {
             let start = state.output.writerIndex
             write(&state.output)
-            shared.errors.count(state.output, from: start, slot)
+            shared.errors.count(state.output, from: start, capture)
             if slot.isSilent { state.output.moveWriterIndex(to: start) }
             state.pending.advance(&state.output)
         } else {
             let offset = state.pending.stash.writerIndex
             write(&state.pending.stash)
-            shared.errors.count(state.pending.stash, from: offset, slot)
+            shared.errors.count(state.pending.stash, from: offset, capture)
             if slot.isSilent { state.pending.stash.moveWriterIndex(to: offset) }
             state.pending.stashed(sequence, from: offset)
             state.pending.compactStash()
@@ -342,7 +325,7 @@ struct ReplyQueue: SessionPart {
     private func holdPart(_ sequence: UInt64, _ reply: borrowing Reply) {
         var part = LongReplies.Part(bytes: ByteBuffer(), next: reply.integer)
         let slot = state.pending[sequence]
-        part.bytes.write(reply, as: slot.shape, isRESP3: slot.isRESP3, now: shared.settings.now)
+        part.bytes.write(reply, as: slot.shape, isRESP3: slot.isRESP3) { shared.settings.now() }
         state.longReplies.hold(part, for: sequence)
         session.markDirty()
         checkOutput()
@@ -388,11 +371,7 @@ struct ReplyQueue: SessionPart {
     }
 
     /// Frees the buffers that grew during a long pipeline.
-    func freeBuffers() {
-        state.pending.shrink()
-        state.letters = ReplyMailbox.Letters()
-        state.mailbox.free()
-    }
+    func freeBuffers() { state.pending.shrink() }
 
     /// Disconnects a client whose unread replies exceed the output limit.
     private func checkOutput() {

@@ -1,14 +1,16 @@
 import KVListening
 import KVRequests
+import KVService
 import KVTelemetry
 import NIOCore
 
 /// The state that the sessions of one event loop share.
 ///
-/// At the end of each turn of the loop, it flushes the sessions that have output, and updates the metrics.
+/// At the end of each turn of the loop, it submits the sessions' requests, flushes their output, and updates the
+/// metrics.
 ///
-/// SENDABLE: used only on its event loop.
-final class LoopContext: @unchecked Sendable {
+/// SENDABLE: used only on its event loop, except for `post` and the methods of `ConnectionLoop`.
+final class LoopContext: ConnectionLoop, @unchecked Sendable {
     /// Consecutive calls with the same command, start time and outcome.
     private struct Run {
         var command: CommandTable.Index
@@ -19,6 +21,11 @@ final class LoopContext: @unchecked Sendable {
         var client: UInt64
     }
 
+    /// A batch of writes of this size is submitted by itself, which saves copying it.
+    private static let sharedBytesMax = 64 << 10
+    /// The requests of a turn are submitted early once they have this size.
+    private static let turnBytesMax = 256 << 10
+
     let eventLoop: any EventLoop
     /// The subscribers on this event loop; nil until a client subscribes or enables tracking.
     var subscribers: LoopSubscribers?
@@ -27,6 +34,10 @@ final class LoopContext: @unchecked Sendable {
     /// An empty batch whose memory the next script for a leader reuses.
     var scriptBatch = RequestBatch()
     var popSources = PopSources()
+    private let service: any KeyValueService
+    private var turn = TurnBatch()
+    private let mailbox = ReplyMailbox()
+    private var letters = ReplyMailbox.Letters()
     private let operations: [OperationMetrics]
     private let isCounting: Bool
     private let slowLog: SlowLog
@@ -42,6 +53,7 @@ final class LoopContext: @unchecked Sendable {
     init(_ eventLoop: any EventLoop, _ shared: RESPShared) {
         self.eventLoop = eventLoop
         scripts = ScriptPace(eventLoop)
+        service = shared.service
         operations = shared.operations
         isCounting = shared.isCounting
         slowLog = shared.slowLog
@@ -55,6 +67,43 @@ final class LoopContext: @unchecked Sendable {
             schedule()
         }
         return cachedNow
+    }
+
+    var isCurrent: Bool { eventLoop.inEventLoop }
+
+    func execute(_ job: @escaping @Sendable () -> Void) { eventLoop.executeFairly(job) }
+
+    /// Submits a session's permitted requests, at the latest when the turn ends.
+    func submit(_ batch: borrowing RequestBatch, from session: RedisSession) {
+        if batch.bytes.count >= Self.sharedBytesMax, batch.items[0].isWrite {
+            // The session's earlier writes must go first.
+            submitTurn()
+            return service.submit(batch, to: session)
+        }
+        turn.add(batch, from: session)
+        if turn.requests.bytes.count >= Self.turnBytesMax { submitTurn() } else { schedule() }
+    }
+
+    private func submitTurn() {
+        guard !turn.isEmpty else { return }
+        // A service may answer immediately, and a reply can make a session submit again.
+        var leaving = exchange(&turn, with: TurnBatch())
+        service.submit(leaving, from: self)
+        guard turn.isEmpty else { return }
+        leaving.removeAll()
+        turn = leaving
+    }
+
+    /// Takes a reply on another thread; one task delivers the replies to all sessions of the loop.
+    func post(_ reply: borrowing Reply, _ tag: UInt64, to session: RedisSession) {
+        if mailbox.post(reply, tag, to: session) { eventLoop.execute { self.openMailbox() } }
+    }
+
+    private func openMailbox() {
+        var taken = exchange(&letters, with: ReplyMailbox.Letters())
+        mailbox.take(into: &taken)
+        taken.deliver { session, tag, reply in session.replies.receive(tag, reply) }
+        letters = taken
     }
 
     /// Flushes the connection at the end of the turn.
@@ -91,8 +140,11 @@ final class LoopContext: @unchecked Sendable {
     private func endTurn() {
         isScheduled = false
         cachedNow = 0
+        submitTurn()
         swap(&dirty, &spare)
         for session in spare { session.turnEnded() }
+        // Sessions that were paused may have run further commands.
+        submitTurn()
         if runs.isEmpty, spare.isEmpty { return }
         let now = NIODeadline.now().uptimeNanoseconds
         for session in spare { session.statistics.noteAnswers(now: now) }

@@ -8,7 +8,7 @@ package import NIOCore
 ///
 /// 1. `receive` gives the input to the `CommandReader`, which parses it in place.
 /// 2. The `Dispatcher` calls each command's handler, which adds requests to the batch of the `Pipeline`.
-/// 3. `endBurst` submits that batch, however many commands it holds.
+/// 3. `endBurst` gives that batch to the `LoopContext`, which submits the batches of all its sessions together.
 /// 4. The `ReplyQueue` orders the service's replies. They are sent once, at the end of the event loop's turn.
 ///
 /// The session itself owns only the client's options and its lifecycle. See `SessionPart` for all other state.

@@ -19,9 +19,9 @@ final class ErrorCounts: Sendable {
     }
 
     /// Counts the reply at `start` if it is an error, and also the errors inside a transaction's reply.
-    func count(_ buffer: ByteBuffer, from start: Int, _ slot: PendingReply) {
+    func count(_ buffer: ByteBuffer, from start: Int, _ capture: Capture?) {
         count(buffer, from: start)
-        for offset in slot.aggregate?.capture?.errorOffsets ?? [] { count(buffer, from: offset) }
+        for offset in capture?.errorOffsets ?? [] { count(buffer, from: offset) }
     }
 
     /// Counts an error by its first word.

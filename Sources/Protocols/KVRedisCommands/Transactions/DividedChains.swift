@@ -43,18 +43,18 @@ struct DividedChains: SessionPart {
     /// The commands before `end` have been submitted.
     func resolveOldest(submittedBefore end: UInt64) -> Bool {
         let sequence = session.replies.head
-        guard sequence < end, let capture = session.replies[sequence].aggregate?.capture,
+        guard sequence < end, let capture = session.replies[aggregateOf: sequence]?.capture,
             let requests = capture.chain, requests.isRefused
         else { return false }
-        let laterWrites = (sequence + 1..<end).map { session.replies[$0] }.filter { $0.access == .write }
-            .map { $0.aggregate?.capture?.chain }
+        let laterWrites = (sequence + 1..<end).filter { session.replies[$0].access == .write }
+            .map { session.replies[aggregateOf: $0]?.capture?.chain }
         // The transaction must not take effect after a later write, so it fails if there is one. Later chains are the
         // exception: they are probably refused too, so wait for their outcome.
         let isOvertaken = laterWrites.contains { $0 == nil }
         guard isOvertaken || laterWrites.allSatisfy({ $0?.isRefused == true }) else { return false }
         let detail = Aggregate(parts: 1, keepsValues: false)
         (detail.capture, capture.chain) = (capture, nil)
-        (session.replies[sequence].shape, session.replies[sequence].aggregate) = (.transaction, detail)
+        (session.replies[sequence].shape, session.replies[aggregateOf: sequence]) = (.transaction, detail)
         if !isOvertaken, let batch = try? transaction(of: requests, tag: sequence << 20) {
             service.submit(batch, to: session)
         } else {

@@ -75,7 +75,7 @@ struct Transaction: CommandHandlers {
         let slots = Set((state.watch.keys.prefix(1).map(\.key) + keys).map { Slot(key: $0) })
         if slots.count > 1 { try requireSpanning() }
         let tag = expect(parts: parts, .watched, .read)
-        session.replies[tag >> 20].aggregate?.versions = Array(repeating: 0, count: parts)
+        session.replies[aggregateOf: tag >> 20]?.versions = Array(repeating: 0, count: parts)
         state.watch.ask(keys)
         // A watched key can guard keys of other groups, so no later read may see an older state than WATCH does.
         if !service.shardLayout.plantedBugs.contains(.readOvertakesWatch) {

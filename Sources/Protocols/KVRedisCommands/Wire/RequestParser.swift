@@ -37,7 +37,10 @@ struct RequestParser {
     let inlineBytesMax: Int
 
     /// The positions of the arguments, relative to the command's start.
-    private(set) var ranges: [ArgumentRange] = []
+    var ranges: ArraySlice<ArgumentRange> { storedRanges[..<rangeCount] }
+    private(set) var rangeCount = 0
+    /// The array is longer than `rangeCount`, because emptying it for each command would cost as much as parsing.
+    private var storedRanges: [ArgumentRange] = []
     /// The arguments of an inline command, unquoted.
     private(set) var inlineBytes: [UInt8] = []
     /// How many arguments the command says it has; -1 before that is known.
@@ -55,9 +58,20 @@ struct RequestParser {
         inlineBytesMax = settings.inlineBytesMax
     }
 
+    /// Calls `body` with the arguments of the command that was found in `bytes`.
+    @inline(__always)
+    func withArguments<Result>(in bytes: UnsafeRawBufferPointer, _ body: (Arguments) -> Result) -> Result? {
+        storedRanges.withUnsafeBufferPointer { stored in
+            guard rangeCount > 0, let base = bytes.baseAddress ?? UnsafeRawPointer(bitPattern: 1) else { return nil }
+            return body(Arguments(base: base, ranges: UnsafeBufferPointer(rebasing: stored[..<rangeCount])))
+        }
+    }
+
     /// Prepares for the next command.
+    @inline(__always)
     mutating func reset() {
-        ranges.removeAll(keepingCapacity: ranges.capacity <= 1_024)
+        if rangeCount > 1_024 { storedRanges = [] }
+        rangeCount = 0
         if !inlineBytes.isEmpty { inlineBytes.removeAll() }
         argumentCount = -1
         position = 0
@@ -65,7 +79,7 @@ struct RequestParser {
 
     /// Drops an oversized command as it arrives, so that it takes no memory.
     mutating func skipCommand() {
-        skipping = (position, argumentCount - ranges.count)
+        skipping = (position, argumentCount - rangeCount)
         reset()
     }
 
@@ -77,7 +91,7 @@ struct RequestParser {
             guard bytes[0] == UInt8(ascii: "*") else { return parseInline(bytes) }
             switch readLine(bytes, from: 1, tooLong: "too big mbulk count string") {
             case .incomplete: return .incomplete
-            case .malformed(let text): return .malformed(text)
+            case .malformed(let text): return .malformed(text.description)
             case .number(let count, let end):
                 guard let count, count <= Self.skippedArgumentsMax else {
                     return .malformed("invalid multibulk length")
@@ -90,20 +104,20 @@ struct RequestParser {
                 }
             }
         }
-        while ranges.count < argumentCount {
+        while rangeCount < argumentCount {
             guard position < bytes.count else { return .incomplete }
             guard bytes[position] == UInt8(ascii: "$") else {
                 return .malformed("expected '$', got '\(printable(bytes[position]))'")
             }
             switch readLine(bytes, from: position + 1, tooLong: "too big bulk count string") {
             case .incomplete: return .incomplete
-            case .malformed(let text): return .malformed(text)
+            case .malformed(let text): return .malformed(text.description)
             case .number(let length, let start):
                 guard let length, length >= 0 else { return .malformed("invalid bulk length") }
                 guard length <= bulkBytesMax else { return refusal(ofLength: length) }
                 // The sum cannot overflow, because `start` is at most the number of bytes received, and `length` is at
                 // most `bulkBytesMax`.
-                let end = start + length + 2
+                let end = start &+ length &+ 2
                 guard end <= commandBytesMax else {
                     return .oversized("the command exceeds the limit of \(commandBytesMax) bytes; \(Self.remedy)")
                 }
@@ -111,13 +125,20 @@ struct RequestParser {
                 guard bytes[end - 2] == UInt8(ascii: "\r"), bytes[end - 1] == UInt8(ascii: "\n") else {
                     return .malformed("expected CRLF after a bulk string")
                 }
-                ranges.append(ArgumentRange(offset: start, count: length))
+                let range = ArgumentRange(offset: start, count: length)
+                if rangeCount < storedRanges.count {
+                    storedRanges[rangeCount] = range
+                } else {
+                    storedRanges.append(range)
+                }
+                rangeCount &+= 1
                 position = end
             }
         }
         return .command(size: position)
     }
 
+    @inline(never)
     private func refusal(ofLength length: Int) -> Step {
         guard length <= Self.skippedBytesMax else {
             return .malformed("invalid bulk length: an argument may have at most \(bulkBytesMax) bytes")
@@ -126,13 +147,14 @@ struct RequestParser {
         return .oversized("an argument of \(length) bytes is over limits.value_bytes (\(bulkBytesMax)); \(remedy)")
     }
 
+    @inline(never)
     private mutating func skip(_ bytes: UnsafeRawBufferPointer, _ before: (bytes: Int, arguments: Int)) -> Step {
         var rest = before
         if rest.bytes == 0 {
             guard bytes[0] == UInt8(ascii: "$") else { return .malformed("expected '$', got '\(printable(bytes[0]))'") }
             switch readLine(bytes, from: 1, tooLong: "too big bulk count string") {
             case .incomplete: return .incomplete
-            case .malformed(let text): return .malformed(text)
+            case .malformed(let text): return .malformed(text.description)
             case .number(let length, let start):
                 guard let length, (0...Self.skippedBytesMax).contains(length) else {
                     return .malformed("invalid bulk length")
@@ -154,7 +176,7 @@ struct RequestParser {
 
     private enum Line {
         case incomplete
-        case malformed(String)
+        case malformed(StaticString)
         case number(Int?, end: Int)
     }
 
@@ -162,27 +184,25 @@ struct RequestParser {
     ///
     /// Numbers have at most 20 characters; Redis allows a line of 64 KiB before it gives up.
     @inline(__always)
-    private func readLine(_ bytes: UnsafeRawBufferPointer, from start: Int, tooLong: String) -> Line {
-        var index = start
-        var value = 0
-        // The common case: a few digits and CRLF.
-        while index < bytes.count, index - start < 9 {
+    private func readLine(_ bytes: UnsafeRawBufferPointer, from start: Int, tooLong: StaticString) -> Line {
+        var (index, value) = (start, 0)
+        // The common case: a few digits and CRLF. No position is near overflow, because all are within `bytes`.
+        let digitsEnd = min(bytes.count &- 2, start &+ 9)
+        while index < digitsEnd {
             let digit = bytes[index] &- UInt8(ascii: "0")
             guard digit <= 9 else { break }
-            value = value &* 10 &+ Int(digit)
-            index += 1
+            (value, index) = (value &* 10 &+ Int(digit), index &+ 1)
         }
-        if index > start, index + 1 < bytes.count, bytes[index] == UInt8(ascii: "\r"),
-            bytes[index + 1] == UInt8(ascii: "\n"),
-            bytes[start] != UInt8(ascii: "0") || index == start + 1
+        if index > start, bytes[index] == UInt8(ascii: "\r"), bytes[index &+ 1] == UInt8(ascii: "\n"),
+            bytes[start] != UInt8(ascii: "0") || index == start &+ 1
         {
-            return .number(value, end: index + 2)
+            return .number(value, end: index &+ 2)
         }
         return readUnusualLine(bytes, from: start, tooLong: tooLong)
     }
 
     @inline(never)
-    private func readUnusualLine(_ bytes: UnsafeRawBufferPointer, from start: Int, tooLong: String) -> Line {
+    private func readUnusualLine(_ bytes: UnsafeRawBufferPointer, from start: Int, tooLong: StaticString) -> Line {
         let window = UnsafeRawBufferPointer(rebasing: bytes[start..<min(bytes.count, start + inlineBytesMax)])
         guard let end = window.firstIndex(of: UInt8(ascii: "\r")) else {
             return window.count >= inlineBytesMax ? .malformed(tooLong) : .incomplete
@@ -193,6 +213,7 @@ struct RequestParser {
         return .number(number, end: start + end + 2)
     }
 
+    @inline(never)
     private mutating func parseInline(_ bytes: UnsafeRawBufferPointer) -> Step {
         let window = UnsafeRawBufferPointer(rebasing: bytes[position..<min(bytes.count, inlineBytesMax)])
         guard let end = window.firstIndex(of: UInt8(ascii: "\n")) else {
@@ -203,8 +224,12 @@ struct RequestParser {
         let size = position + end + 1
         var line = UnsafeRawBufferPointer(rebasing: bytes[..<(size - 1)])
         if line.last == UInt8(ascii: "\r") { line = UnsafeRawBufferPointer(rebasing: line.dropLast()) }
-        guard splitInline(line, into: &inlineBytes, &ranges) else { return .malformed("unbalanced quotes in request") }
-        return ranges.isEmpty ? .command(size: size) : .inlineCommand(size: size)
+        storedRanges.removeAll(keepingCapacity: true)
+        guard splitInline(line, into: &inlineBytes, &storedRanges) else {
+            return .malformed("unbalanced quotes in request")
+        }
+        rangeCount = storedRanges.count
+        return rangeCount == 0 ? .command(size: size) : .inlineCommand(size: size)
     }
 
     private func printable(_ byte: UInt8) -> String {

@@ -6,10 +6,12 @@ import Synchronization
 /// A view is immutable, and keeps its memtables and table files alive.
 final class ReadView: Sendable {
     let memtables: [Memtable]
+    /// The first of `memtables`; reading it from the array would count references.
+    let active: Memtable
     let version: Version
 
     init(memtables: [Memtable], version: Version) {
-        self.memtables = memtables
+        (self.memtables, active) = (memtables, memtables[0])
         self.version = version
     }
 }
@@ -22,15 +24,19 @@ package final class Snapshot: Sendable {
     package let sequence: UInt64
     /// The tablet's range of slots when the snapshot was taken; a later split hides no rows from the snapshot.
     package let slots: Range<Int>?
-    private let registry: SnapshotRegistry
+    /// Nil if `view` keeps the rows alive instead.
+    private let registry: SnapshotRegistry?
+    let view: TabletView?
 
     init(sequence: UInt64, slots: Range<Int>?, registry: SnapshotRegistry) {
         self.sequence = sequence
         self.slots = slots
-        self.registry = registry
+        (self.registry, view) = (registry, nil)
     }
 
-    deinit { registry.remove(sequence, slots: slots) }
+    init(_ view: TabletView) { (sequence, slots, registry, self.view) = (view.sequence, nil, nil, view) }
+
+    deinit { registry?.remove(sequence, slots: slots) }
 }
 
 /// A thread-safe record of the sequence numbers and slots of all live snapshots.

@@ -18,27 +18,31 @@ extension Tablet {
         memoryOnly: Bool = false,
         _ body: (GetResult) -> R
     ) throws(StorageError) -> R {
-        let key = ByteView(key)
+        if let view = snapshot?.view { return try view.get(key, body) }
         // Load the view before the sequence number. In the opposite order, a compaction between the two loads could
         // drop a version that this read needs.
         let view = currentView
         let sequence = snapshot?.sequence ?? visible.load(ordering: .acquiring)
-        let seekTag = EntryTag.seek(sequence)
-        let hash = hashKey(key)
-        var cover: UInt64 = 0
-        for memtable in view.memtables {
-            if let ranges = memtable.rangeTombstones { cover = max(cover, ranges.newestCovering(key, at: sequence)) }
-            let node = memtable.find(key, hash: hash, seekTag)
-            if node != 0 {
-                let tag = memtable.list.tag(node)
-                if EntryTag.kind(tag) != WriteKind.put || EntryTag.sequence(tag) < cover { return body(.absent) }
-                let value = memtable.list.value(node)
-                return withExtendedLifetime(view) { body(.found(value.buffer)) }
-            }
-            if cover > 0 { return body(.absent) }
+        return try get(ByteView(key), in: view, at: sequence, memoryOnly: memoryOnly, body)
+    }
+
+    @inline(__always)
+    func get<R>(
+        _ key: ByteView,
+        in view: ReadView,
+        at sequence: UInt64,
+        memoryOnly: Bool,
+        _ body: (GetResult) -> R
+    ) throws(StorageError) -> R {
+        let (hash, seekTag) = (hashKey(key), EntryTag.seek(sequence))
+        var (result, older) = (view.active.lookUp(key, hash, seekTag), 1)
+        while result == nil, older < view.memtables.count {
+            result = view.memtables[older].lookUp(key, hash, seekTag)
+            older += 1
         }
+        if let result { return withExtendedLifetime(view) { body(result) } }
         do throws(StorageError) {
-            return try search(view.version, key, hash, seekTag, cover: cover, memoryOnly: memoryOnly, body)
+            return try search(view.version, key, hash, seekTag, memoryOnly: memoryOnly, body)
         } catch {
             noteReadError(error)
             throw error
@@ -52,12 +56,12 @@ extension Tablet {
         prefetch.add(ByteView(key), in: active)
     }
 
+    @inline(never)
     private func search<R>(
         _ version: Version,
         _ key: ByteView,
         _ hash: UInt64,
         _ seekTag: UInt64,
-        cover: UInt64,
         memoryOnly: Bool,
         _ body: (GetResult) -> R
     ) throws(StorageError) -> R {
@@ -131,6 +135,7 @@ extension Tablet {
         upper: [UInt8]? = nil,
         fillCache: Bool = true
     ) throws(StorageError) -> TabletIterator {
+        precondition(snapshot?.view == nil, "an iterator needs a registered snapshot")
         let view = currentView
         let sequence = snapshot?.sequence ?? pinVisible()
         return try TabletIterator(
@@ -179,6 +184,18 @@ extension Tablet {
     }
 
     private static var readRefusalMax: UInt64 { 30_000_000_000 }
+}
+
+extension Memtable {
+    /// Returns nil if this memtable neither holds the key nor deletes it.
+    fileprivate func lookUp(_ key: ByteView, _ hash: UInt64, _ seekTag: UInt64) -> GetResult? {
+        let cover = rangeTombstones?.newestCovering(key, at: EntryTag.sequence(seekTag)) ?? 0
+        let node = find(key, hash: hash, seekTag)
+        guard node != 0 else { return cover > 0 ? .absent : nil }
+        let tag = list.tag(node)
+        guard EntryTag.kind(tag) == WriteKind.put, EntryTag.sequence(tag) >= cover else { return .absent }
+        return .found(list.value(node).buffer)
+    }
 }
 
 /// Computes the bounds of a prefix scan.

@@ -26,10 +26,16 @@ package struct ReadPrefetch {
     package init() {}
 
     mutating func add(_ key: ByteView, in memtable: Memtable) {
+        memtables.append(memtable)
+        add(key, inRetained: memtable)
+    }
+
+    /// Like `add(_:in:)`, if the caller keeps the memtable alive until `run`.
+    mutating func add(_ key: ByteView, inRetained memtable: Memtable) {
+        if reads.capacity == 0 { reads.reserveCapacity(Self.readsMax) }
         guard let probe = memtable.index.probe(hash: hashKey(key)) else { return }
         kv_prefetch(probe.bucket)
         reads.append(Read(list: memtable.list, probe: probe))
-        memtables.append(memtable)
     }
 
     /// Prefetches the values of the collected keys, and clears the list.
@@ -47,6 +53,6 @@ package struct ReadPrefetch {
             for read in reads where read.node != 0 { prefetchMemory(read.list.row(read.node), count: Self.rowBytes) }
         }
         reads.removeAll(keepingCapacity: true)
-        memtables.removeAll(keepingCapacity: true)
+        if !memtables.isEmpty { memtables.removeAll(keepingCapacity: true) }
     }
 }

@@ -52,20 +52,34 @@ extension GroupReplica {
 
     /// Records the latency of a batch of reads, once they are served from memory or handed to a worker.
     func clockReads(_ batch: PendingReads.Batch) {
-        guard host.timings.isTiming, let first = batch.items.first else { return }
-        let arrived = min(arrival(first.origin), batch.began)
+        guard host.timings.isTiming, !batch.isResumed, let first = batch.items.first,
+            let stages = clock(batch, count: batch.items.count, deadline: first.origin.deadline)
+        else { return }
+        batch.bytes.withUnsafeBytes {
+            noteSlow(first.request(in: $0).bytes, first.shard, batch.items.count, batch.index, stages)
+        }
+    }
+
+    /// Records the latency of the reads that a batch's view requests stand for, up to their views.
+    func clockViewRequests(of batch: PendingReads.Batch) {
+        let count = batch.readCount - batch.items.count
+        guard host.timings.isTiming, let first = batch.viewRequests.first,
+            let stages = clock(batch, count: count, deadline: first.deadline)
+        else { return }
+        first.sample.batch.withRequest(first.sample.item) {
+            noteSlow($0, first.sample.shard, count, batch.index, stages)
+        }
+    }
+
+    /// Returns the stages if the reads were slow.
+    private func clock(_ batch: PendingReads.Batch, count: Int, deadline: UInt64) -> SlowRequestRecord.Stages? {
         var stages = SlowRequestRecord.Stages()
-        stages.queue = batch.began - arrived
+        stages.queue = batch.began - min(deadline - min(deadline, settings.requestTimeoutNanoseconds), batch.began)
         stages.replicate = max(batch.confirmed, batch.began) - batch.began
         stages.apply = max(host.clock.monotonicNanoseconds, batch.confirmed) - batch.confirmed
-        host.timings.reads.observe(stages.total, times: UInt64(batch.items.count))
-        host.timings.readsPerRound.observe(UInt64(batch.items.count))
-        guard host.timings.slow.isSlow(stages.total) else { return }
-        var isNoted = false
-        batch.visit { request, _ in
-            if !isNoted { noteSlow(request.bytes, request.shard, batch.items.count, batch.index, stages) }
-            isNoted = true
-        }
+        host.timings.reads.observe(stages.total, times: UInt64(count))
+        host.timings.readsPerRound.observe(UInt64(count))
+        return host.timings.slow.isSlow(stages.total) ? stages : nil
     }
 
     /// When a request reached this node: its deadline minus the request timeout.

@@ -14,6 +14,13 @@ struct ApplyWaiters<Read> {
         all.insert((index, read), at: position)
     }
 
+    /// Lets `change` modify the last read that waits for `index`, and returns its result; false if there is none.
+    mutating func changeLast(at index: LogIndex, _ change: (inout Read) -> Bool) -> Bool {
+        var position = all.count - 1
+        while position >= 0, all[position].index > index { position -= 1 }
+        return position >= 0 && all[position].index == index && change(&all[position].read)
+    }
+
     /// Returns a read that `takeReady` has handed out to the front.
     mutating func putBack(_ read: Read, at index: LogIndex) { all.prepend((index, read)) }
 

@@ -72,6 +72,8 @@ package struct FollowerReads {
         for batch in batches {
             group.followerReadPause.begin(at: now, missing: batch.index)
             batch.visit(group.passToLeader)
+            group.counters.readsPassedToLeader += UInt64(batch.readCount - batch.items.count)
+            group.withdrawViewRequests(of: batch)
         }
     }
 }

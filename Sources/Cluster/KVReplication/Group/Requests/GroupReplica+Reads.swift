@@ -41,6 +41,8 @@ extension GroupReplica {
         while stopReason == nil, !isQuarantined, bytes < settings.readBytesMax,
             var batch = reads.takeServable(applied: core.log.applied)
         {
+            passViewRequests(of: &batch)
+            guard !batch.items.isEmpty else { continue }
             let now = batch.leaderTime ?? logTime
             let rest = batch.serve(prefetchingIn: machine as? ShardGroupMachine) { request, origin in
                 bytes += serve(request, origin: origin, now: now)
@@ -106,7 +108,7 @@ extension GroupReplica {
         } catch {
             fail(HeldRequest(request, origin), unreadable: error)
         }
-        return request.cost(replyBytes: bytes, of: settings.readBytesMax)
+        return request.item.cost(replyBytes: bytes, of: settings.readBytesMax)
     }
 
     /// Queues a read behind the locks that it has met; only the leader has such a queue.

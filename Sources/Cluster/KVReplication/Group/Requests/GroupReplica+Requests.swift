@@ -153,6 +153,8 @@ extension GroupReplica {
     }
 
     func returnToRouter(_ batch: PendingReads.Batch?) {
-        batch?.visit { request, origin in observer?.reroute(request.bytes, item: request.item, origin: origin) }
+        guard let batch else { return }
+        batch.visit { request, origin in observer?.reroute(request.bytes, item: request.item, origin: origin) }
+        withdrawViewRequests(of: batch)
     }
 }

@@ -53,11 +53,4 @@ package struct RoutedRequest {
         self.shard = shard
         self.epoch = epoch
     }
-
-    /// How many bytes a read counts toward the per-turn limit `bytesMax`.
-    ///
-    /// A collection read can be expensive even if its reply is short, so it counts as at least 1/256 of the limit.
-    func cost(replyBytes: Int, of bytesMax: Int) -> Int {
-        item.usesCollections ? max(replyBytes, bytesMax / 256) : replyBytes
-    }
 }

@@ -27,6 +27,7 @@ struct PendingReads {
     struct Batch {
         var bytes: [UInt8] = []
         var items: [Item] = []
+        var viewRequests: [ViewRequest] = []
         /// When the heartbeat round began and ended, in monotonic nanoseconds.
         var began: UInt64 = 0
         var confirmed: UInt64 = 0
@@ -36,6 +37,11 @@ struct PendingReads {
         var isOfFollower = false
         /// The leader's time, which decides expiry; set once the round of a follower is confirmed.
         var leaderTime: UInt64?
+        /// Whether the reads have already waited, as a `ViewRequest`.
+        var isResumed = false
+
+        var isEmpty: Bool { items.isEmpty && viewRequests.isEmpty }
+        var readCount: Int { viewRequests.reduce(items.count) { $0 + $1.readCount } }
 
         mutating func add(_ request: RoutedRequest, origin: Origin) {
             items.append(
@@ -51,11 +57,13 @@ struct PendingReads {
         }
 
         /// Whether the first read's deadline has passed.
-        func isLate(at now: UInt64) -> Bool { items.first.map { $0.origin.deadline <= now } ?? false }
+        func isLate(at now: UInt64) -> Bool {
+            items.first.map { $0.origin.deadline <= now } == true || viewRequests.contains { $0.deadline <= now }
+        }
 
-        /// Fails all reads with "timed out".
-        func fail(_ why: String) {
-            for read in items { read.origin.fail(ServiceError(.timeout, why)) }
+        func fail(_ error: ServiceError) {
+            for read in items { read.origin.fail(error) }
+            for request in viewRequests { request.completion(.failed(error)) }
         }
 
         func visit(_ body: (RoutedRequest, Origin) -> Void) {
@@ -118,7 +126,7 @@ struct PendingReads {
     private(set) var count = 0
 
     mutating func add(_ request: RoutedRequest, origin: Origin, isLeased: Bool) {
-        if !isLeased, !isFilling {
+        if !isLeased, filling.items.isEmpty {
             filling.items.reserveCapacity(lastRound.count)
             filling.bytes.reserveCapacity(lastRound.bytes)
         }
@@ -126,11 +134,44 @@ struct PendingReads {
         count += 1
     }
 
+    mutating func add(_ request: ViewRequest, isLeased: Bool) {
+        if isLeased { leased.viewRequests.append(request) } else { filling.viewRequests.append(request) }
+        count += request.readCount
+    }
+
+    /// For a planted bug.
+    mutating func addToRunningRound(_ request: ViewRequest) -> Bool {
+        guard let context = rounds.keys.max() else { return false }
+        rounds[context]?.viewRequests.append(request)
+        count += request.readCount
+        return true
+    }
+
+    /// Adds a read that is already confirmed.
+    mutating func add(_ request: RoutedRequest, origin: Origin, after barrier: PassedBarrier, now: UInt64) {
+        count += 1
+        let hasJoined = confirmed.changeLast(at: barrier.index) { batch in
+            guard batch.isResumed, batch.leaderTime == barrier.leaderTime else { return false }
+            batch.add(request, origin: origin)
+            return true
+        }
+        guard !hasJoined else { return }
+        var batch = Batch(
+            began: now,
+            confirmed: now,
+            index: barrier.index,
+            leaderTime: barrier.leaderTime,
+            isResumed: true
+        )
+        batch.add(request, origin: origin)
+        confirmed.add(batch, at: barrier.index)
+    }
+
     /// Whether any reads are waiting for the next round of heartbeats to begin.
-    var isFilling: Bool { !filling.items.isEmpty }
+    var isFilling: Bool { !filling.isEmpty }
 
     /// Whether lease reads are waiting.
-    var isFillingLeased: Bool { !leased.items.isEmpty }
+    var isFillingLeased: Bool { !leased.isEmpty }
 
     /// Marks the lease-based reads as confirmed, and returns how many there are.
     ///
@@ -139,7 +180,7 @@ struct PendingReads {
         leased.began = now
         leased.confirmed = now
         leased.index = index
-        let count = leased.items.count
+        let count = leased.readCount
         confirmed.add(leased, at: index)
         leased = Batch()
         return count
@@ -148,6 +189,7 @@ struct PendingReads {
     /// Makes the lease-based reads wait for the next heartbeat round, because the leader does not hold a lease.
     mutating func leasedJoinRound() {
         leased.visit { filling.add($0, origin: $1) }
+        filling.viewRequests += leased.viewRequests
         leased = Batch()
     }
 
@@ -176,7 +218,7 @@ struct PendingReads {
         (batch.confirmed, batch.index) = (now, index)
         if batch.isOfFollower {
             guard leaderTime > 0 else {
-                count -= batch.items.count
+                count -= batch.readCount
                 return batch
             }
             batch.leaderTime = leaderTime
@@ -188,7 +230,7 @@ struct PendingReads {
     /// Removes and returns a follower's reads that were confirmed by `time`, and still cannot be served.
     mutating func takeLagging(applied: LogIndex, confirmedBy time: UInt64) -> [Batch] {
         let batches = confirmed.take { $0.isOfFollower && $0.index > applied && $0.confirmed <= time }
-        count -= batches.reduce(0) { $0 + $1.items.count }
+        count -= batches.reduce(0) { $0 + $1.readCount }
         return batches
     }
 
@@ -204,7 +246,7 @@ struct PendingReads {
     /// Takes reads that may be served at this applied index.
     mutating func takeServable(applied: LogIndex) -> Batch? {
         guard let batch = confirmed.takeReady(applied: applied) else { return nil }
-        count -= batch.items.count
+        count -= batch.readCount
         return batch
     }
 
@@ -212,7 +254,7 @@ struct PendingReads {
     ///
     /// A long batch is divided, because each turn that serves only a part of a batch copies the rest.
     mutating func putBack(_ batch: Batch) {
-        count += batch.items.count
+        count += batch.readCount
         guard batch.items.count > Self.putBackCountMax else { return confirmed.putBack(batch, at: batch.index) }
         for start in stride(from: 0, to: batch.items.count, by: Self.putBackCountMax).reversed() {
             var part = batch
@@ -224,7 +266,7 @@ struct PendingReads {
     /// Removes and returns the reads of a round that failed.
     mutating func takeRound(_ context: UInt64) -> Batch? {
         guard let batch = rounds.removeValue(forKey: context) else { return nil }
-        count -= batch.items.count
+        count -= batch.readCount
         return batch
     }
 
@@ -236,31 +278,32 @@ struct PendingReads {
         rounds = [:]
         filling = Batch()
         leased = Batch()
-        count -= batches.reduce(0) { $0 + $1.items.count }
+        count -= batches.reduce(0) { $0 + $1.readCount }
         return batches
     }
 
     /// Removes and returns all reads, because the replica has stopped, is quarantined, or waits for its disk.
     mutating func takeAll() -> [Batch] {
         let batches = confirmed.take { _ in true }
-        count -= batches.reduce(0) { $0 + $1.items.count }
+        count -= batches.reduce(0) { $0 + $1.readCount }
         return takeUnconfirmed() + batches
     }
 
     /// Fails all unconfirmed reads if a read has timed out before its heartbeat round could begin.
     mutating func expireHeld(at now: UInt64, _ error: ServiceError) {
         guard filling.isLate(at: now) || leased.isLate(at: now) else { return }
-        for read in takeUnconfirmed().flatMap(\.items) { read.origin.fail(error) }
+        for batch in takeUnconfirmed() { batch.fail(error) }
     }
 
     /// Fails the reads whose deadline has passed.
     mutating func expire(at now: UInt64) {
         for context in rounds.filter({ $0.value.isLate(at: now) }).keys.sorted() {
-            takeRound(context)?.fail("no majority confirmed leadership in time; try again")
+            takeRound(context)?.fail(ServiceError(.timeout, "no majority confirmed leadership in time; try again"))
         }
         for batch in confirmed.take(where: { $0.isLate(at: now) }) {
-            count -= batch.items.count
-            batch.fail("timed out: this node has not yet applied the writes that this read must see; try again")
+            count -= batch.readCount
+            let text = "timed out: this node has not yet applied the writes that this read must see; try again"
+            batch.fail(ServiceError(.timeout, text))
         }
     }
 }

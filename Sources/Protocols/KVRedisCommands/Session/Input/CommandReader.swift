@@ -63,11 +63,9 @@ struct CommandReader: SessionPart {
     }
 
     /// Runs the command that the parser found in `bytes`, and returns false if it must wait.
-    private func run(parsed bytes: UnsafeRawBufferPointer) -> Bool {
-        state.parser.ranges.withUnsafeBufferPointer { ranges in
-            guard let base = bytes.baseAddress ?? UnsafeRawPointer(bitPattern: 1) else { return true }
-            return session.dispatcher.execute(Arguments(base: base, ranges: ranges))
-        }
+    @inline(__always)
+    private func run(_ parser: borrowing RequestParser, in bytes: UnsafeRawBufferPointer) -> Bool {
+        parser.withArguments(in: bytes, session.dispatcher.execute) ?? true
     }
 
     /// Whether commands may run now; pauses a client that must read its replies or back off.
@@ -91,33 +89,41 @@ struct CommandReader: SessionPart {
 
     /// Runs complete commands in order, until one has to wait; `endProcessing` must follow.
     private func runCommands(in all: UnsafeRawBufferPointer) -> (consumed: Int, end: RequestParser.Step) {
+        runCommands(in: all, with: &state.parser)
+    }
+
+    /// The parser is `inout`, so that the compiler need not retain its arrays while a command runs.
+    private func runCommands(
+        in all: UnsafeRawBufferPointer,
+        with parser: inout RequestParser
+    ) -> (consumed: Int, end: RequestParser.Step) {
         state.isProcessing = true
         session.dispatcher.beginBurst()
-        var end: RequestParser.Step = .incomplete
         var consumed = 0
         while !session.isClosing {
             guard session.pipeline.hasRoom(isAtEnd: consumed == all.count) else {
                 state.isPaused = true
                 break
             }
+            guard consumed < all.count else { break }
             let bytes = UnsafeRawBufferPointer(rebasing: all[consumed...])
-            end = state.parser.parse(bytes)
+            let end = parser.parse(bytes)
             let isTaken: Bool
             let size: Int
             switch end {
             case .incomplete, .malformed: return (consumed, end)
             case .oversized(let reason):
                 (size, isTaken) = (0, session.dispatcher.refuseOversized(reason))
-                if isTaken { state.parser.skipCommand() }
+                if isTaken { parser.skipCommand() }
             case .skipped(let count): (size, isTaken) = (count, true)
             case .command(let count):
                 size = count
-                isTaken = state.parser.ranges.isEmpty || run(parsed: bytes)
+                isTaken = run(parser, in: bytes)
             case .inlineCommand(let count):
                 size = count
-                isTaken = state.parser.inlineBytes.withUnsafeBytes { run(parsed: $0) }
+                isTaken = parser.inlineBytes.withUnsafeBytes { run(parser, in: $0) }
             }
-            state.parser.reset()
+            parser.reset()
             guard isTaken else {
                 state.isPaused = true
                 break
@@ -125,7 +131,7 @@ struct CommandReader: SessionPart {
             consumed += size
             session.pipeline.submitIfFull()
         }
-        return (consumed, end)
+        return (consumed, .incomplete)
     }
 
     private func endProcessing(at end: RequestParser.Step, hasProgressed: Bool) {

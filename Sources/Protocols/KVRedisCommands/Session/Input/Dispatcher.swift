@@ -45,23 +45,12 @@ struct Dispatcher: SessionPart {
     }
 
     private func dispatch(_ arguments: Arguments) -> Bool {
-        let table = shared.table
-        guard let index = table.find(arguments[0]) else {
-            if session.pipeline.holdsCommands { return false }
-            state.current.command = CommandTable.Index(table.commands.count)
-            if isWord(arguments[0], "POST") || isWord(arguments[0], "HOST:") {
-                refuseForeignProtocol(arguments)
-            } else {
-                session.transaction.markRefused()
-                session.destination.replyError(unknownCommandLine(arguments))
-            }
-            return true
-        }
-        let entry = table.entries[index]
+        guard let index = shared.table.find(arguments[0]) else { return refuseUnknown(arguments) }
+        let entry = shared.table.entries[index]
         let turn = session.pipeline.turn(of: index, entry, arguments)
         if turn == .later { return false }
         if session.authorization.refuses(index, entry, arguments) { return true }
-        if entry.flags.contains(.container), let refusal = refusalOfPart(table.commands[index], arguments) {
+        if entry.flags.contains(.container), let refusal = refusalOfPart(shared.table.commands[index], arguments) {
             reject(index, refusal.text)
             return true
         }
@@ -74,7 +63,7 @@ struct Dispatcher: SessionPart {
         {
             return true
         }
-        if entry.flags.contains(.admin) { session.auditor.audit(table.commands[index], arguments) }
+        if entry.flags.contains(.admin) { session.auditor.audit(shared.table.commands[index], arguments) }
         if session.transaction.isOpen, !entry.flags.contains(.transaction) {
             session.transaction.enqueue(index, entry, arguments)
             return true
@@ -98,6 +87,20 @@ struct Dispatcher: SessionPart {
             session.destination.replyError(error.text)
         }
         session.pipeline.endCommand()
+        return true
+    }
+
+    /// Returns false if the refusal must wait for earlier commands.
+    @inline(never)
+    private func refuseUnknown(_ arguments: Arguments) -> Bool {
+        if session.pipeline.holdsCommands { return false }
+        state.current.command = CommandTable.Index(shared.table.commands.count)
+        if isWord(arguments[0], "POST") || isWord(arguments[0], "HOST:") {
+            refuseForeignProtocol(arguments)
+        } else {
+            session.transaction.markRefused()
+            session.destination.replyError(unknownCommandLine(arguments))
+        }
         return true
     }
 

@@ -49,7 +49,10 @@ struct Destination: SessionPart {
         if let capture = state.capture { return capture.expect(shape, parts, nil) }
         session.pipeline.countBatched(parts, access)
         let sequence = session.replies.takeSlot(shape, access)
-        session.replies[sequence].aggregate = Aggregate(parts: parts, keepsValues: shape == .values || shape == .chain)
+        session.replies[aggregateOf: sequence] = Aggregate(
+            parts: parts,
+            keepsValues: shape == .values || shape == .chain
+        )
         return sequence << 20
     }
 
@@ -59,7 +62,7 @@ struct Destination: SessionPart {
     func expect(_ shape: ReplyShape, _ access: PendingReply.Access, _ detail: Aggregate) -> UInt64 {
         if let capture = state.capture { return capture.expect(shape, 1, detail) }
         let tag = expect(shape, access)
-        session.replies[tag >> 20].aggregate = detail
+        session.replies[aggregateOf: tag >> 20] = detail
         return tag
     }
 
@@ -178,7 +181,7 @@ struct Destination: SessionPart {
         state.capture = capture
         defer { state.capture = nil }
         do throws(RESPError) {
-            try session.databases.invoke(shared.table.nestedHandlers[index], index, arguments)
+            try session.databases.invoke(shared.table.handlers[index].nested, index, arguments)
         } catch {
             let line = error.text
             capture.reply({ output, _ in output.writeError(line) }, isRESP3: isRESP3)
@@ -201,7 +204,7 @@ struct Destination: SessionPart {
             let sequence = session.pipeline.expectCustom()
             let detail = Aggregate(parts: 1, keepsValues: false)
             detail.capture = capture
-            (session.replies[sequence].shape, session.replies[sequence].aggregate) = (.transaction, detail)
+            (session.replies[sequence].shape, session.replies[aggregateOf: sequence]) = (.transaction, detail)
             return session.pipeline.runAlone(sequence) {
                 session.replies.complete(sequence << 20, Reply(.done))
             }
@@ -232,7 +235,7 @@ struct Destination: SessionPart {
         let route = batch.atomicRoute(from: first, in: service.shardLayout, memberBytesMax: shared.limits.valueBytesMax)
         guard route != .chain else {
             let tag = expect(parts: batch.chainLength(from: first), .chain, .write)
-            session.replies[tag >> 20].aggregate?.capture = capture
+            session.replies[aggregateOf: tag >> 20]?.capture = capture
             if !service.shardLayout.isDivided { capture.chain = DividedChains.Requests(batch, from: first) }
             return batch.joinAsChain(from: first, tag: tag)
         }

@@ -113,7 +113,7 @@ struct Pipeline: SessionPart {
         state.loneCommand = nil
     }
 
-    /// Submits the batch to the service.
+    /// Adds the batch to the requests that the loop submits at the end of its turn.
     ///
     /// Replies may arrive before this returns.
     func submitBatch() {
@@ -122,7 +122,7 @@ struct Pipeline: SessionPart {
         state.submitted.writes += state.batched.writes
         state.batched = (0, 0)
         state.sendsMuch = state.batch.bytes.count > RedisSession.keptBytesMax
-        service.submit(state.batch, to: session)
+        service.submit(state.batch, to: session) { loop.submit($0, from: session) }
         state.batch.removeAll(keepingAtMost: RedisSession.keptBytesMax)
     }
 

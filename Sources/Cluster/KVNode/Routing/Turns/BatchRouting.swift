@@ -1,0 +1,53 @@
+import KVBase
+import KVController
+import KVReplication
+import KVRequests
+
+/// The wait that some reads already have behind them when they reach the router.
+struct EarlierWait: Sendable {
+    /// When the reads time out, in monotonic nanoseconds.
+    let deadline: UInt64
+    /// The local replicas that may serve the reads without a new round.
+    var barriers: [PassedBarrier] = []
+}
+
+/// Routes requests that have arrived together, and looks up only once what they have in common.
+///
+/// The caller must then call `turnEnd.ask()`.
+struct BatchRouting {
+    private let router: Router
+    private let slots: SlotDirectory
+    private let deadline: UInt64
+    private let barriers: [PassedBarrier]
+    /// The group of the previous request, and this node's replica of it.
+    private var id: GroupID?
+    private var group: GroupReplica?
+    /// Whether `Route.decide` would submit any further write to that replica.
+    private var submitsWrites = false
+
+    init(_ router: Router, after wait: EarlierWait? = nil) {
+        (self.router, slots) = (router, router.cluster.slots)
+        (deadline, barriers) = (wait?.deadline ?? router.newDeadline, wait?.barriers ?? [])
+    }
+
+    mutating func route(
+        _ items: UnsafeBufferPointer<RequestBatch.Item>,
+        in bytes: UnsafeRawBufferPointer,
+        to sink: any ReplySink
+    ) {
+        var arrival = router.takeArrivals(items.count)
+        for item in items {
+            let (request, owner) = slots.map.address(item.request(in: bytes), item)
+            let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: arrival)
+            arrival &+= 1
+            if owner != id { (id, group, submitsWrites) = (owner, router.groups[owner], false) }
+            if submitsWrites, item.isWrite, let group {
+                router.submit(request, origin: origin, asLeaderOf: group)
+            } else {
+                let barrier = barriers.first { $0.group == owner }
+                let route = router.route(request, to: owner, group, origin: origin, isRetry: false, after: barrier)
+                submitsWrites = item.isWrite && route == .submit && router.treatsWritesAlike
+            }
+        }
+    }
+}

@@ -1,0 +1,125 @@
+import KVBase
+import KVController
+import KVEnvironment
+import KVReplication
+import KVRequests
+
+/// Takes each `TurnBatch` of the event loops: routes its writes, and gets the views for its reads.
+///
+/// See "Direct reads" in docs/design/core.md.
+///
+/// SENDABLE: touched on the home scheduler only, except for `submit`, `resume` and `counters`.
+final class TurnRouter: @unchecked Sendable {
+    private let router: Router
+    private var planner = DirectReadPlanner()
+    /// The reads for which views were published in this turn.
+    private var published: [DirectReads] = []
+
+    init(_ router: Router) { self.router = router }
+
+    var counters: DirectReadCounters { router.directReads }
+
+    func submit(_ turn: TurnBatch, from loop: any ConnectionLoop) {
+        if router.home.isCurrent {
+            route(turn, from: loop)
+        } else {
+            router.home.execute { self.route(turn, from: loop) }
+        }
+    }
+
+    private func route(_ turn: TurnBatch, from loop: any ConnectionLoop) {
+        if turn.hasWrites { routeWrites(of: turn) }
+        if turn.hasReads { beginReads(of: turn, on: loop) }
+        router.turnEnd.ask()
+    }
+
+    // MARK: Writes
+
+    private func routeWrites(of turn: TurnBatch) {
+        let passesGates = router.passesGates(turn.requests)
+        var (routing, own) = (BatchRouting(router), RequestBatch())
+        turn.requests.withContents { items, bytes in
+            for sender in turn.senders where sender.writes {
+                if passesGates, !sender.joins {
+                    routing.route(UnsafeBufferPointer(rebasing: items[sender.positions]), in: bytes, to: sender.sink)
+                } else {
+                    turn.copyRequests(at: sender.positions, to: &own)
+                    router.route(own, to: sender.sink)
+                    // These writes may have been parked, which changes the route of the next ones.
+                    routing = BatchRouting(router)
+                }
+            }
+        }
+    }
+
+    // MARK: Reads
+
+    /// Asks the local replicas for views, and routes the reads that cannot have one.
+    private func beginReads(of turn: TurnBatch, on loop: any ConnectionLoop) {
+        let plan = planner.plan(turn, by: router.cluster.slots.map)
+        let reads = DirectReads(turn, plan, loop, deadline: router.newDeadline)
+        var refused: [Int] = []
+        for number in plan.groups.indices where !requestView(for: reads, ofGroup: number) { refused.append(number) }
+        guard plan.hasRoutedReads || !refused.isEmpty else { return }
+        reads.forEachBatch(where: { $0.map(refused.contains) ?? true }) { router.route($0, to: $1) }
+    }
+
+    private func requestView(for reads: DirectReads, ofGroup number: Int) -> Bool {
+        let needed = reads.plan.groups[number]
+        guard let group = router.groups[needed.id] else { return false }
+        var first = reads.turn.requests.items[needed.firstPosition]
+        if !needed.mayUseLease { first.consistency = .linearizable }
+        let route = reads.turn.requests.withRequest(first) { router.route(ofRead: $0, first, at: group) }
+        guard route == .submit || route == .readAtFollower else { return false }
+        let request = ViewRequest(
+            readCount: needed.readCount,
+            deadline: reads.deadline,
+            sample: (reads.turn.requests, first, router.cluster.slots.map.shard(of: first.slot))
+        ) { [weak self] in self?.take($0, for: reads, ofGroup: number) }
+        guard group.submit(request, mayUseLease: needed.mayUseLease) else { return false }
+        let cost = reads.count(ofGroup: number, in: &router.slotLoad)
+        if route == .submit { group.servedCost &+= cost }
+        return true
+    }
+
+    private func take(_ outcome: ViewRequest.Outcome, for reads: DirectReads, ofGroup number: Int) {
+        switch outcome {
+        case .passed(let barrier, let publish):
+            if !reads.hasViews { published.append(reads) }
+            reads.addViews(ofGroup: number, after: barrier, publish)
+        case .withdrawn:
+            // Route in a later job, because the replica is in the middle of a change.
+            router.home.execute { [router] in
+                let wait = EarlierWait(deadline: reads.deadline)
+                reads.forEachBatch(where: { $0 == number }) { router.routeReads($0, to: $1, after: wait) }
+            }
+        case .failed(let error):
+            reads.forEachBatch(where: { $0 == number }) { batch, sink in
+                for item in batch.items { sink.complete(item.tag, .failed(error)) }
+            }
+        }
+    }
+
+    /// Hands the views of this turn to their loops.
+    ///
+    /// The views of all groups go together, so that a pipeline is usually answered in its own order.
+    func endTurn() {
+        guard !published.isEmpty else { return }
+        for reads in exchange(&published, with: []) {
+            let limits = ViewReader.Limits(
+                turnBytesMax: router.settings.group.readBytesMax,
+                budget: router.replyBudget,
+                plantedBugs: router.settings.plantedBugs
+            )
+            let reader = ViewReader(reads, reads.takeViews(), limits, self)
+            if reads.loop.isCurrent { reader.run() } else { reads.loop.execute(reader.run) }
+        }
+    }
+
+    /// Routes the reads that a connection's thread could not answer; may be called on any thread.
+    func resume(_ batches: [(batch: RequestBatch, sink: any ReplySink)], after wait: EarlierWait) {
+        router.home.perform { [router] in
+            for (batch, sink) in batches { router.routeReads(batch, to: sink, after: wait) }
+        }
+    }
+}

@@ -1,0 +1,65 @@
+/// The requests that the connections of one event loop have made in one turn.
+///
+/// The node looks at its clock, shard map and gates once for all of them. Each connection keeps its own sink, so
+/// that one client's wait does not hold up the others.
+package struct TurnBatch: Sendable {
+    /// One batch of one connection, which holds only reads or only writes.
+    package struct Sender: Sendable {
+        package let sink: any ReplySink
+        /// The positions of its requests in `requests.items`.
+        package let positions: Range<Int>
+        package let writes: Bool
+        package let joins: Bool
+    }
+
+    package private(set) var requests = RequestBatch()
+    /// The senders in the order of arrival; a connection that writes may occur several times.
+    package private(set) var senders: [Sender] = []
+    package private(set) var hasReads = false
+    package private(set) var hasWrites = false
+
+    package init() {}
+
+    package var isEmpty: Bool { senders.isEmpty }
+
+    /// Adds a connection's batch, which must not be empty.
+    package mutating func add(_ batch: borrowing RequestBatch, from sink: any ReplySink) {
+        let (first, writes) = (requests.items.count, batch.items[0].isWrite)
+        requests.append(contentsOf: batch)
+        senders.append(Sender(sink: sink, positions: first..<requests.items.count, writes: writes, joins: batch.joins))
+        if writes { hasWrites = true } else { hasReads = true }
+    }
+
+    package mutating func removeAll() {
+        requests.removeAll(keepingAtMost: 256 << 10)
+        senders.removeAll(keepingCapacity: true)
+        (hasReads, hasWrites) = (false, false)
+    }
+
+    /// Replaces the contents of `batch` with the requests at the positions that satisfy `isWanted`.
+    ///
+    /// Requests that were joined stay joined, even if the ones between them are left out.
+    package func copyRequests(
+        at positions: Range<Int>,
+        to batch: inout RequestBatch,
+        where isWanted: (Int) -> Bool = { _ in true }
+    ) {
+        batch.removeAll()
+        batch.redirects = requests.redirects
+        var joins = false
+        for position in positions {
+            let item = requests.items[position]
+            if !item.joinsPrevious { joins = false }
+            guard isWanted(position) else { continue }
+            requests.withRequest(item) { batch.append($0, like: item, tag: item.tag, joinsPrevious: joins) }
+            joins = true
+        }
+    }
+}
+
+/// The event loop that a `TurnBatch` comes from, on which the node may look up its reads.
+package protocol ConnectionLoop: AnyObject, Sendable {
+    var isCurrent: Bool { get }
+    /// Queues a job, and never runs it inline; thread-safe.
+    func execute(_ job: @escaping @Sendable () -> Void)
+}

@@ -1,0 +1,98 @@
+import KVBase
+import KVCollections
+package import KVRequests
+package import KVStorage
+
+/// A shard's rows, locks and time between two entries, from which a connection's thread answers reads.
+///
+/// Later entries do not change it, even if they move, split or empty the shard.
+package final class PublishedShard: Sendable {
+    private let rows: TabletView
+    private let shard: ShardID
+    private let revision: UInt64
+    private let plantedBugs: PlantedBugs
+    /// The slots that a transaction across groups holds; nil if the shard is not locked.
+    private let lockedSlots: Set<Slot>?
+    private let clocks: (logged: UInt64, wall: UInt64)
+
+    /// Takes the shard's present state; nil if its locks cannot be read.
+    ///
+    /// Call it on the home scheduler. `wallTime` is the leader's clock.
+    package init?(_ machine: ShardStateMachine<Tablet>, loggedTime: UInt64, wallTime: UInt64, heedsLocks: Bool) {
+        if machine.isLocked, heedsLocks {
+            guard let lock = try? machine.appliedLock() else { return nil }
+            lockedSlots = lock.slots
+        } else {
+            lockedSlots = nil
+        }
+        (rows, shard, revision) = (machine.store.view, machine.shard, machine.mark.revision)
+        (plantedBugs, clocks) = (machine.plantedBugs, (loggedTime, wallTime))
+    }
+
+    /// Registers the key of a coming read; keep this object until `prefetch` has run.
+    package func announce(_ request: UnsafeRawBufferPointer, to prefetch: inout ReadPrefetch) {
+        guard let key = Request.key(of: request) else { return }
+        TabletRows.withRowKey(of: key) { rows.announceRead($0, to: &prefetch) }
+    }
+
+    /// Passes the reply to `body`, or returns false if only the replica can answer.
+    ///
+    /// That is the case for a locked slot, a key that is due to expire, a collection in pages, a block that is not in
+    /// memory, and any damage.
+    @inline(__always)
+    package func read(
+        _ request: UnsafeRawBufferPointer,
+        _ item: RequestBatch.Item,
+        _ body: (borrowing Reply) -> Void
+    ) -> Bool {
+        guard lockedSlots?.contains(item.slot) != true else { return false }
+        guard item.operation == .get || item.operation == .head else { return readCompound(request, body) }
+        guard let key = Request.key(of: request) else { return false }
+        return withRow(of: key) { row in
+            guard let row else {
+                body(Reply(.absent))
+                return true
+            }
+            rows.tablet.noteRead(of: key)
+            return row.answer(wantsValue: item.operation == .get, clocks, body)
+        }
+    }
+
+    /// Reads a collection, or runs a read-only transaction.
+    private func readCompound(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) -> Bool {
+        guard let request = try? Request(bytes, from: .logged) else { return false }
+        guard case .collection(let collection) = request.body else { return readWithEngine(bytes, body) }
+        var isAnswered = false
+        let isInRow = withRow(of: request.key) { row in
+            guard let row else { return true }
+            isAnswered = PackedRead(collection)?.answer(from: row, at: max(clocks.wall, clocks.logged), body) == true
+            return !row.kind.isSpread
+        }
+        if isAnswered { rows.tablet.noteRead(of: request.key) }
+        return isAnswered || isInRow && readWithEngine(bytes, body)
+    }
+
+    @inline(never)
+    private func readWithEngine(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) -> Bool {
+        var reader = ShardReader(shard: shard, store: rows.tablet, revision: revision, plantedBugs: plantedBugs)
+        reader.moment = rows.snapshot
+        guard let request = try? Request(bytes) else { return false }
+        return (try? reader.read(request, loggedTime: clocks.logged, wallTime: clocks.wall, memoryOnly: true, body))
+            == .answered
+    }
+
+    /// Returns the result of `body`, which gets nil for an absent key; false if the row cannot be read from memory.
+    @inline(__always)
+    private func withRow(of key: UnsafeRawBufferPointer, _ body: (StoredValue?) -> Bool) -> Bool {
+        TabletRows.withRowKey(of: key) { rowKey in
+            let isRead = try? rows.get(rowKey) { result in
+                switch result {
+                case .found(let bytes): (try? StoredValue(bytes)).map(body) ?? false
+                case .absent: body(nil)
+                case .needsDisk: false
+                }
+            }
+            return isRead == true
+        }
+    }
+}
