@@ -29,18 +29,18 @@ package struct JSONText {
     }
 
     package mutating func object(_ members: (inout JSONText) -> Void) {
-        begin("{")
+        begin(UInt8(ascii: "{"))
         members(&self)
-        end("}")
+        end(UInt8(ascii: "}"))
     }
 
     package mutating func array<Elements: Sequence>(
         _ elements: Elements,
         _ element: (inout JSONText, Elements.Element) -> Void
     ) {
-        begin("[")
+        begin(UInt8(ascii: "["))
         for one in elements { element(&self, one) }
-        end("]")
+        end(UInt8(ascii: "]"))
     }
 
     /// Writes the name of an object member; the caller must write the value next.
@@ -84,18 +84,21 @@ package struct JSONText {
     }
 
     package mutating func string(_ value: String) {
+        var value = value
+        value.withUTF8 { string(validUTF8: $0) }
+    }
+
+    private mutating func string(validUTF8 bytes: UnsafeBufferPointer<UInt8>) {
         comma()
         utf8.append(UInt8(ascii: "\""))
-        var value = value
-        value.withUTF8 { bytes in
-            var start = 0
-            for (index, byte) in bytes.enumerated() where byte < 0x20 || byte == 0x22 || byte == 0x5c || byte == 0x7f {
-                if byte == 0x7f, !escapesDelete { continue }
-                utf8 += UnsafeBufferPointer(rebasing: bytes[start..<index])
-                append(Self.escape(byte))
-                start = index + 1
-            }
-            utf8 += UnsafeBufferPointer(rebasing: bytes[start...])
+        let delete: UInt8 = escapesDelete ? 0x7f : 0
+        var start = 0
+        while true {
+            let end = bytes[start...].firstIndex { $0 < 0x20 || $0 == 0x22 || $0 == 0x5c || $0 == delete }
+            utf8 += UnsafeBufferPointer(rebasing: bytes[start..<(end ?? bytes.count)])
+            guard let end else { break }
+            append(Self.escape(bytes[end]))
+            start = end + 1
         }
         utf8.append(UInt8(ascii: "\""))
         needsComma = true
@@ -124,14 +127,14 @@ package struct JSONText {
         needsComma = true
     }
 
-    private mutating func begin(_ bracket: String) {
+    private mutating func begin(_ bracket: UInt8) {
         comma()
-        append(bracket)
+        utf8.append(bracket)
         needsComma = false
     }
 
-    private mutating func end(_ bracket: String) {
-        append(bracket)
+    private mutating func end(_ bracket: UInt8) {
+        utf8.append(bracket)
         needsComma = true
     }
 
@@ -156,7 +159,23 @@ extension JSONText {
     ///
     /// If they are valid UTF-8, it also writes them as text in a second field with the suffix `Utf8`.
     package mutating func bytes(_ name: String, _ bytes: [UInt8]) {
-        field(name, Base64.encode(bytes))
-        if let text = String(validating: bytes, as: UTF8.self) { field(name + "Utf8", text) }
+        field(name, base64: bytes)
+        _ = field(name + "Utf8", ifUTF8: bytes)
+    }
+
+    package mutating func field(_ name: String, base64 bytes: [UInt8]) {
+        key(name)
+        utf8.append(UInt8(ascii: "\""))
+        Base64.append(bytes, to: &utf8)
+        utf8.append(UInt8(ascii: "\""))
+        needsComma = true
+    }
+
+    /// Writes the bytes as text if they are valid UTF-8, and returns whether they are.
+    package mutating func field(_ name: String, ifUTF8 bytes: [UInt8]) -> Bool {
+        guard (try? UTF8Span(validating: bytes.span)) != nil else { return false }
+        key(name)
+        bytes.withUnsafeBufferPointer { string(validUTF8: $0) }
+        return true
     }
 }

@@ -1,4 +1,4 @@
-import FoundationEssentials
+import KVBase
 import KVJSON
 
 /// Writes records as lines that `RecordReader` reads back to the same bytes.
@@ -25,7 +25,7 @@ public struct RecordWriter: Sendable {
         case .tsv, .csv:
             // Base64-encode a key that starts with a quote or `sep=`, because a reader would treat that prefix as
             // syntax.
-            let isMark = row.key.first == quotationMark || row.key.starts(with: Array("sep=".utf8))
+            let isMark = row.key.first == quotationMark || row.key.starts(with: "sep=".utf8)
             Self.appendColumn(row.key, isMark: isMark, to: &out)
             guard row.type == .string else { break }
             out.append(UInt8(ascii: "\t"))
@@ -70,12 +70,12 @@ public struct RecordWriter: Sendable {
         let isPlain =
             !isMark && !bytes.contains { $0 == tab || $0 == lineFeed || $0 == carriageReturn || $0 == 0 }
             && !bytes.starts(with: base64Mark) && !bytes.starts(with: byteOrderMark)
-            && String(validating: bytes, as: UTF8.self) != nil
+            && (try? UTF8Span(validating: bytes.span)) != nil
         if isPlain {
             out += bytes
         } else {
             out += base64Mark
-            out += Data(bytes).base64EncodedData()
+            Base64.append(bytes, to: &out)
         }
     }
 }
@@ -83,10 +83,6 @@ public struct RecordWriter: Sendable {
 extension JSONText {
     /// Writes valid UTF-8 as the field `name`, and other bytes in base64 as `name64`.
     mutating func field(_ name: String, textOrBase64 bytes: [UInt8]) {
-        if let text = String(validating: bytes, as: UTF8.self) {
-            field(name, text)
-        } else {
-            field(name + "64", Data(bytes).base64EncodedString())
-        }
+        if !field(name, ifUTF8: bytes) { field(name + "64", base64: bytes) }
     }
 }
