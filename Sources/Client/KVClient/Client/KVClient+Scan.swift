@@ -1,5 +1,3 @@
-import FoundationEssentials
-
 /// Which keys a scan reads.
 public struct ScanQuery: Sendable, Equatable {
     /// Restricts the scan to keys with this prefix.
@@ -98,9 +96,9 @@ extension KVClient {
         let answer = try await http.read(path)
         guard answer.status == 200 else { throw .httpStatus(answer.status, message: HTTPAccess.message(answer)) }
         do {
-            return try JSONDecoder().decode(ListingBody.self, from: Data(answer.body)).page
+            return try ScanPage(parsing: answer.body)
         } catch {
-            throw .protocolViolation("cannot parse the scan response: \(error)")
+            throw .protocolViolation("cannot parse the scan response: \(error.what)")
         }
     }
 }
@@ -114,38 +112,5 @@ extension KVClient {
             throw .rejected(code: "WRONGTYPE", message: "the key holds a \(row.type.rawValue); read it with page")
         }
         return row.value
-    }
-}
-
-/// The JSON of `GET /v1/kv`, with keys and values in base64.
-///
-/// Older nodes omit some fields.
-private struct ListingBody: Decodable {
-    struct Item: Decodable {
-        var row: ScanPage.Row
-
-        init(from decoder: any Decoder) throws {
-            let container = try decoder.container(keyedBy: MemberName.self)
-            let key = try container.decode(Data.self, forKey: MemberName("key"))
-            let value = try container.decodeIfPresent(Data.self, forKey: MemberName("value"))
-            row = ScanPage.Row(
-                key: Array(key),
-                value: value.map { Array($0) } ?? [],
-                version: container.number("version"),
-                expiresAt: container.number("expiresAt")
-            )
-            row.type = try container.keyType()
-        }
-    }
-
-    private(set) var page: ScanPage
-
-    init(from decoder: any Decoder) throws {
-        let container = try decoder.container(keyedBy: MemberName.self)
-        let name = ["items", "rows", "entries", "keys"].first { container.contains(MemberName($0)) } ?? "items"
-        let items = try container.decode([Item].self, forKey: MemberName(name))
-        let cursor = container.text("cursor")
-        page = ScanPage(rows: items.map(\.row), cursor: cursor?.isEmpty == true ? nil : cursor)
-        page.position = container.text("position").map(ChangePosition.init)
     }
 }

@@ -1,4 +1,4 @@
-// Scan, collection and change pages are decoded leniently, to support nodes of other versions. A missing field gets its
+// Collection and change pages are decoded leniently, to support nodes of other versions. A missing field gets its
 // empty value, and numbers and strings are interchangeable.
 
 /// The name of a JSON member.

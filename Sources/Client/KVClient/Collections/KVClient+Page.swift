@@ -107,8 +107,12 @@ extension KeyedDecodingContainer<MemberName> {
         guard contains(MemberName("type")) else { return .string }
         let name = try decode(String.self, forKey: MemberName("type"))
         guard let type = KeyType(rawValue: name) else {
-            throw ClientError.protocolViolation("a key has the unknown type '\(name)'; upgrade this client")
+            throw ClientError.protocolViolation(KeyType.fault(ofUnknown: name))
         }
         return type
     }
+}
+
+extension KeyType {
+    static func fault(ofUnknown name: String) -> String { "a key has the unknown type '\(name)'; upgrade this client" }
 }

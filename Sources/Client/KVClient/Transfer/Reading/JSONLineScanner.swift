@@ -1,4 +1,6 @@
 /// Parses one JSON object, keeping numbers and nested values as their original text.
+///
+/// A caller that knows the members can also read them one by one, which builds no dictionary.
 struct JSONLineScanner {
     /// A member's value.
     enum Member: Equatable {
@@ -23,7 +25,7 @@ struct JSONLineScanner {
     private let bytes: ArraySlice<UInt8>
     private var position: Int
 
-    private init(_ bytes: ArraySlice<UInt8>) {
+    init(_ bytes: ArraySlice<UInt8>) {
         self.bytes = bytes
         position = bytes.startIndex
     }
@@ -35,8 +37,7 @@ struct JSONLineScanner {
         guard String(validating: line, as: UTF8.self) != nil else { throw Failure(what: "invalid UTF-8") }
         var scanner = JSONLineScanner(line)
         let members = try scanner.object()
-        scanner.skipSpace()
-        guard scanner.position == line.endIndex else { throw scanner.unexpected("nothing") }
+        try scanner.expectEnd()
         return members
     }
 
@@ -44,54 +45,73 @@ struct JSONLineScanner {
     static func objects(in array: [UInt8]) throws(Failure) -> [[String: Member]] {
         var scanner = JSONLineScanner(array[...])
         var objects: [[String: Member]] = []
-        try scanner.expect("[")
-        if scanner.take("]") { return objects }
-        repeat { objects.append(try scanner.object()) } while scanner.take(",")
-        try scanner.expect("]")
+        try scanner.forEachElement { (scanner) throws(Failure) in objects.append(try scanner.object()) }
         return objects
     }
 
     private mutating func object() throws(Failure) -> [String: Member] {
         var members: [String: Member] = [:]
-        try expect("{")
-        if take("}") { return members }
-        repeat {
-            skipSpace()
-            let name = String(decoding: try string(), as: UTF8.self)
-            try expect(":")
-            skipSpace()
-            if peek() == UInt8(ascii: "\"") {
-                members[name] = .string(try string())
-            } else {
-                let start = position
-                try skipValue(depth: 1)
-                members[name] = .raw(Array(bytes[start..<position]))
-            }
-        } while take(",")
-        try expect("}")
+        try forEachMember { (scanner, name) throws(Failure) in
+            members[String(decoding: name, as: UTF8.self)] =
+                scanner.isAtString ? .string(Array(try scanner.string())) : .raw(Array(try scanner.rawValue()))
+        }
         return members
     }
 
-    private mutating func skipValue(depth: Int) throws(Failure) {
-        guard depth <= Self.depthMax else { throw Failure(what: "nested deeper than \(Self.depthMax)") }
+    /// Reads an object; `read` must read or skip the value of each member.
+    @inline(__always)
+    mutating func forEachMember(
+        _ read: (inout JSONLineScanner, _ name: ArraySlice<UInt8>) throws(Failure) -> Void
+    ) throws(Failure) {
+        try expect("{")
+        if take("}") { return }
+        repeat {
+            skipSpace()
+            let name = try string()
+            try expect(":")
+            skipSpace()
+            try read(&self, name)
+        } while take(",")
+        try expect("}")
+    }
+
+    /// Reads an array; `read` must read or skip each element.
+    mutating func forEachElement(_ read: (inout JSONLineScanner) throws(Failure) -> Void) throws(Failure) {
+        try expect("[")
+        if take("]") { return }
+        repeat {
+            skipSpace()
+            try read(&self)
+        } while take(",")
+        try expect("]")
+    }
+
+    mutating func expectEnd() throws(Failure) {
         skipSpace()
+        guard position == bytes.endIndex else { throw unexpected("nothing") }
+    }
+
+    var isAtString: Bool { peek() == UInt8(ascii: "\"") }
+    /// Whether the next value, if it is valid, is `null`.
+    var isAtNull: Bool { peek() == UInt8(ascii: "n") }
+
+    /// Reads any value, and returns it as written.
+    mutating func rawValue() throws(Failure) -> ArraySlice<UInt8> {
+        let start = position
+        try skipValue()
+        return bytes[start..<position]
+    }
+
+    mutating func skipValue(depth: Int = 1) throws(Failure) {
+        guard depth <= Self.depthMax else { throw Failure(what: "nested deeper than \(Self.depthMax)") }
         switch peek() {
-        case UInt8(ascii: "\""): _ = try string()
+        case UInt8(ascii: "\""):
+            try openString()
+            while try skipPlainText() { _ = try escape() }
         case UInt8(ascii: "{"):
-            try expect("{")
-            if take("}") { return }
-            repeat {
-                skipSpace()
-                _ = try string()
-                try expect(":")
-                try skipValue(depth: depth + 1)
-            } while take(",")
-            try expect("}")
+            try forEachMember { (scanner, _) throws(Failure) in try scanner.skipValue(depth: depth + 1) }
         case UInt8(ascii: "["):
-            try expect("[")
-            if take("]") { return }
-            repeat { try skipValue(depth: depth + 1) } while take(",")
-            try expect("]")
+            try forEachElement { (scanner) throws(Failure) in try scanner.skipValue(depth: depth + 1) }
         default: try skipWord()
         }
     }
@@ -101,6 +121,7 @@ struct JSONLineScanner {
         let start = position
         while position < bytes.endIndex, Self.isWordByte(bytes[position]) { position += 1 }
         let word = String(decoding: bytes[start..<position], as: UTF8.self)
+        if UInt64(word) != nil, !word.hasPrefix("+") { return }
         if word == "true" || word == "false" || word == "null" { return }
         let digits = word.hasPrefix("-") ? word.dropFirst() : word[...]
         guard let first = digits.utf8.first, (0x30...0x39).contains(first), Double(word) != nil else {
@@ -118,33 +139,51 @@ struct JSONLineScanner {
         }
     }
 
-    private mutating func string() throws(Failure) -> [UInt8] {
-        guard peek() == UInt8(ascii: "\"") else { throw unexpected("a string") }
+    /// Reads a string and resolves its escapes; a string without escapes is not copied.
+    mutating func string() throws(Failure) -> ArraySlice<UInt8> {
+        try openString()
+        var start = position
+        guard try skipPlainText() else { return bytes[start..<position - 1] }
+        var text: [UInt8] = []
+        repeat {
+            text += bytes[start..<position - 1]
+            UTF8.encode(try escape()) { text.append($0) }
+            start = position
+        } while try skipPlainText()
+        text += bytes[start..<position - 1]
+        return text[...]
+    }
+
+    private mutating func openString() throws(Failure) {
+        guard isAtString else { throw unexpected("a string") }
         position += 1
-        var out: [UInt8] = []
-        while position < bytes.endIndex {
-            let byte = bytes[position]
-            position += 1
-            switch byte {
-            case UInt8(ascii: "\""): return out
-            case UInt8(ascii: "\\"): try escape(into: &out)
-            case 0..<0x20: throw Failure(what: "a control character in a string")
-            default: out.append(byte)
-            }
+    }
+
+    /// Moves past the string's next backslash or its closing quote, and returns whether it was a backslash.
+    private mutating func skipPlainText() throws(Failure) -> Bool {
+        let (text, base) = (bytes, bytes.startIndex)
+        let span = text.span
+        for offset in position - base..<span.count {
+            let byte = span[offset]
+            guard byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") else { continue }
+            guard byte >= 0x20 else { throw Failure(what: "a control character in a string") }
+            position = base + offset + 1
+            return byte == UInt8(ascii: "\\")
         }
         throw Failure(what: "a string is not closed")
     }
 
-    private mutating func escape(into out: inout [UInt8]) throws(Failure) {
+    /// Reads the rest of an escape, after its backslash.
+    private mutating func escape() throws(Failure) -> Unicode.Scalar {
         guard let byte = peek() else { throw Failure(what: "a string is not closed") }
         position += 1
         switch byte {
-        case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): out.append(byte)
-        case UInt8(ascii: "b"): out.append(8)
-        case UInt8(ascii: "f"): out.append(12)
-        case UInt8(ascii: "n"): out.append(10)
-        case UInt8(ascii: "r"): out.append(13)
-        case UInt8(ascii: "t"): out.append(9)
+        case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): return Unicode.Scalar(byte)
+        case UInt8(ascii: "b"): return "\u{8}"
+        case UInt8(ascii: "f"): return "\u{c}"
+        case UInt8(ascii: "n"): return "\n"
+        case UInt8(ascii: "r"): return "\r"
+        case UInt8(ascii: "t"): return "\t"
         case UInt8(ascii: "u"):
             var code = try fourDigits()
             if (0xd800..<0xdc00).contains(code) {
@@ -154,17 +193,23 @@ struct JSONLineScanner {
                 code = 0x10000 + (code - 0xd800) << 10 + (low - 0xdc00)
             }
             guard let scalar = Unicode.Scalar(code) else { throw Failure(what: "half a surrogate pair") }
-            out.append(contentsOf: Array(String(Character(scalar)).utf8))
+            return scalar
         default: throw Failure(what: "an unknown escape")
         }
     }
 
     private mutating func fourDigits() throws(Failure) -> UInt32 {
-        let digits = bytes[position...].prefix(4)
-        guard digits.count == 4, digits.allSatisfy({ Character(Unicode.Scalar($0)).isHexDigit }),
-            let code = UInt32(String(decoding: digits, as: UTF8.self), radix: 16)
-        else { throw Failure(what: "\\u needs four hexadecimal digits") }
-        position += 4
+        var code: UInt32 = 0
+        for _ in 0..<4 {
+            let byte = peek() ?? 0
+            switch byte {
+            case UInt8(ascii: "0")...UInt8(ascii: "9"): code = code << 4 | UInt32(byte & 15)
+            case UInt8(ascii: "a")...UInt8(ascii: "f"), UInt8(ascii: "A")...UInt8(ascii: "F"):
+                code = code << 4 | UInt32(byte & 15 + 9)
+            default: throw Failure(what: "\\u needs four hexadecimal digits")
+            }
+            position += 1
+        }
         return code
     }
 

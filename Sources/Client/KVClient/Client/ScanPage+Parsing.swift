@@ -1,0 +1,83 @@
+import KVBase
+
+// `JSONDecoder` would take most of an export's processor time.
+
+extension ScanPage {
+    /// Parses the JSON of `GET /v1/kv`, whose keys and values are in base64.
+    ///
+    /// Nodes of other versions may omit or add members. Numbers and strings are interchangeable.
+    init(parsing body: [UInt8]) throws(JSONLineScanner.Failure) {
+        var rows: [Row]?
+        var (cursor, position): (String?, String?)
+        var scanner = JSONLineScanner(body[...])
+        try scanner.forEachMember { (scanner, name) throws(JSONLineScanner.Failure) in
+            if name.equals("items") {
+                var items: [Row] = []
+                try scanner.forEachElement { (scanner) throws(JSONLineScanner.Failure) in
+                    items.append(try scanner.row())
+                }
+                rows = items
+            } else if name.equals("cursor") {
+                cursor = try scanner.text()
+            } else if name.equals("position") {
+                position = try scanner.text()
+            } else {
+                try scanner.skipValue()
+            }
+        }
+        try scanner.expectEnd()
+        guard let rows else { throw .init(what: "'items' is missing") }
+        self.init(rows: rows, cursor: cursor?.isEmpty == true ? nil : cursor)
+        self.position = position.map(ChangePosition.init)
+    }
+}
+
+extension JSONLineScanner {
+    fileprivate mutating func row() throws(Failure) -> ScanPage.Row {
+        var row = ScanPage.Row(key: [], value: [])
+        var hasKey = false
+        try forEachMember { (scanner, name) throws(Failure) in
+            if name.equals("key") {
+                (row.key, hasKey) = (try scanner.base64(), true)
+            } else if name.equals("value"), !scanner.isAtNull {
+                row.value = try scanner.base64()
+            } else if name.equals("version") {
+                row.version = try scanner.text().flatMap { UInt64($0) } ?? 0
+            } else if name.equals("expiresAt") {
+                row.expiresAt = try scanner.text().flatMap { UInt64($0) } ?? 0
+            } else if name.equals("type") {
+                row.type = try scanner.keyType()
+            } else {
+                try scanner.skipValue()
+            }
+        }
+        guard hasKey else { throw Failure(what: "an item has no key") }
+        return row
+    }
+
+    private mutating func base64() throws(Failure) -> [UInt8] {
+        guard let bytes = Base64.decode(utf8: try string()) else { throw Failure(what: "invalid base64") }
+        return bytes
+    }
+
+    /// Reads a string or an unsigned integer; any other value counts as missing.
+    fileprivate mutating func text() throws(Failure) -> String? {
+        if isAtString { return String(decoding: try string(), as: UTF8.self) }
+        let text = String(decoding: try rawValue(), as: UTF8.self)
+        return UInt64(text) == nil ? nil : text
+    }
+
+    /// An unknown type is an error, because its value would look like an empty string.
+    private mutating func keyType() throws(Failure) -> KeyType {
+        let name = String(decoding: try string(), as: UTF8.self)
+        guard let type = KeyType(rawValue: name) else { throw Failure(what: KeyType.fault(ofUnknown: name)) }
+        return type
+    }
+}
+
+extension ArraySlice<UInt8> {
+    @inline(__always)
+    fileprivate func equals(_ word: StaticString) -> Bool {
+        count == word.utf8CodeUnitCount && word.withUTF8Buffer { elementsEqual($0) }
+    }
+}
