@@ -59,16 +59,16 @@ package struct ScanClock: Sendable {
 
     package init(now: UInt64) { self.now = now }
 
-    /// Whether the current row is expired by its group's logged time.
+    /// Whether a row is expired by its group's logged time.
     fileprivate mutating func hides<Store: RowStore>(
         _ stored: StoredValue,
-        at walk: ShardWalk<Store>,
+        at userKey: UnsafeRawBufferPointer,
         of shard: PinnedShard<Store>
     ) -> Bool {
         guard stored.expiresAt != 0 || stored.kind.lastFieldExpiry != 0 else { return false }
         if stored.isExpired(at: shard.loggedTime) { return true }
         if now > 0, stored.isExpired(at: now + shard.millisecondsAhead), overdue[shard.shard] == nil {
-            overdue[shard.shard] = [UInt8](walk.userKey)
+            overdue[shard.shard] = [UInt8](userKey)
         }
         return false
     }
@@ -105,14 +105,18 @@ package enum ShardScan {
         }
         let limit = min(max(request.limit, 1), ScanRequest.limitMax)
         var bytes = 0
-        while let position = nearest(walks, request.isReversed) {
+        var queue = WalkQueue(isReversed: request.isReversed)
+        for position in walks.indices where walks[position].isInside {
+            queue.insert(position, at: walks[position].userKey)
+        }
+        while let (position, userKey) = queue.popNearest() {
             let stored = try walks[position].row()
-            if !clock.hides(stored, at: walks[position], of: shards[position]) {
+            if !clock.hides(stored, at: userKey, of: shards[position]) {
                 guard page.rows.count < limit, bytes < ScanRequest.pageBytesMax else {
                     page.hasMore = true
                     break
                 }
-                let key = [UInt8](walks[position].userKey)
+                let key = [UInt8](userKey)
                 let value = request.keysOnly || stored.kind.type != .string ? [] : [UInt8](stored.bytes)
                 let row = ScanPage.Row(
                     key: key,
@@ -125,6 +129,7 @@ package enum ShardScan {
                 page.rows.append(row)
             }
             try walks[position].step()
+            if walks[position].isInside { queue.insert(position, at: walks[position].userKey) }
         }
         return page
     }
@@ -146,7 +151,7 @@ package enum ShardScan {
             var walk = try ShardWalk(shard.reader, at: shard.snapshot, lower: lower, upper: upper)
             while walk.isInside {
                 let stored = try walk.row()
-                if !clock.hides(stored, at: walk, of: shard) {
+                if !clock.hides(stored, at: walk.userKey, of: shard) {
                     let count = KeyCensus.Count(expiresAt: shard.shownExpiry(of: stored))
                     census.add(count, toDatabase: Database(of: walk.userKey).number)
                 }
@@ -196,20 +201,32 @@ package enum ShardScan {
             hash: hash.value
         )
     }
+}
 
-    /// Returns the index of the shard iterator whose row comes next in scan order; nil if all iterators are exhausted.
-    private static func nearest<Store: RowStore>(_ walks: [ShardWalk<Store>], _ isReversed: Bool) -> Int? {
-        var best: Int?
-        for position in walks.indices where walks[position].isInside {
-            guard let present = best else {
-                best = position
-                continue
+/// Orders the walks of a scan by their current keys, with log₂ n comparisons for each row of n shards.
+///
+/// SAFETY: the keys are views of the walks' cursors, so a walk must not move while it is in the queue.
+private struct WalkQueue {
+    private let isReversed: Bool
+    /// Sorted so that the walk with the scan's next row is last.
+    private var heads: [(position: Int, key: UnsafeRawBufferPointer)] = []
+
+    init(isReversed: Bool) { self.isReversed = isReversed }
+
+    mutating func popNearest() -> (position: Int, key: UnsafeRawBufferPointer)? { heads.popLast() }
+
+    mutating func insert(_ position: Int, at key: UnsafeRawBufferPointer) {
+        var (low, high) = (0, heads.count)
+        while low < high {
+            let middle = (low + high) / 2
+            // Keys from different shards are never equal, so "not before" means "after".
+            if key.lexicographicallyPrecedes(heads[middle].key) != isReversed {
+                low = middle + 1
+            } else {
+                high = middle
             }
-            let isBefore = walks[position].userKey.lexicographicallyPrecedes(walks[present].userKey)
-            // Keys from different shards are never equal, so `!isBefore` means "after".
-            if isBefore != isReversed { best = position }
         }
-        return best
+        heads.insert((position, key), at: low)
     }
 }
 
