@@ -27,6 +27,8 @@ struct ExportRun {
         }
     }
 
+    /// Pages are large, because each costs the node a read barrier and a seek in every shard.
+    private static let pageKeysMax = 4_000
     /// How many collections are prefetched concurrently.
     private static let readsAheadMax = 16
     /// The output buffer is flushed when it reaches this size.
@@ -78,12 +80,14 @@ struct ExportRun {
             prefix: database.stored(names.prefix),
             start: database.stored(names.start),
             end: names.end.map { database.stored($0) },
+            pageSize: Self.pageKeysMax,
             consistency: consistency
         )
         var cursor: String?
         repeat {
-            let page = try await client.scan(query, cursor: cursor)
-            try await append(page.rows.filter { isKept(Database(of: $0.key)) })
+            var page = try await client.scan(query, cursor: cursor)
+            page.rows.removeAll { !isKept(Database(of: $0.key)) }
+            try await append(page.rows)
             try flush()
             cursor = page.cursor
         } while cursor != nil
