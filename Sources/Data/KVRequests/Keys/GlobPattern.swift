@@ -67,10 +67,12 @@ package struct GlobPattern: Sendable {
         return isNegated ? ~set : set
     }
 
+    package func matches(_ text: [UInt8]) -> Bool { text.withUnsafeBytes { matches($0) } }
+
     /// Whether the pattern matches all of `text`.
     ///
     /// - Complexity: O(text × pattern / 64), plus O(pattern) for each distinct byte of the text.
-    package func matches(_ text: [UInt8]) -> Bool {
+    package func matches(_ text: UnsafeRawBufferPointer) -> Bool {
         guard text.count >= elements.count else { return false }
         guard let first = stars.first, let last = stars.last else {
             return text.count == elements.count && agreement(of: elements.indices, text, at: 0) == text.count
@@ -91,7 +93,7 @@ package struct GlobPattern: Sendable {
     package func matchesSome(under start: [UInt8]) -> Bool {
         guard !stars.isEmpty || elements.count > start.count else { return false }
         let count = min(start.count, stars.first.map { Int($0) } ?? elements.count)
-        return agreement(of: 0..<count, start, at: 0) == count
+        return start.withUnsafeBytes { agreement(of: 0..<count, $0, at: 0) } == count
     }
 
     private func accepts(_ byte: UInt8, at index: Int) -> Bool {
@@ -103,14 +105,14 @@ package struct GlobPattern: Sendable {
     }
 
     /// The number of leading elements of `run` that match the text at `start`.
-    private func agreement(of run: Range<Int>, _ text: [UInt8], at start: Int) -> Int {
+    private func agreement(of run: Range<Int>, _ text: UnsafeRawBufferPointer, at start: Int) -> Int {
         var count = 0
         while count < run.count, accepts(text[start + count], at: run.lowerBound + count) { count += 1 }
         return count
     }
 
     /// Searches the text for the pattern elements in `run`, and returns the offset just past the first match.
-    private func search(_ run: Range<Int>, _ text: [UInt8], in range: Range<Int>) -> Int? {
+    private func search(_ run: Range<Int>, _ text: UnsafeRawBufferPointer, in range: Range<Int>) -> Int? {
         var (start, wasted) = (range.lowerBound, 0)
         while start + run.count <= range.upperBound {
             let count = agreement(of: run, text, at: start)
@@ -126,7 +128,7 @@ package struct GlobPattern: Sendable {
     /// Searches with the shift-and algorithm, which stays fast on text with many near matches.
     ///
     /// Bit i of `state` is set if the first i + 1 elements match the text that ends at the current byte.
-    private func searchByBits(_ run: Range<Int>, _ text: ArraySlice<UInt8>) -> Int? {
+    private func searchByBits(_ run: Range<Int>, _ text: Slice<UnsafeRawBufferPointer>) -> Int? {
         let wordCount = (run.count + 63) / 64
         var state = [UInt64](repeating: 0, count: wordCount)
         var (masks, offsets) = ([UInt64](), [Int](repeating: -1, count: 256))
