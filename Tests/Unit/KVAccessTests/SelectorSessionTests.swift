@@ -57,6 +57,30 @@ import Testing
         #expect(allows(session, "k") { $0.collection(.load, load.arguments(key: Array($1)), tag: 0) } == expected)
     }
 
+    @Test(arguments: [("~k", true, true), ("%R~k", true, false), ("%W~k", false, true), ("~other", false, false)])
+    func `a command on one collection needs its own permission`(_ rule: String, _ reads: Bool, _ writes: Bool) throws {
+        _ = try session("+@all \(rule)")
+        let user = try #require(control.principal("u"))
+        func isAllowed(_ command: CollectionCommand, _ words: [String]) throws -> Bool {
+            var batch = RequestBatch()
+            batch.collection(command, words.map { Array($0.utf8) }, tag: 0)
+            return try batch.bytes.withUnsafeBytes { try Request($0).isAllowed(to: user) }
+        }
+        #expect(try isAllowed(.hget, ["k", "f"]) == reads)
+        #expect(try isAllowed(.hset, ["k", "f", "v"]) == writes)
+        #expect(try isAllowed(.hincrby, ["k", "f", "1"]) == (reads && writes))
+    }
+
+    @Test func `a change of rules applies to the next batch`() throws {
+        let session = try session("+get ~a")
+        #expect(allows(session, "a") { $0.get($1, tag: 0) })
+        var state = control.current
+        try state.set("u resetkeys ~b")
+        control.update(state)
+        #expect(!allows(session, "a") { $0.get($1, tag: 0) })
+        #expect(allows(session, "b") { $0.get($1, tag: 0) })
+    }
+
     @Test func `no pattern reaches the internal keys`() throws {
         let session = try session("+@all ~*")
         let isReadable = Database.system.stored("functions".utf8).withUnsafeBytes { session.mayRead($0) }

@@ -1,3 +1,4 @@
+import KVBase
 package import KVRequests
 
 extension CollectionCommand {
@@ -12,6 +13,13 @@ extension CollectionCommand {
 extension CollectionRequest {
     /// Whether the principal may run the command on all its keys.
     func isAllowed(to principal: Principal) -> Bool {
+        // If the only key has every permission that the command could need, the other arguments do not matter.
+        var reader = ByteReader(encodedArguments)
+        if command.keyLayout == .first, let key = try? reader.readLengthPrefixed(),
+            principal.mayDo(command.isWrite ? .all : .read, with: key)
+        {
+            return true
+        }
         let arguments = arguments
         let keys = command.keyIndices(count: arguments.count) { arguments[$0] }
         let mayUseKeys = keys.enumerated().allSatisfy { position, index in

@@ -2,19 +2,21 @@ import KVBase
 package import KVRequests
 
 /// An authenticated user and its permissions.
-package struct Principal: Sendable, Equatable {
+///
+/// It is a class, so that taking it from a session for each batch costs one retain.
+package final class Principal: Sendable {
     package let name: String
     package let isAdministrator: Bool
     /// Whether the user may take backups without being an administrator.
     package let mayBackUp: Bool
     /// The principal's grants, sorted by key prefix.
-    package private(set) var grants: [AccessGrant]
+    package let grants: [AccessGrant]
     /// The version of the credentials that the user logged in with.
     package let credentialVersion: UInt64
     /// The user's selectors, which replace grants; nil for administrators and for users without selectors.
     ///
     /// Only `AccessControl` can compile them. Until then, such a user has no permissions.
-    package private(set) var permit: Permit?
+    package let permit: Permit?
 
     package init(_ name: String, _ user: AccessUser, permit: Permit? = nil) {
         self.name = name
@@ -34,21 +36,26 @@ package struct Principal: Sendable, Equatable {
         isAdministrator = false
         mayBackUp = false
         grants = []
+        permit = nil
+    }
+
+    private init(_ user: Principal, grants: [AccessGrant], permit: Permit?) {
+        self.grants = grants
+        self.permit = permit
+        name = user.name
+        isAdministrator = user.isAdministrator
+        mayBackUp = user.mayBackUp
+        credentialVersion = user.credentialVersion
     }
 
     /// This user with only some of its selectors.
     func limited(to part: Permit) -> Principal {
-        var principal = self
-        principal.permit = part
-        return principal
+        part === permit ? self : Principal(self, grants: grants, permit: part)
     }
 
     /// This user with only the grants and key patterns whose literal prefix passes a test.
     func keepingKeys(where isKept: (_ prefix: [UInt8]) -> Bool) -> Principal {
-        var principal = self
-        principal.grants = grants.filter { isKept($0.prefix) }
-        principal.permit = permit?.keepingKeys(where: isKept)
-        return principal
+        Principal(self, grants: grants.filter { isKept($0.prefix) }, permit: permit?.keepingKeys(where: isKept))
     }
 
     /// This user with only the selectors that allow all of the named Redis commands.
@@ -77,8 +84,9 @@ package struct Principal: Sendable, Equatable {
     /// - Complexity: O(grants), at most `AccessLimits.grantsMax`.
     package func mayDo(_ permissions: Permissions, with key: UnsafeRawBufferPointer) -> Bool {
         if isAdministrator { return true }
-        guard Database(of: key) != .system else { return false }
-        let name = Database.name(of: key)
+        let database = Database(of: key)
+        guard database != .system else { return false }
+        let name = database == .first ? key : UnsafeRawBufferPointer(rebasing: Database.name(of: key))
         var missing = permissions
         for grant in grants where !missing.isDisjoint(with: grant.permissions) {
             if name.starts(with: grant.prefix) { missing.subtract(grant.permissions) }
@@ -107,6 +115,13 @@ package struct Principal: Sendable, Equatable {
         let prefixes = readablePrefixes
         let ranges = Database.selectable.flatMap { database in prefixes.flatMap { database.ranges(ofNames: $0) } }
         return ranges.ordered { $0.start.lexicographicallyPrecedes($1.start) }
+    }
+}
+
+extension Principal: Equatable {
+    package static func == (one: Principal, other: Principal) -> Bool {
+        (one.name, one.isAdministrator, one.mayBackUp, one.grants, one.credentialVersion, one.permit)
+            == (other.name, other.isAdministrator, other.mayBackUp, other.grants, other.credentialVersion, other.permit)
     }
 }
 

@@ -3,10 +3,12 @@ import KVBase
 /// A user's selectors, compiled for checking commands and requests.
 package final class Permit: Sendable {
     /// A compiled `ACLSelector`.
-    package struct Selector: Sendable {
+    ///
+    /// It is a class, because reading a struct from `selectors` would retain each of its arrays.
+    package final class Selector: Sendable {
         /// Whether each command is allowed, by its number in the catalog.
         fileprivate let commands: [Bool]
-        fileprivate var keys: [(permissions: Permissions, pattern: RulePattern)]
+        fileprivate let keys: [(permissions: Permissions, pattern: RulePattern)]
         private let channels: [RulePattern]
 
         fileprivate init(_ source: ACLSelector, _ catalog: CommandCatalog) {
@@ -17,6 +19,10 @@ package final class Permit: Sendable {
             }
             keys = source.keys.compactMap { rule in RulePattern(rule.pattern).map { (rule.permissions, $0) } }
             channels = source.channels.compactMap { RulePattern($0) }
+        }
+
+        fileprivate init(_ other: Selector, keys: [(permissions: Permissions, pattern: RulePattern)]) {
+            (commands, self.keys, channels) = (other.commands, keys, other.channels)
         }
 
         package func allows(command number: Int) -> Bool { commands.indices.contains(number) && commands[number] }
@@ -48,8 +54,7 @@ package final class Permit: Sendable {
 
     convenience init(_ sources: [ACLSelector], _ catalog: CommandCatalog) {
         let selectors = sources.map { Selector($0, catalog) }
-        var wide = selectors
-        for index in wide.indices { wide[index].keys = wide[index].keys.map { (.all, $0.pattern) } }
+        let wide = selectors.map { Selector($0, keys: $0.keys.map { (.all, $0.pattern) }) }
         self.init(selectors: selectors, catalog, widened: Permit(selectors: wide, catalog, widened: nil))
     }
 
@@ -70,8 +75,7 @@ package final class Permit: Sendable {
 
     /// This permit with only the key patterns whose literal prefix passes a test.
     func keepingKeys(where isKept: (_ prefix: [UInt8]) -> Bool) -> Permit {
-        var kept = selectors
-        for index in kept.indices { kept[index].keys.removeAll { !isKept($0.pattern.prefix) } }
+        let kept = selectors.map { Selector($0, keys: $0.keys.filter { isKept($0.pattern.prefix) }) }
         return Permit(selectors: kept, catalog, widened: nil)
     }
 
