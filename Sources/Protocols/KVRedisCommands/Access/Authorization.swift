@@ -93,6 +93,7 @@ struct Authorization: SessionPart {
     }
 
     /// Why the user's selectors forbid a command; nil if they allow it, or if the user has none.
+    @inline(__always)
     func denial(of index: Int, _ arguments: Arguments, in database: Database) -> Denial? {
         guard role == .selectors, let permit = state.permit else { return nil }
         return RuleCheck.shared.denial(of: index, arguments, in: database, by: permit)
@@ -101,6 +102,7 @@ struct Authorization: SessionPart {
     /// Like `denial`, but records it in ACL LOG, and returns the text for the client.
     ///
     /// Set `hasStoredKeys` if the key arguments already have their database's prefix.
+    @inline(__always)
     func refusal(
         of index: Int,
         _ arguments: Arguments,
@@ -108,6 +110,12 @@ struct Authorization: SessionPart {
         hasStoredKeys: Bool = false
     ) -> String? {
         guard let denial = denial(of: index, arguments, in: hasStoredKeys ? .first : database) else { return nil }
+        return record(denial, of: index, arguments, context)
+    }
+
+    @inline(never)
+    private func record(_ denial: Denial, of index: Int, _ arguments: Arguments, _ context: DenialLog.Context) -> String
+    {
         shared.reject(.keyDenied)
         if context != .lua {
             // Record the command first. ACL LOG describes the client as CLIENT LIST does, and would otherwise show the

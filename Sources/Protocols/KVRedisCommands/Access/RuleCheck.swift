@@ -22,28 +22,18 @@ struct Denial: Equatable, Sendable {
 
 /// Decides whether a user's selectors allow a command, from what the command table says about it.
 final class RuleCheck: Sendable {
-    /// A class, because reading a `Command` from an array would retain each of its fields.
-    private final class Entry: Sendable {
-        let command: Command
-        /// The command's number in the catalog.
-        let number: Int
-
-        init(_ command: Command, number: Int) { (self.command, self.number) = (command, number) }
-    }
-
     static let shared = RuleCheck(commandTable)
-    private static let objectBytesMax = 256
 
     /// Every command, each followed by its subcommands.
     let catalog: CommandCatalog
     /// The commands, by their index in the table.
-    private let commands: [Entry]
+    private let commands: [CommandCheck]
 
     private init(_ table: CommandTable) {
         var next = 0
         commands = table.commands.map { command in
             defer { next += 1 + command.subcommands.count }
-            return Entry(command, number: next)
+            return CommandCheck(command, number: next)
         }
         let entries = table.described.map {
             // KV.SESSION is allowed unless a rule names it, because it only wraps other commands, which get their own
@@ -58,89 +48,115 @@ final class RuleCheck: Sendable {
     ///
     /// The key arguments are names in `database`. For stored keys, pass database 0.
     func denial(of index: Int, _ arguments: Arguments, in database: Database, by permit: Permit) -> Denial? {
-        let entry = commands[index]
-        guard !entry.command.flags.contains(.open) else { return nil }
-        guard !entry.command.subcommands.isEmpty, arguments.count > 1 else {
-            return denial(entry, entry.number, entry.command.keys, arguments, in: database, by: permit) {
-                entry.command.name
+        commands[index].denial(of: arguments, in: database, by: permit)
+    }
+}
+
+/// Checks the calls of one command or subcommand.
+///
+/// It is a class, because reading a `Command` from an array would retain each of its fields.
+private final class CommandCheck: Sendable {
+    private static let objectBytesMax = 256
+
+    /// The command, or the container of the subcommand.
+    private let command: Command
+    private let name: String
+    /// The number in the catalog.
+    private let number: Int
+    private let keys: CommandKeys
+    private let subcommands: [CommandCheck]
+
+    init(_ command: Command, number: Int) {
+        (self.command, self.number, name, keys) = (command, number, command.name, command.keys)
+        subcommands = command.subcommands.enumerated().map { CommandCheck($1, of: command, number: number + 1 + $0) }
+    }
+
+    private init(_ subcommand: Subcommand, of command: Command, number: Int) {
+        (self.command, self.number, name, keys) = (
+            command, number, "\(command.name)|\(subcommand.name)", subcommand.keys
+        )
+        subcommands = []
+    }
+
+    func denial(of arguments: Arguments, in database: Database, by permit: Permit) -> Denial? {
+        guard !command.flags.contains(.open) else { return nil }
+        if !subcommands.isEmpty, arguments.count > 1 {
+            // No rule can allow an unknown subcommand, which a script may try.
+            guard let part = command.indexOfSubcommand(arguments[1]) else {
+                return Denial(reason: .command, object: name)
+            }
+            return subcommands[part].denial(of: arguments, in: database, by: permit)
+        }
+        var first: (reason: DenialLog.Reason, index: Int)?
+        for selector in permit.selectors where selector.allows(command: number) {
+            if let index = deniedKey(in: arguments, database, by: selector) {
+                first = first ?? (.key, index)
+            } else if let index = deniedChannel(in: arguments, by: selector) {
+                first = first ?? (.channel, index)
+            } else {
+                return nil
             }
         }
-        // No rule can allow an unknown subcommand, which a script may try.
-        guard let part = entry.command.indexOfSubcommand(arguments[1]) else {
-            return Denial(reason: .command, object: entry.command.name)
-        }
-        let subcommand = entry.command.subcommands[part]
-        return denial(entry, entry.number + 1 + part, subcommand.keys, arguments, in: database, by: permit) {
-            "\(entry.command.name)|\(subcommand.name)"
-        }
+        guard let first else { return Denial(reason: .command, object: name) }
+        let object = String(decoding: arguments[first.index].prefix(Self.objectBytesMax), as: UTF8.self)
+        return Denial(reason: first.reason, object: object)
     }
 
-    /// Checks the command or subcommand that has `number` in the catalog.
-    private func denial(
-        _ entry: Entry,
-        _ number: Int,
-        _ keys: CommandKeys,
-        _ arguments: Arguments,
-        in database: Database,
-        by permit: Permit,
-        name: () -> String
-    ) -> Denial? {
-        var denial: Denial?
-        for selector in permit.selectors where selector.allows(command: number) {
-            let found =
-                keyDenial(entry.command, keys, arguments, in: database, by: selector)
-                ?? channelDenial(entry.command, arguments, by: selector)
-            guard let found else { return nil }
-            denial = denial ?? found
+    /// The index of the first key or SORT pattern that the selector does not allow.
+    ///
+    /// A command whose keys cannot be found is malformed, and its handler refuses it.
+    private func deniedKey(in arguments: Arguments, _ database: Database, by selector: Permit.Selector) -> Int? {
+        guard command.flags.isDisjoint(with: [.script, .container]), !keys.areMovable else {
+            return deniedMovableKey(in: arguments, database, by: selector)
         }
-        return denial ?? Denial(reason: .command, object: name())
+        guard keys.first > 0, command.accepts(argumentCount: arguments.count) else { return nil }
+        return firstDenied(of: keys.fixedIndices(argumentCount: arguments.count), arguments, database, by: selector)
     }
 
-    private func keyDenial(
-        _ command: Command,
-        _ keys: CommandKeys,
-        _ arguments: Arguments,
-        in database: Database,
-        by selector: Permit.Selector
-    ) -> Denial? {
-        func name(_ key: UnsafeRawBufferPointer) -> Slice<UnsafeRawBufferPointer> {
-            database == .first ? Database.name(of: key) : key[...]
-        }
-        let isScript = command.flags.contains(.script)
-        let uses: [CommandKeys.Use] =
-            isScript ? [command.flags.contains(.write) ? .readAndUpdate : .read] : keys.uses(in: arguments)
-        guard !uses.isEmpty else { return nil }
-        // A command whose keys cannot be found is malformed, and its handler refuses it.
+    /// Like `deniedKey`, if the positions of the keys depend on the arguments.
+    @inline(never)
+    private func deniedMovableKey(in arguments: Arguments, _ database: Database, by selector: Permit.Selector) -> Int? {
         let indices =
             command.subcommands.isEmpty
             ? (try? command.keyIndices(in: arguments)) ?? [] : [keys.first].filter { $0 < arguments.count }
-        for (position, index) in indices.enumerated() {
-            let use = uses[min(position, uses.count - 1)]
-            guard selector.allows(use.permissions, name: name(arguments[index])) else {
-                return denial(.key, arguments[index])
-            }
-        }
+        if let index = firstDenied(of: indices, arguments, database, by: selector) { return index }
         guard keys.movable?.keyLayout == .sort else { return nil }
         // Every key that a SORT pattern produces starts with the text before the pattern's `*`.
-        for index in SortKeys(count: arguments.count - 1, { arguments[$0 + 1] }).patterns {
-            let pattern = arguments[index + 1]
-            guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { continue }
-            guard selector.readsAll(under: name(UnsafeRawBufferPointer(rebasing: pattern[..<star]))) else {
-                return denial(.key, pattern)
-            }
+        return SortKeys(count: arguments.count - 1) { arguments[$0 + 1] }.patterns.map { $0 + 1 }.first { index in
+            guard let star = arguments[index].firstIndex(of: UInt8(ascii: "*")) else { return false }
+            return !selector.readsAll(under: name(of: .init(rebasing: arguments[index][..<star]), in: database))
+        }
+    }
+
+    @inline(__always)
+    private func firstDenied(
+        of indices: some Sequence<Int>,
+        _ arguments: Arguments,
+        _ database: Database,
+        by selector: Permit.Selector
+    ) -> Int? {
+        let common: CommandKeys.Use? =
+            command.flags.contains(.script)
+            ? (command.flags.contains(.write) ? .readAndUpdate : .read) : keys.useByOptions(in: arguments)
+        guard common != nil || !keys.uses.isEmpty else { return nil }
+        for (position, index) in indices.enumerated() {
+            let use = common ?? keys.uses[min(position, keys.uses.count - 1)]
+            guard selector.allows(use.permissions, name: name(of: arguments[index], in: database)) else { return index }
         }
         return nil
     }
 
-    private func channelDenial(_ command: Command, _ arguments: Arguments, by selector: Permit.Selector) -> Denial? {
+    @inline(__always)
+    private func name(of key: UnsafeRawBufferPointer, in database: Database) -> UnsafeRawBufferPointer {
+        database != .first || Database(of: key) == .first ? key : .init(rebasing: Database.name(of: key))
+    }
+
+    /// The index of the first channel that the selector does not allow.
+    @inline(__always)
+    private func deniedChannel(in arguments: Arguments, by selector: Permit.Selector) -> Int? {
         guard let channels = command.channels else { return nil }
         let end = channels == .first ? min(2, arguments.count) : arguments.count
         return (1..<end).first { !selector.allows(channel: arguments[$0], isPattern: channels == .patterns) }
-            .map { denial(.channel, arguments[$0]) }
-    }
-
-    private func denial(_ reason: DenialLog.Reason, _ name: UnsafeRawBufferPointer) -> Denial {
-        Denial(reason: reason, object: String(decoding: name.prefix(Self.objectBytesMax), as: UTF8.self))
     }
 }
 

@@ -79,11 +79,22 @@ struct CommandKeys: Sendable {
     }
 
     /// How one call uses its keys, which can depend on its options.
-    func uses(in arguments: Arguments) -> [Use] {
-        guard !readingOptions.isEmpty else { return readOnlyForm?.matches(arguments) == true ? [.read] : uses }
-        let options = (0..<arguments.count).dropFirst(last + 2)
+    func uses(in arguments: Arguments) -> [Use] { useByOptions(in: arguments).map { [$0] } ?? uses }
+
+    /// The use of all keys of one call, if its options replace `uses`.
+    @inline(__always)
+    func useByOptions(in arguments: Arguments) -> Use? {
+        guard !readingOptions.isEmpty else { return readOnlyForm?.matches(arguments) == true ? .read : nil }
+        let options = min(last + 2, arguments.count)..<arguments.count
         let reads = options.contains { index in readingOptions.contains { arguments.matches(index, $0) } }
-        return reads ? [.readAndUpdate] : uses
+        return reads ? .readAndUpdate : nil
+    }
+
+    /// The positions of keys that are not movable.
+    ///
+    /// - Precondition: the command has keys, and accepts `argumentCount`.
+    func fixedIndices(argumentCount: Int) -> StrideThrough<Int> {
+        stride(from: first, through: last < 0 ? argumentCount + last : last, by: step)
     }
 }
 
@@ -119,8 +130,7 @@ extension Command {
         }
         guard keys.first > 0 else { throw .keyless }
         guard accepts(argumentCount: arguments.count) else { throw .badCount }
-        let last = keys.last < 0 ? arguments.count + keys.last : keys.last
-        return Array(stride(from: keys.first, through: last, by: keys.step))
+        return Array(keys.fixedIndices(argumentCount: arguments.count))
     }
 }
 
