@@ -45,9 +45,9 @@ class Client:
 
 
 class CountedNode:
-    """With `is_secure`, clients use TLS and log in as a user with ACL rules."""
+    """With `is_secure`, clients use TLS and log in as a user with ACL rules. For `has_slow_clock`, see slow_clock.c."""
 
-    def __init__(self, program: str, folder: pathlib.Path, is_secure: bool) -> None:
+    def __init__(self, program: str, folder: pathlib.Path, is_secure: bool, has_slow_clock: bool) -> None:
         self.folder = folder
         self.port, *others = free_ports(4)
         self.tls: ssl.SSLContext | None = None
@@ -71,10 +71,15 @@ class CountedNode:
         options = "--quiet --tool=callgrind --instr-atstart=no --fair-sched=yes --compress-strings=no".split()
         options += ["--collect-systime=yes", "--separate-threads=yes", f"--callgrind-out-file={folder}/counts"]
         options += [*(f"--toggle-collect={job}" for job in PERIODIC_JOBS), "--collect-atstart=yes"]
+        environment = {**os.environ, **ENVIRONMENT}
+        if has_slow_clock:
+            source, library = ROOT / "scripts/lib/slow_clock.c", folder / "slow_clock.so"
+            subprocess.run(["clang", "-O2", "-shared", "-fPIC", "-o", library, source], check=True)
+            environment["LD_PRELOAD"] = str(library)
         with (folder / "log").open("w") as log:
             self.process = subprocess.Popen(
                 ["valgrind", *options, program, "--config", folder / "node.yaml"],
-                env={**os.environ, **ENVIRONMENT},
+                env=environment,
                 stdout=log,
                 stderr=log,
             )
@@ -124,11 +129,12 @@ class CountedNode:
         return sorted(self.folder.glob(f"counts.{self.dumps}-*"))
 
 
-def count_loop(profiles: Sequence[pathlib.Path]) -> collections.Counter[str]:
-    """The `read_profile` of the event loop, and the instructions `on` each thread.
+def count_requests(profiles: Sequence[pathlib.Path]) -> collections.Counter[str]:
+    """The `read_profile` of the event loop and the workers that run scripts, and the instructions `on` each thread.
 
     The other threads flush and compact at times that differ between runs.
     """
     threads = {f"on thread {path.name.split('-')[-1]}": read_profile(path) for path in profiles}
     loop = max(threads.values(), key=lambda counts: counts["in KVRedisCommands"])
-    return loop + collections.Counter({name: counts["instructions"] for name, counts in threads.items()})
+    totals = collections.Counter({name: counts["instructions"] for name, counts in threads.items()})
+    return sum((counts for counts in threads.values() if counts is loop or counts["in KVScript"]), totals)
