@@ -9,46 +9,6 @@ import KVStorage
 // cannot complete is rolled back.
 
 extension ShardStateMachine {
-    /// The state to which a compound request can roll back.
-    struct Savepoint {
-        var staged: TabletMark
-        var batch: WriteBatch.Mark
-        var stagedBytes: Int
-        var known: KnownRows
-        var records: [[UInt8]: [UInt8]?]
-        var collections: CollectionStage
-        var eventBytes: Int
-        var expiredCount: UInt64
-        var changeBytes: Int
-    }
-
-    func savepoint() -> Savepoint {
-        collections.arenaFloor = arena.count
-        return Savepoint(
-            staged: staged,
-            batch: batch.mark,
-            stagedBytes: stagedBytes,
-            known: known,
-            records: records,
-            collections: collections,
-            eventBytes: events.bytes.count,
-            expiredCount: expiredCount,
-            changeBytes: recordedChanges.count
-        )
-    }
-
-    func goBack(to savepoint: Savepoint) {
-        collections.goBack(to: savepoint.collections, keepsPages: plantedBugs.contains(.rollbackKeepsPages))
-        staged = savepoint.staged
-        batch.rollBack(to: savepoint.batch)
-        stagedBytes = savepoint.stagedBytes
-        known = savepoint.known
-        records = savepoint.records
-        events.rollBack(toByteCount: savepoint.eventBytes)
-        expiredCount = savepoint.expiredCount
-        recordedChanges.removeLast(recordedChanges.count - savepoint.changeBytes)
-    }
-
     /// Adds a compound request's keys to `known`.
     ///
     /// This ensures that the request sees any writes to those keys by earlier commands in the same entry.
@@ -212,7 +172,7 @@ extension ShardStateMachine {
                 return answer
             }
         }
-        let before = savepoint()
+        let before = savepoint(before: requests)
         var encoded: [UInt8] = []
         for (position, request) in requests.enumerated() {
             var answer = request.operation == .check ? StagedReply(outcome: .done) : try performOnKeys(request)
@@ -282,7 +242,7 @@ extension ShardStateMachine {
         if from.kind.isSpread {
             return try moveCollection(from: source, to: destination, keepsSource: options.contains(.keepsSource))
         }
-        let before = savepoint()
+        let before = savepoint(of: [source, destination])
         // Copy the row's bytes, because staging may reallocate the arena.
         let bytes = Array(arena[from.bytes])
         var answer = StagedReply(outcome: .done)

@@ -111,6 +111,32 @@ private func value(_ bench: ApplyBench<MemoryRowStore>, _ key: String) throws ->
         #expect(bench.applier[ShardID(0)]?.mark.revision == before.map { $0 + 1 })
     }
 
+    @Test func `a rolled back transaction leaves the rows and the hash of an entry without it`() throws {
+        func apply(withTransaction: Bool) throws -> MemoryRowStore {
+            let store = MemoryRowStore()
+            func push(_ key: String, to batch: inout RequestBatch) {
+                batch.collection(.rpush, [Array(key.utf8), [120]], tag: 0)
+            }
+            try ApplyBench([store]).run { batch in
+                push("{k}before", to: &batch)
+                batch.put("{k}text", "1")
+                if withTransaction {
+                    batch.transaction(.allOrNothing) { inner in
+                        for key in ["{k}before", "{k}after", "{k}never"] { push(key, to: &inner) }
+                        inner.rename("{k}text", "{k}moved")
+                        inner.put("{k}absent", "1", .present)
+                    }
+                }
+                push("{k}after", to: &batch)
+                batch.increment("{k}text")
+                batch.increment("{k}moved")
+            }
+            return store
+        }
+        let (undone, plain) = (try apply(withTransaction: true), try apply(withTransaction: false))
+        #expect(undone.rows == plain.rows && undone.mark == plain.mark)
+    }
+
     @Test func `a transaction waits for rows from the disk with nothing changed`() throws {
         let store = MemoryRowStore()
         let bench = ApplyBench([store])
