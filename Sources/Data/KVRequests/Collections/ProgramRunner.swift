@@ -18,6 +18,9 @@ package protocol ProgramKeys: AnyObject {
     /// If a request cannot run here or exceeds a limit, the program fails, as do all its later requests.
     func serve(_ request: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void)
 
+    /// Like `serve`, for a command that has not been encoded.
+    func serve(call: CollectionCall, _ body: (borrowing Reply) -> Void)
+
     /// Fails the whole request that contains the program, so that none of that request takes effect.
     func failRequest(with error: ServiceError)
 
@@ -34,6 +37,8 @@ extension ProgramKeys {
     /// By default, a program runs once.
     package var seed: UInt64? { nil }
     package func unlessDiscarded(_ action: @escaping @Sendable () -> Void) { action() }
+
+    package func serve(call: CollectionCall, _ body: (borrowing Reply) -> Void) { call.withEncoded { serve($0, body) } }
 }
 
 package struct ProgramOutcome: Sendable {

@@ -73,10 +73,15 @@ extension ShardStateMachine {
     func trial(_ request: Request, workEnd: Int, _ body: (borrowing Reply) -> Void) throws(ApplyError) -> Bool? {
         allowance.use = .unused
         // A refused command is not logged. A transaction could be logged whole, so it must run as replicas apply it.
-        stopsAtDamage = request.operation == .collectionRead || request.operation == .collectionWrite
+        let isOnCollections = request.operation == .collectionRead || request.operation == .collectionWrite
+        stopsAtDamage = isOnCollections
         collections.workBytesMax = workEnd - arena.count
         let before = (staged.revision, staged.chainedHash)
-        do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }
+        // A command on collections reads all its named keys, which notes them. An overlay tracks every write, so key
+        // patterns need no note either.
+        if !isOnCollections {
+            do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }
+        }
         guard let answer = try perform(request) else { preconditionFailure("an overlay lacks a row") }
         guard !exchange(&collections.needsWorker, with: false), trialWork <= workEnd else { return nil }
         arena.withUnsafeBytes { body(reply(answer, in: $0)) }

@@ -16,6 +16,8 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     private let shortage: DiskShortage?
     /// The effect of the commands that changed something; nil unless a disk is full.
     private var space: SpaceUse?
+    /// Whether a single-slot request can go straight to its overlay: no pass, full disk or shifted time concerns it.
+    private let isDirect: Bool
 
     /// Creates a job; `shortage` is that of the group that logs all its writes.
     package init(
@@ -25,6 +27,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         shortage: DiskShortage? = nil
     ) {
         self.shortage = shortage
+        isDirect = trial.pass == nil && shortage == nil && millisecondsAhead == 0
         (self.trial, self.runner, self.millisecondsAhead) = (trial, runner, millisecondsAhead)
     }
 
@@ -37,7 +40,12 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         var answer = Result<OwnedReply, ServiceError>.failure(Self.undecodable)
         let writeCount = trial.writes.count
         trial.attempt {
-            if let request = try? Request(bytes, from: .logged) { perform(request, bytes) { answer = $0.owned } }
+            guard let request = try? Request(bytes, from: .logged) else { return false }
+            if case .program(let code) = request.body {
+                answer = runProgram(code)
+            } else {
+                perform(request, bytes) { answer = $0.owned }
+            }
             guard case .success = answer else { return false }
             if let space { requireRoom(for: space, trial.writes[writeCount...]) }
             return true
@@ -66,10 +74,23 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
 
     @_specialize(where Store == Tablet)
     @_specialize(where Store == BorrowedRows)
-    package func serve(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
+    package func serve(call: CollectionCall, _ body: (borrowing Reply) -> Void) {
+        if isDirect { trial.run(call: call, body) } else { call.withEncoded { serve($0, body) } }
+    }
+
+    @_specialize(where Store == Tablet)
+    @_specialize(where Store == BorrowedRows)
+    package func serve(_ encoded: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
+        // The overlay needs views into the trial's copy, so copying first saves decoding twice.
+        let isKept = isDirect && encoded.first != Operation.across.rawValue
+        let bytes = isKept ? trial.keep(encoded) : encoded
         guard let request = try? Request(bytes),
             request.operation.mayBeInTransaction || request.operation == .transaction || request.operation == .across
         else { return body(.failed(Self.undecodable)) }
+        if isKept {
+            trial.run(request, keptAs: bytes, body)
+            return
+        }
         // No client sees this error, because a dry run is discarded.
         if trial.pass?.admitsCommand() == false { trial.fail(ServiceError(.overloaded, "the dry run is over")) }
         perform(request, bytes, body)
@@ -110,7 +131,11 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
 
     private func dispatch(_ request: Request, _ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
         switch request.body {
-        case .program(let code): runProgram(code, body)
+        case .program(let code):
+            switch runProgram(code) {
+            case .success(let reply): reply.lend(body)
+            case .failure(let error): body(.failed(error))
+            }
         case .claim(let stamp, let inner): claim(stamp, in: request.slot, inner, body)
         case .across(let bytes):
             guard let inner = try? Request(bytes, from: .logged) else { return body(.failed(Self.undecodable)) }
@@ -150,11 +175,11 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     }
 
     /// Runs a program; the reply's integer is 1 if the job has used several groups.
-    private func runProgram(_ code: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) {
+    private func runProgram(_ code: UnsafeRawBufferPointer) -> Result<OwnedReply, ServiceError> {
         guard let runner else {
             let error = ServiceError(.unavailable, "the leader is still starting")
             trial.fail(error)
-            return body(.failed(error))
+            return .failure(error)
         }
         var answer: [UInt8] = []
         trial.pass?.beginProgram()
@@ -166,7 +191,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             if outcome.isCommitted, !outcome.afterCommit.isEmpty { afterCommit += outcome.afterCommit }
             return outcome.isCommitted
         }
-        answer.withUnsafeBytes { body(Reply(.done, integer: trial.pass?.jobSpansGroups == true ? 1 : 0, value: $0)) }
+        return .success(OwnedReply(.done, integer: trial.pass?.jobSpansGroups == true ? 1 : 0, value: answer))
     }
 
     /// Checks all conditions, then runs the requests in order, as `ShardStateMachine` does for a single slot.

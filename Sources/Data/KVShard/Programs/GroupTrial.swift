@@ -25,7 +25,7 @@ package final class GroupTrial<Store: RowStore> {
         case otherGroup
     }
 
-    /// The overlays are reused for the next round only within these limits, since a savepoint copies their rows.
+    /// The overlays are reused for the next round only within these limits, since some savepoints copy their rows.
     private static var continuedBytesMax: Int { 2 << 20 }
     private static var continuedRowsMax: Int { 2_048 }
 
@@ -258,43 +258,74 @@ package final class GroupTrial<Store: RowStore> {
 
     // MARK: Requests
 
+    /// Copies a request into memory that lives as long as the overlays.
+    func keep(_ request: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer { copies.keep(request) }
+
     /// Runs a single-slot request, and returns whether it changed anything.
     ///
     /// If `isKept` is false, the change is then undone.
     @discardableResult
     func run(_ encoded: UnsafeRawBufferPointer, isKept: Bool = true, _ body: (borrowing Reply) -> Void) -> Bool {
-        let bytes = copies.keep(encoded)
+        let bytes = keep(encoded)
         do {
             let request = try Request(bytes, from: .logged)
+            if isKept { return run(request, keptAs: bytes, body) }
             let overlay = try overlay(for: request.slot, key: request.key)
-            let savepoint = isKept ? nil : overlay.savepoint()
-            let (before, held) = (overlay.trialWork, overlay.trialHeldBytes)
-            let isChanged = try overlay.trial(request, workEnd: before + workBytesLeft) { reply in
-                if overlay.allowance.use == .exceeded { fail(limits.tooLarge) }
-                // `overloaded` means that the entry is full. Fail the whole job, so that it is not partly applied.
-                if let error = reply.error, error.code == .overloaded { fail(error) }
-                guard let guess = pass?.guess(insteadOf: reply, to: request, in: overlay.shard) else {
-                    return body(reply)
-                }
-                guess.lend(body)
-            }
-            if pass?.answerIfPageWasMissed(request, carrying: MissedCommand(bytes, on: overlay), body) == true {
-                return false
-            }
-            guard let isChanged else { throw limits.tooMuchWork }
-            spend(overlay.trialWork - before)
-            heldBytes += overlay.trialHeldBytes - held
-            if heldBytes > limits.heldBytesMax { fail(limits.tooLarge) }
-            if let savepoint {
-                overlay.goBack(to: savepoint)
-            } else if isChanged {
-                note(bytes, in: request.slot, for: overlay)
-            }
+            let savepoint = overlay.savepoint()
+            guard let isChanged = try stage(request, bytes, on: overlay, body) else { return false }
+            overlay.goBack(to: savepoint)
             return isChanged
         } catch {
             body(.failed(failing(with: error)))
             return false
         }
+    }
+
+    /// Runs a command whose only encoding is the one that the round's entry needs.
+    func run(call: CollectionCall, _ body: (borrowing Reply) -> Void) {
+        let bytes = copies.reserve(call.byteCount)
+        run(call.encode(into: bytes), keptAs: UnsafeRawBufferPointer(bytes), body)
+    }
+
+    /// Runs a single-slot request, and returns whether it changed anything.
+    ///
+    /// - Precondition: `bytes` is in the trial's own memory, and `request` is a view of it.
+    @discardableResult
+    func run(_ request: Request, keptAs bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) -> Bool {
+        do {
+            let overlay = try overlay(for: request.slot, key: request.key)
+            guard try stage(request, bytes, on: overlay, body) == true else { return false }
+            note(bytes, in: request.slot, for: overlay)
+            return true
+        } catch {
+            body(.failed(failing(with: error)))
+            return false
+        }
+    }
+
+    /// Returns whether the request changed anything; nil if a page that the pass lacks has interrupted it.
+    private func stage(
+        _ request: Request,
+        _ bytes: UnsafeRawBufferPointer,
+        on overlay: ShardStateMachine<Store>,
+        _ body: (borrowing Reply) -> Void
+    ) throws -> Bool? {
+        let (before, held) = (overlay.trialWork, overlay.trialHeldBytes)
+        let isChanged = try overlay.trial(request, workEnd: before + workBytesLeft) { reply in
+            if overlay.allowance.use == .exceeded { fail(limits.tooLarge) }
+            // `overloaded` means that the entry is full. Fail the whole job, so that it is not partly applied.
+            if let error = reply.error, error.code == .overloaded { fail(error) }
+            guard let guess = pass?.guess(insteadOf: reply, to: request, in: overlay.shard) else { return body(reply) }
+            guess.lend(body)
+        }
+        if pass?.answerIfPageWasMissed(request, carrying: MissedCommand(bytes, on: overlay), body) == true {
+            return nil
+        }
+        guard let isChanged else { throw limits.tooMuchWork }
+        spend(overlay.trialWork - before)
+        heldBytes += overlay.trialHeldBytes - held
+        if heldBytes > limits.heldBytesMax { fail(limits.tooLarge) }
+        return isChanged
     }
 
     private func note(_ request: UnsafeRawBufferPointer, in slot: Slot, for overlay: ShardStateMachine<Store>) {

@@ -12,17 +12,18 @@ struct RequestArena: ~Copyable {
     deinit { for chunk in chunks { chunk.deallocate() } }
 
     mutating func keep(_ request: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
-        byteCount += request.count
-        let copy: UnsafeMutableRawBufferPointer
-        if request.count > Self.chunkBytes / 4 {
-            copy = allocate(request.count)
-        } else {
-            if free.count < request.count { free = allocate(Self.chunkBytes) }
-            copy = UnsafeMutableRawBufferPointer(rebasing: free[..<request.count])
-            free = UnsafeMutableRawBufferPointer(rebasing: free[request.count...])
-        }
+        let copy = reserve(request.count)
         copy.copyMemory(from: request)
         return UnsafeRawBufferPointer(copy)
+    }
+
+    /// Returns uninitialized memory for a request.
+    mutating func reserve(_ count: Int) -> UnsafeMutableRawBufferPointer {
+        byteCount += count
+        guard count <= Self.chunkBytes / 4 else { return allocate(count) }
+        if free.count < count { free = allocate(Self.chunkBytes) }
+        defer { free = UnsafeMutableRawBufferPointer(rebasing: free[count...]) }
+        return UnsafeMutableRawBufferPointer(rebasing: free[..<count])
     }
 
     private mutating func allocate(_ count: Int) -> UnsafeMutableRawBufferPointer {

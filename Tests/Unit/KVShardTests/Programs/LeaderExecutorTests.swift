@@ -125,6 +125,33 @@ private final class ExecutorHarness {
         }
     }
 
+    @Test(arguments: [0, 5] as [UInt64]) func `a call is answered and logged like its encoded request`(ahead: UInt64) {
+        let commands: [(CollectionCommand, String)] = [
+            (.hincrby, "{a}h n 2"), (.lpush, "{b}l x y"), (.rpop, "{b}l"), (.hget, "{a}h n"), (.rpop, "{b}none"),
+        ]
+        func run(asCalls: Bool) -> (replies: [OwnedReply], writes: [[UInt8]]) {
+            let trial = harness.makeTrial()
+            let job = ExecutorJob(trial, nil, millisecondsAhead: ahead)
+            var replies: [OwnedReply] = []
+            trial.beginJob()
+            for (command, line) in commands {
+                var (batch, encoded) = (RequestBatch(), [UInt8]())
+                batch.collection(command, words(line), tag: 0, packedElementsMax: 9)
+                for word in words(line) { encoded.append(lengthPrefixed: word) }
+                (asCalls ? encoded : batch.bytes).withUnsafeBytes { bytes in
+                    guard asCalls else { return job.serve(bytes) { replies.append(OwnedReply(copying: $0)) } }
+                    let count = words(line).count
+                    CollectionCall(command, count: count, encodedArguments: bytes, seed: 0, packedElementsMax: 9)
+                        .map { job.serve(call: $0) { replies.append(OwnedReply(copying: $0)) } }
+                }
+            }
+            return withExtendedLifetime(trial) { (replies, trial.writes.map { Array($0.request) }) }
+        }
+        let (called, decoded) = (run(asCalls: true), run(asCalls: false))
+        #expect(called.replies.count == 5 && called.writes.count == 3)
+        #expect(called.replies == decoded.replies && called.writes == decoded.writes)
+    }
+
     @Test func `no shard shows an entry while another has no room for it`() throws {
         try harness.call(.sadd, "{a}from m")
         let payload = harness.decide { $0.across(.smove, "{a}from {b}to m") }.payload
