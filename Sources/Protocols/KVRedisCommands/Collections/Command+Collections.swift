@@ -28,6 +28,7 @@ extension Command {
                 shape
             )
         }
+        if shape == .result { collectionCommand = command }
     }
 }
 

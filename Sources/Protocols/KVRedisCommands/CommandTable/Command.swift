@@ -1,3 +1,5 @@
+import KVRequests
+
 /// Everything that the server knows about one command.
 struct Command: Sendable {
     struct Flags: OptionSet, Sendable {
@@ -62,6 +64,8 @@ struct Command: Sendable {
     private(set) var group = ""
     /// Why `redis.call` refuses the command, or nil if scripts may call it.
     private(set) var reasonAgainstScripts: String?
+    /// Set if the nested handler only passes the arguments to this command, and converts its result in the usual way.
+    var collectionCommand: CollectionCommand?
 
     init(
         _ name: String,
@@ -109,7 +113,7 @@ struct Command: Sendable {
     /// add requests or reply immediately need no separate handler.
     func nested(_ handler: @escaping Handler) -> Command {
         var command = self
-        command.nestedHandler = handler
+        (command.nestedHandler, command.collectionCommand) = (handler, nil)
         return command
     }
 

@@ -1,3 +1,5 @@
+import KVRequests
+
 /// All commands that the server runs.
 let commandTable = CommandTable(CommandGroup.all)
 
@@ -27,10 +29,11 @@ final class CommandTable: Sendable {
         var order: CommandOrder
         /// Whether a script may call the command, and needs nothing but its handler for that.
         var isPlainInScripts: Bool
+        var collectionCommand: CollectionCommand?
 
         init(_ command: Command) {
             arity = Int16(command.arity)
-            (flags, order) = (command.flags, command.order)
+            (flags, order, collectionCommand) = (command.flags, command.order, command.collectionCommand)
             isPlainInScripts =
                 command.reasonAgainstScripts == nil && !flags.contains(.alone)
                 && command.keys.movable?.keyLayout != .sort
