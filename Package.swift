@@ -456,8 +456,8 @@ let tree: [[Module]] = [
             "KVRedisCommandsTests",
             .test,
             [
-                "KVBase", "KVFakeService", "KVRedisCommands", "KVRequests", "KVService", "KVTelemetry", "Logging",
-                "NIOCore", "NIOEmbedded",
+                "KVBase", "KVFakeService", "KVRedisCommands", "KVRequests", "KVScript", "KVService", "KVTelemetry",
+                "Logging", "NIOCore", "NIOEmbedded",
             ]
         ),
         Module("KVRedisFormatTests", .test, ["KVBase", "KVRedisFormat", "KVTestSupport"]),

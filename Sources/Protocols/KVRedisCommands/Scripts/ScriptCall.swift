@@ -21,19 +21,23 @@ import Synchronization
 ///
 /// A script is atomic even if it fails. See docs/design/scripts.md.
 ///
-/// SENDABLE: after `begin`, used only on its session's event loop.
-final class ScriptCall: @unchecked Sendable {
+/// SENDABLE: after `begin`, used only on its session's event loop, except for the methods of `ReplySink`.
+final class ScriptCall: ReplySink, @unchecked Sendable {
     private let order: ScriptOrder
     private let session: RedisSession
     /// The random seed, which all retries share so that a script generates the same random key names each time.
     private lazy var seed = session.shared.settings.random()
     private let sequence: UInt64
-    /// The script's KEYS, with the database's prefix.
-    private let keys: [[UInt8]]
+    /// The script's KEYS, with the database's prefix; only a run at this node needs the copies.
+    private lazy var keys = order.storedKeys
     private var slot: Slot? { keys.first.map { Slot(key: $0) } }
     private var placement: ScriptPlacement
     private var room: AnswerRoom
     private var isInGate = false
+    /// How the script was last sent to a leader; only one attempt is in flight at a time.
+    private var attempt: (key: [UInt8]?, slot: Slot, hasSource: Bool) = (nil, Slot(rawValue: 0), false)
+    /// The memory that is reserved for that attempt until it is answered.
+    private let charges = Mutex<[ReplyCharge]>([])
 
     /// Command statistics for the latest local run only, so that retries are not counted twice.
     private var tally = CallTally()
@@ -42,8 +46,7 @@ final class ScriptCall: @unchecked Sendable {
 
     init(_ order: ScriptOrder, _ session: RedisSession, _ sequence: UInt64) {
         (self.order, self.session, self.sequence) = (order, session, sequence)
-        keys = order.storedKeys
-        placement = ScriptPlacement(keys: keys)
+        placement = ScriptPlacement(keyCount: order.words.keyCount)
         room = AnswerRoom(for: order.script, session.shared.settings.replies, session.shared.scriptSenders)
     }
 
@@ -62,8 +65,8 @@ final class ScriptCall: @unchecked Sendable {
             preferredLeader: order.script.prefersLeader.load(ordering: .relaxed)
         )
         let prefersHere = busy.threshold != nil || session.tracking.tracker?.options.skipsOwnWrites == true
-        let place = placement.start(history, isUpgraded: isUpgraded, prefersHere: prefersHere)
-        if case .leader(let key) = place { return sendToLeader(of: key) }
+        let place = placement.start(history, isUpgraded: isUpgraded, prefersHere: prefersHere, slot: order.commonSlot)
+        if place == .leader { return sendToLeader(of: nil) }
         // A run at this node uses the session, so the current command must end first.
         session.loop.eventLoop.execute { self.start(at: place) }
     }
@@ -72,7 +75,7 @@ final class ScriptCall: @unchecked Sendable {
         switch place {
         case .hereWithoutKeys: run(emptyView())
         case .here(let slot): if placement.writesHere { enterGate(of: slot) } else { read(Array(Set(keys))) }
-        case .leader(let key): sendToLeader(of: key)
+        case .leader: sendToLeader(of: nil)
         }
     }
 
@@ -309,8 +312,9 @@ final class ScriptCall: @unchecked Sendable {
 
     /// Sends the script to the leader of a key's group, or to the coordinator.
     ///
-    /// If the leader lacks the script's source code, the script is sent again with it.
-    private func sendToLeader(of key: [UInt8], withSource hasSource: Bool = false) {
+    /// A `key` of nil stands for the script's first key. If the leader lacks the script's source code, the script is
+    /// sent again with it.
+    private func sendToLeader(of key: [UInt8]?, withSource hasSource: Bool = false) {
         let offer = room.offer()
         if let bytes = room.shortfall(of: offer) {
             return reserve(bytes) { [self] in sendToLeader(of: key, withSource: hasSource) }
@@ -323,27 +327,35 @@ final class ScriptCall: @unchecked Sendable {
         do throws(RESPError) {
             // DBSIZE and `KEYS *` name no key. For a user with ACL selectors, the selectors authorize these commands,
             // so no key is checked here. The script then keeps the lower limits of `ScriptSettings.brief`.
-            let checksKey = keys.isEmpty && (session.service.permit == nil || !Database.name(of: key).isEmpty)
-            let program = try session.scripts.program(order, using: checksKey ? [key] : keys, answerBytesMax: offer)
+            let checked = key.flatMap { session.service.permit == nil || !Database.name(of: $0).isEmpty ? $0 : nil }
+            let program = try session.scripts.program(order, undeclaredKey: checked, answerBytesMax: offer)
             var start = 0
-            key.withUnsafeBytes { key in
+            func add(routedBy key: UnsafeRawBufferPointer) {
                 batch.program(key: key, tag: 0) { bytes in
                     start = bytes.count
                     program.append(to: &bytes, withSource: hasSource)
                 }
             }
+            if let key { key.withUnsafeBytes(add) } else { order.visitStoredKeys(first: 1, add) }
             try session.scripts.requireRoom(forProgramOf: batch.bytes.count - start)
         } catch {
             return fail(error.text)
         }
         batch.requireForLast(placement.featureLevel)
-        if session.scripts.needsCoordinator(order, keys, routedBy: key) { batch.coordinateLast() }
+        attempt = (key, batch.items[0].slot, hasSource)
+        if session.scripts.needsCoordinator(order, routedBy: attempt.slot) { batch.coordinateLast() }
         if watch == nil { _ = beginWatch() }
-        session.service.submit(batch, to: LeaderAnswer(for: self, key: key, hasSource: hasSource))
+        session.service.submit(batch, to: self)
     }
 
+    func demand(for tag: UInt64, bytes: Int) -> ReplyDemand { charges.withLock { $0.isEmpty ? .ready : .blocked } }
+
+    func keep(_ charge: ReplyCharge, for tag: UInt64) { charges.withLock { $0.append(charge) } }
+
     /// Takes the leader's reply, on any thread.
-    func receive(_ reply: borrowing Reply, to attempt: LeaderAnswer) {
+    func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+        let reserved = charges.withLock { exchange(&$0, with: []) }
+        defer { withExtendedLifetime(reserved) {} }
         let eventLoop = session.loop.eventLoop
         if eventLoop.inEventLoop, let answer = reply.value, AnswerRoom.isShortAndFinal(answer), reply.integer == 0,
             order.trackingMark == nil, !session.subscriber.isListening
@@ -353,11 +365,11 @@ final class ScriptCall: @unchecked Sendable {
         let (owned, error) = (OwnedReply(copying: reply), reply.error)
         let charge = session.shared.settings.replies?.charge(for: [owned])
         // Continue in a later task, because a retry must not start while an entry is being applied.
-        eventLoop.executeFairly { [self, key = attempt.key, hasSource = attempt.hasSource] in
+        eventLoop.executeFairly { [self] in
             defer { withExtendedLifetime(charge) {} }
             if let error { return moveOrFail(after: error, changesNothing: order.isReadOnly) }
-            let answer = owned.value ?? []
-            if owned.integer == 1 { noteSeveralGroups(routedBy: key) }
+            let (answer, (key, slot, hasSource)) = (owned.value ?? [], attempt)
+            if owned.integer == 1 { noteSeveralGroups(routedBy: slot) }
             if let bytes = AnswerRoom.refusedBytes(in: answer) {
                 return reserve(bytes) { [self] in sendToLeader(of: key) }
             }
@@ -365,10 +377,10 @@ final class ScriptCall: @unchecked Sendable {
         }
     }
 
-    private func noteSeveralGroups(routedBy key: [UInt8]) {
+    private func noteSeveralGroups(routedBy slot: Slot) {
         // Do not remember a call whose declared keys span groups. With other keys, the same script may stay within one
         // group.
-        guard !session.service.shardLayout.needsCoordinator(for: keys.lazy.map { Slot(key: $0) }) else { return }
-        session.shared.spanningScripts.note(order.call(routedBy: key), now: session.shared.settings.now())
+        guard !session.service.shardLayout.needsCoordinator(for: order.slots) else { return }
+        session.shared.spanningScripts.note(order.call(routedBy: slot), now: session.shared.settings.now())
     }
 }

@@ -70,43 +70,44 @@ struct ScriptLauncher: CommandHandlers {
     /// Adds a script to the transaction that EXEC is building; it will run at the leader.
     func addToTransaction(_ order: ScriptOrder) throws(RESPError) {
         // Always include the source, because the leader cannot ask for it in the middle of a transaction.
-        let keys = order.storedKeys
+        let first = order.storedKeys.first
         var program: [UInt8] = []
-        try self.program(order, using: keys).append(to: &program, withSource: true)
+        try self.program(order).append(to: &program, withSource: true)
         try requireRoom(forProgramOf: program.count)
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.convert = { answer, output, _ in
             output.writeBytes(session.tracking.extractReply(in: answer.value ?? [], to: order))
         }
         let tag = expect(.converted, .write, detail)
-        (keys.first ?? []).withUnsafeBytes { batch.program(program, key: $0, tag: tag) }
-        if let first = keys.first, needsCoordinator(order, keys, routedBy: first) {
+        (first ?? []).withUnsafeBytes { batch.program(program, key: $0, tag: tag) }
+        if let first, needsCoordinator(order, routedBy: Slot(key: first)) {
             session.destination.noteSeveralGroups()
         }
     }
 
     /// Whether a call's stored keys are in several groups, or a similar call has recently used several groups.
-    func needsCoordinator(_ order: ScriptOrder, _ keys: [[UInt8]], routedBy key: [UInt8]) -> Bool {
+    func needsCoordinator(_ order: ScriptOrder, routedBy slot: Slot) -> Bool {
         let layout = service.shardLayout
         guard layout.coordinates, !order.isOfOneSlot else { return false }
-        return layout.needsCoordinator(for: keys.lazy.map { Slot(key: $0) })
-            || shared.spanningScripts.contains(order.call(routedBy: key), now: shared.settings.now())
+        return layout.needsCoordinator(for: order.slots)
+            || shared.spanningScripts.contains(order.call(routedBy: slot), now: shared.settings.now())
     }
 
     /// Prepares a script for the leader.
     ///
-    /// The client must have permission for all of `keys` before the script is sent, because a running script delays the
-    /// other writes of its group.
+    /// The client must have permission for all its keys before the script is sent, because a running script delays the
+    /// other writes of its group. If the script names no key, `undeclaredKey` is checked instead.
     func program(
         _ order: ScriptOrder,
-        using keys: [[UInt8]],
+        undeclaredKey: [UInt8]? = nil,
         answerBytesMax: Int? = nil
     ) throws(RESPError) -> ScriptProgram {
-        let isFree = service.isAdministrator
-        guard isFree || keys.allSatisfy({ $0.withUnsafeBytes(service.mayUse) }) else {
-            throw .line(ClientSession.deniedError.respLine)
+        if !service.isAdministrator {
+            var isAllowed = undeclaredKey?.withUnsafeBytes(service.mayUse) ?? true
+            order.visitStoredKeys { isAllowed = isAllowed && service.mayUse($0) }
+            guard isAllowed else { throw .line(ClientSession.deniedError.respLine) }
         }
-        let isBrief = keys.isEmpty && !service.mayUse(UnsafeRawBufferPointer(start: nil, count: 0))
+        let isBrief = order.words.keyCount == 0 && undeclaredKey == nil && !service.mayUse(.empty)
         return ScriptProgram(order, user: service.principal, isBrief: isBrief, answerBytesMax: answerBytesMax)
     }
 

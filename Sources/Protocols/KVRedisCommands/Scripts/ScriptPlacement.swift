@@ -27,8 +27,8 @@ struct ScriptPlacement {
         case hereWithoutKeys
         /// The script runs on the event loop once its keys have been read; all of them are in the given slot.
         case here(Slot)
-        /// The script runs on the leader of the group that owns the given key.
-        case leader([UInt8])
+        /// The script runs on the leader of the group that owns its first key.
+        case leader
     }
 
     /// How a run at this node ended; the strings are error lines.
@@ -41,9 +41,10 @@ struct ScriptPlacement {
         case exhausted(String, mayRunLonger: Bool)
     }
 
-    /// A decision to run the script on the leader of the group that owns `key`.
+    /// A decision to run the script on a leader.
     struct Move: Equatable {
-        let key: [UInt8]
+        /// The key that chooses the leader; nil if the script's first key does.
+        let key: [UInt8]?
         /// True if the script moves because it writes or does much work; false if it moves because of its keys.
         let isPreference: Bool
     }
@@ -61,8 +62,8 @@ struct ScriptPlacement {
         case failAtLimit(String)
     }
 
-    /// The keys that were passed to the script, in their stored form (with any database prefix).
-    private let keys: [[UInt8]]
+    /// The number of keys that were passed to the script.
+    private let keyCount: Int
     private var conflicts = 0
     private var hasHadThread = false
     private var isAtLeader = false
@@ -74,18 +75,24 @@ struct ScriptPlacement {
     /// The feature level that the script has turned out to need; 0 if any level will do.
     var featureLevel: UInt8 { upgradeTries > 0 ? ScriptUpgrade.level : 0 }
 
-    init(keys: [[UInt8]]) { self.keys = keys }
+    init(keyCount: Int) { self.keyCount = keyCount }
 
     /// Chooses where the script runs first.
     ///
     /// Set `prefersHere` if the long-script thread is enabled, or if the client tracks keys with NOLOOP.
-    mutating func start(_ history: History, isUpgraded: Bool, prefersHere: Bool) -> Place {
-        guard let first = keys.first else { return .hereWithoutKeys }
-        let slot = Slot(key: first)
+    /// `slot` is the slot of all keys, or nil if they are in several.
+    mutating func start(
+        _ history: History,
+        isUpgraded: Bool,
+        prefersHere: Bool,
+        slot: @autoclosure () -> Slot?
+    ) -> Place {
+        guard keyCount > 0 else { return .hereWithoutKeys }
         writesHere = prefersHere || !isUpgraded
         let wouldMove = isUpgraded && history.neededLeader || history.preferredLeader && !writesHere
-        isAtLeader = wouldMove || keys.count > Self.keysMax || keys.dropFirst().contains { Slot(key: $0) != slot }
-        return isAtLeader ? .leader(first) : .here(slot)
+        if !wouldMove, keyCount <= Self.keysMax, let slot = slot() { return .here(slot) }
+        isAtLeader = true
+        return .leader
     }
 
     /// The step after a run; `hasGuessed` says whether the run assumed that an unread key is absent.
@@ -95,13 +102,13 @@ struct ScriptPlacement {
             // A script that ran on the long-script thread commits even if its answer does not fit, because a retry
             // might exceed the leader's limits.
             if hasRoom || hasHadThread { return .commit }
-            guard let first = keys.first else { return .waitForRoom(then: .hereWithoutKeys) }
+            guard keyCount > 0 else { return .waitForRoom(then: .hereWithoutKeys) }
             guard isUpgraded else { return .commit }
             // Retry at the leader. A retry on this node would need memory to read the keys again, and could end up
             // waiting for the memory that is reserved for its own answer.
             isAtLeader = true
-            return .waitForRoom(then: .leader(first))
-        case .interrupted(.needsLeader(let key)): return .move(move(to: keys.first ?? key, isPreference: false))
+            return .waitForRoom(then: .leader)
+        case .interrupted(.needsLeader(let key)): return .move(move(needing: key, isPreference: false))
         case .interrupted(.crossSlot): return .fail(RESPError.crossSlot.text)
         case .interrupted(.undone(let error)): return .fail(error.respLine)
         case .exhausted(_, mayRunLonger: true):
@@ -119,11 +126,11 @@ struct ScriptPlacement {
         if error == GatheringSink.overflow { return moveByPreference() }
         if error == ScriptUpgrade.refusal, upgradeTries < Self.upgradeTriesMax {
             upgradeTries += 1
-            return lastMove ?? move(to: keys.first ?? [], isPreference: false)
+            return lastMove ?? move(isPreference: false)
         }
         // A script that uses collections can run only on the leader.
-        guard error.code == .wrongType, !isAtLeader, let first = keys.first else { return nil }
-        return move(to: first, isPreference: false)
+        guard error.code == .wrongType, !isAtLeader, keyCount > 0 else { return nil }
+        return move(isPreference: false)
     }
 
     /// Decides to move a script that has written; nil if it may commit here, and its writes fit into one transaction.
@@ -131,7 +138,7 @@ struct ScriptPlacement {
         count > (writesHere ? Limits.valueBytesMax : 0) ? moveByPreference() : nil
     }
 
-    mutating func moveByPreference() -> Move { move(to: keys.first ?? [], isPreference: true) }
+    mutating func moveByPreference() -> Move { move(isPreference: true) }
 
     /// Counts a commit conflict.
     ///
@@ -142,9 +149,9 @@ struct ScriptPlacement {
         return "TRYAGAIN the script's keys changed \(conflicts) times while it ran; nothing was done"
     }
 
-    private mutating func move(to key: [UInt8], isPreference: Bool) -> Move {
+    private mutating func move(needing key: [UInt8] = [], isPreference: Bool) -> Move {
         isAtLeader = true
-        let move = Move(key: key, isPreference: isPreference)
+        let move = Move(key: keyCount > 0 ? nil : key, isPreference: isPreference)
         lastMove = move
         return move
     }

@@ -28,6 +28,30 @@ struct ScriptOrder: Sendable {
     var trackingMark: UInt64?
 
     var storedKeys: [[UInt8]] { database == .first ? words.keys : words.keys.map(database.stored) }
+
+    /// Like `storedKeys`, but copies no key of database 0.
+    func visitStoredKeys(first countMax: Int = .max, _ body: (UnsafeRawBufferPointer) -> Void) {
+        words.visit(first: min(countMax, words.keyCount)) { key in
+            if database == .first { body(key) } else { database.stored(key).withUnsafeBytes(body) }
+        }
+    }
+
+    var slots: [Slot] {
+        var slots: [Slot] = []
+        visitStoredKeys { slots.append(Slot(key: $0)) }
+        return slots
+    }
+
+    /// The slot of all keys; nil if they are in several, or if there is no key.
+    var commonSlot: Slot? {
+        var (first, isCommon) = (Slot?.none, true)
+        visitStoredKeys { key in
+            guard isCommon else { return }
+            let slot = Slot(key: key)
+            isCommon = exchange(&first, with: slot) ?? slot == slot
+        }
+        return isCommon ? first : nil
+    }
 }
 
 // The format in which a script is sent to the leader; it is never stored. docs/formats/collections.md

@@ -32,7 +32,7 @@ final class SpanningScripts: Sendable {
 }
 
 extension ScriptOrder {
-    func call(routedBy key: [UInt8]) -> SpanningScripts.Call {
-        SpanningScripts.Call(digest: script.digest, function: function, slot: Slot(key: key))
+    func call(routedBy slot: Slot) -> SpanningScripts.Call {
+        SpanningScripts.Call(digest: script.digest, function: function, slot: slot)
     }
 }
