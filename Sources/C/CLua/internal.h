@@ -56,14 +56,26 @@ typedef struct {
     script_json_options json;
 } script_run;
 
+enum { script_spare_class_count = 8 };
+
+/// Small blocks that Lua has freed. Every run allocates a few, and the collector frees them in bursts.
+typedef struct {
+    /// A list for each size class; a block begins with the address of the next.
+    void *first[script_spare_class_count];
+    size_t bytes;
+} script_spares;
+
 struct kv_lua {
     lua_State *L;
     size_t bytes;
+    script_spares spares;
     script_run run;
     /// For functions that call no Lua code while they fill it.
     script_buffer scratch;
     /// The sizes of the words in `scratch`.
     script_buffer sizes;
+    /// The digest of `script_last_chunk`, in a string that the table of chunks keeps alive.
+    kv_lua_text last_digest;
     const char *version;
     int version_number;
 };
@@ -72,6 +84,10 @@ struct kv_lua {
 enum {
     /// Compiled chunks by digest.
     script_chunks = 1,
+    script_last_chunk,
+    /// The strings "KEYS" and "ARGV", which would otherwise be hashed four times in each run.
+    script_keys_name,
+    script_arguments_name,
     /// The globals of a running script, and those of a library that is loading.
     script_globals,
     script_library_globals,
@@ -92,6 +108,7 @@ static inline kv_lua *script_vm(lua_State *L) {
 // limits.c
 
 void *script_allocate(void *context, void *block, size_t old_size, size_t size);
+void script_free_spares(script_spares *spares);
 /// Starts counting the instructions of a run.
 void script_watch(lua_State *L);
 /// Counts steps, and returns whether the run may go on.
@@ -101,8 +118,16 @@ void script_spend(lua_State *L, int64_t steps);
 /// Ends the run with an error that the script cannot catch.
 int script_stop(lua_State *L, kv_lua_end reason);
 int64_t script_processor_nanoseconds(void);
-/// Adds room for `count` bytes to the buffer, and returns their address.
-char *script_extend(lua_State *L, script_buffer *buffer, size_t count);
+/// Makes room for `count` more bytes in the buffer.
+void script_grow(lua_State *L, script_buffer *buffer, size_t count);
+
+/// Adds `count` bytes to the buffer, and returns their address.
+static inline char *script_extend(lua_State *L, script_buffer *buffer, size_t count) {
+    if (count > buffer->capacity - buffer->count || !buffer->bytes) script_grow(L, buffer, count);
+    buffer->count += count;
+    return buffer->bytes + buffer->count - count;
+}
+
 /// Appends to the scratch buffer.
 void script_put(lua_State *L, const void *bytes, size_t count);
 void script_put_byte(lua_State *L, int byte);
@@ -178,12 +203,12 @@ size_t script_format_number(char text[script_number_bytes_max], double number);
 
 // resp.c
 
-/// Pushes the value of a reply that the host wrote.
-void script_push_reply(lua_State *L, kv_lua_text reply);
+/// Pushes the value of the host's reply, and returns whether that is no error.
+bool script_push_reply(lua_State *L, const kv_lua_answer *answer);
 /// Appends the value on top of the stack to the scratch buffer as RESP, and pops it.
 void script_put_reply(lua_State *L, int depth);
-/// Appends a number as the argument of a command.
-void script_put_number(lua_State *L, double number);
+/// Writes a number as the argument of a command, somewhere in `room`.
+kv_lua_text script_write_number(char room[script_number_bytes_max], double number);
 /// Pushes a field of the table on top of the stack without metamethods, and returns its type.
 int script_raw_field(lua_State *L, const char *name);
 /// Replaces the value on top of the stack with a table that has it as its only field.

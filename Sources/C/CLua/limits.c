@@ -14,6 +14,12 @@ enum {
     refused_bytes_min = 1024,
     /// The most that one call of a library may cost, because nothing interrupts work that was counted in advance.
     call_steps_max = 50000000,
+#if __has_feature(address_sanitizer)
+    /// The sanitizer must see every block being freed.
+    spare_bytes_max = 0,
+#else
+    spare_bytes_max = 64 << 10,
+#endif
 };
 
 static int64_t nanoseconds(clockid_t clock) {
@@ -65,11 +71,45 @@ static void hook(lua_State *L, lua_Debug *event) {
 
 void script_watch(lua_State *L) { lua_sethook(L, hook, LUA_MASKCOUNT, poll_steps); }
 
+// MARK: Memory
+
+/// The classes are the sizes that glibc hands out, so rounding up to one wastes nothing.
+static size_t class_of(size_t size) { return (size + 7) / 16; }
+static size_t size_of(size_t class) { return 16 * class + 8; }
+
+static void release(script_spares *spares, void *block, size_t size) {
+    size_t class = class_of(size);
+    if (!block || class >= script_spare_class_count || spares->bytes >= spare_bytes_max) {
+        free(block);
+        return;
+    }
+    *(void **)block = spares->first[class];
+    spares->first[class] = block;
+    spares->bytes += size_of(class);
+}
+
+/// A small block always has the full size of its class, so that it can become a spare.
+static void *resize(script_spares *spares, void *block, size_t size) {
+    size_t class = class_of(size);
+    if (class >= script_spare_class_count || spare_bytes_max == 0) return realloc(block, size);
+    void *spare = spares->first[class];
+    if (block || !spare) return realloc(block, size_of(class));
+    spares->first[class] = *(void **)spare;
+    spares->bytes -= size_of(class);
+    return spare;
+}
+
+void script_free_spares(script_spares *spares) {
+    for (size_t class = 0; class < script_spare_class_count; class++) {
+        for (void *block; (block = spares->first[class]); free(block)) spares->first[class] = *(void **)block;
+    }
+}
+
 void *script_allocate(void *context, void *block, size_t old_size, size_t size) {
     kv_lua *vm = context;
     script_run *run = &vm->run;
     if (size == 0) {
-        free(block);
+        release(&vm->spares, block, old_size);
         vm->bytes -= old_size;
         return NULL;
     }
@@ -82,23 +122,19 @@ void *script_allocate(void *context, void *block, size_t old_size, size_t size) 
         }
         if (run->stop >= kv_lua_end_steps && size >= refused_bytes_min && !run->is_lenient) return NULL;
     }
-    void *moved = realloc(block, size);
+    void *moved = resize(&vm->spares, block, size);
     if (moved) vm->bytes += size - old_size;
     return moved;
 }
 
 // MARK: Buffers
 
-char *script_extend(lua_State *L, script_buffer *buffer, size_t count) {
-    if (count > buffer->capacity - buffer->count || !buffer->bytes) {
-        size_t capacity = buffer->count + count + buffer->capacity / 2 + 256;
-        char *bytes = script_allocate(script_vm(L), buffer->bytes, buffer->capacity, capacity);
-        if (!bytes) script_stop(L, kv_lua_end_memory);
-        buffer->bytes = bytes;
-        buffer->capacity = capacity;
-    }
-    buffer->count += count;
-    return buffer->bytes + buffer->count - count;
+void script_grow(lua_State *L, script_buffer *buffer, size_t count) {
+    size_t capacity = buffer->count + count + buffer->capacity / 2 + 256;
+    char *bytes = script_allocate(script_vm(L), buffer->bytes, buffer->capacity, capacity);
+    if (!bytes) script_stop(L, kv_lua_end_memory);
+    buffer->bytes = bytes;
+    buffer->capacity = capacity;
 }
 
 void script_put(lua_State *L, const void *bytes, size_t count) {

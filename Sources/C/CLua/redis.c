@@ -12,37 +12,46 @@ static int raise_error(lua_State *L, const char *reason) {
     return lua_error(L);
 }
 
+/// Appends a word of a request to the scratch buffer, after its length as a varint.
+static void put_word(lua_State *L, kv_lua *vm, kv_lua_text word) {
+    if (word.count >= 256) script_spend(L, (int64_t)(word.count >> 8));
+    size_t rest = word.count;
+    for (; rest >= 0x80; rest >>= 7) *script_extend(L, &vm->scratch, 1) = (char)(rest | 0x80);
+    char *end = script_extend(L, &vm->scratch, 1 + word.count);
+    *end = (char)rest;
+    memcpy(end + 1, word.start, word.count);
+}
+
 /// Sends the values from `first` on to the host, pushes the reply, and returns whether that is no error.
 static bool ask(lua_State *L, kv_lua_ask request, int first) {
     kv_lua *vm = script_vm(L);
     int count = lua_gettop(L) - first + 1;
     if (count <= 0) return !push_error(L, "Please specify at least one argument for this redis lib call");
-    script_spend(L, count);
-    script_begin_text(L);
-    vm->sizes.count = 0;
+    if (!script_count(vm, count)) script_stop(L, vm->run.stop);
+    vm->scratch.count = vm->sizes.count = 0;
     size_t *sizes = (size_t *)script_extend(L, &vm->sizes, (size_t)count * sizeof(size_t));
     for (int i = 0; i < count; i++) {
-        size_t start = vm->scratch.count, size;
+        char digits[script_number_bytes_max];
+        kv_lua_text word;
         int type = lua_type(L, first + i);
         if (type == LUA_TNUMBER) {
-            script_put_number(L, lua_tonumber(L, first + i));
+            word = script_write_number(digits, lua_tonumber(L, first + i));
         } else if (type == LUA_TSTRING) {
-            const char *word = lua_tolstring(L, first + i, &size);
-            script_put(L, word, size);
+            word.start = lua_tolstring(L, first + i, &word.count);
         } else {
             return !push_error(L, "Lua redis lib command arguments must be strings or integers");
         }
-        sizes[i] = vm->scratch.count - start;
+        put_word(L, vm, word);
+        sizes[i] = word.count;
     }
     // A command may have as many arguments as the stack can hold, so the reply needs their room.
     lua_settop(L, first - 1);
     const kv_lua_job *job = vm->run.job;
-    kv_lua_words words = {vm->scratch.bytes, sizes, (size_t)count};
+    kv_lua_words words = {{vm->scratch.bytes, vm->scratch.count}, sizes, (size_t)count};
     kv_lua_answer answer = job->host(job->context, request, words, vm->run.is_resp3);
-    if (!answer.reply.start) script_stop(L, kv_lua_end_interrupted);
-    script_spend(L, answer.steps);
-    script_push_reply(L, answer.reply);
-    return *answer.reply.start != '-';
+    if (!answer.text.start) script_stop(L, kv_lua_end_interrupted);
+    if (!script_count(vm, answer.steps)) script_stop(L, vm->run.stop);
+    return script_push_reply(L, &answer);
 }
 
 static int call(lua_State *L) { return ask(L, kv_lua_ask_command, 1) ? 1 : lua_error(L); }

@@ -30,6 +30,14 @@ static const char *take(lua_State *L, kv_lua_text *input, size_t count) {
     return start;
 }
 
+/// Reads the digits before `end`, which may have a minus sign. `strtoll` takes five times as long.
+static int64_t read_decimal(const char *text, const char *end) {
+    bool is_negative = *text == '-';
+    uint64_t number = 0;
+    for (text += is_negative; text < end; text++) number = 10 * number + (uint64_t)(*text - '0');
+    return (int64_t)(is_negative ? -number : number);
+}
+
 static void push_value(lua_State *L, kv_lua_text *input);
 
 static void push_table(lua_State *L, kv_lua_text *input, char type, int count) {
@@ -54,8 +62,8 @@ static void push_value(lua_State *L, kv_lua_text *input) {
     size_t size = end ? (size_t)(end - input->start) : input->count;
     const char *line = take(L, input, size);
     char type = *line++;
-    long long number = type == ':' || type == '$' || type == '*' || type == '%' || type == '~' || type == '='
-        ? strtoll(line, NULL, 10)
+    int64_t number = type == ':' || type == '$' || type == '*' || type == '%' || type == '~' || type == '='
+        ? read_decimal(line, end)
         : 0;
     if (type == ':') {
         lua_pushnumber(L, (double)number);
@@ -83,31 +91,37 @@ static void push_value(lua_State *L, kv_lua_text *input) {
     }
 }
 
-void script_push_reply(lua_State *L, kv_lua_text reply) { push_value(L, &reply); }
+bool script_push_reply(lua_State *L, const kv_lua_answer *answer) {
+    kv_lua_text text = answer->text;
+    switch (answer->form) {
+    case kv_lua_form_string: lua_pushlstring(L, text.start, text.count); return true;
+    case kv_lua_form_integer: lua_pushnumber(L, (double)answer->integer); return true;
+    case kv_lua_form_resp: push_value(L, &text); break;
+    }
+    return *answer->text.start != '-';
+}
 
 // MARK: From values to replies
 
-static void put_decimal(lua_State *L, int64_t number) {
-    char digits[20], *start = digits + sizeof digits;
+/// Writes a number so that it ends at `end`, and returns its start; it takes at most 20 bytes.
+static char *write_decimal(char *end, int64_t number) {
     uint64_t rest = number < 0 ? -(uint64_t)number : (uint64_t)number;
-    do *--start = (char)('0' + rest % 10); while (rest /= 10);
-    if (number < 0) *--start = '-';
-    script_put(L, start, (size_t)(digits + sizeof digits - start));
+    do *--end = (char)('0' + rest % 10); while (rest /= 10);
+    if (number < 0) *--end = '-';
+    return end;
 }
 
-void script_put_number(lua_State *L, double number) {
-    if (script_is_whole(number)) {
-        put_decimal(L, (int64_t)number);
-        return;
-    }
-    char text[script_number_bytes_max];
-    script_put(L, text, script_format_number(text, number));
+kv_lua_text script_write_number(char room[script_number_bytes_max], double number) {
+    if (!script_is_whole(number)) return (kv_lua_text){room, script_format_number(room, number)};
+    char *end = room + script_number_bytes_max, *start = write_decimal(end, (int64_t)number);
+    return (kv_lua_text){start, (size_t)(end - start)};
 }
 
 static void put_head(lua_State *L, char type, int64_t number) {
-    script_put_byte(L, type);
-    put_decimal(L, number);
-    script_put(L, "\r\n", 2);
+    char line[1 + 20 + 2], *end = line + sizeof line, *start = write_decimal(end - 2, number);
+    *--start = type;
+    memcpy(end - 2, "\r\n", 2);
+    script_put(L, start, (size_t)(end - start));
 }
 
 /// Appends a line, or a bulk string if the type is `$`; line breaks in the text become spaces.

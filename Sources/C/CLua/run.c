@@ -3,7 +3,7 @@
 
 #include "internal.h"
 
-static int keep_functions(lua_State *L);
+static int fill_registry(lua_State *L);
 
 kv_lua *kv_lua_open(const char *version, int version_number) {
     kv_lua *vm = calloc(1, sizeof *vm);
@@ -11,7 +11,7 @@ kv_lua *kv_lua_open(const char *version, int version_number) {
     vm->version = version;
     vm->version_number = version_number;
     vm->L = lua_newstate(script_allocate, vm);
-    if (!vm->L || lua_cpcall(vm->L, script_open_sandbox, NULL) != 0 || lua_cpcall(vm->L, keep_functions, NULL) != 0) {
+    if (!vm->L || lua_cpcall(vm->L, script_open_sandbox, NULL) != 0 || lua_cpcall(vm->L, fill_registry, NULL) != 0) {
         kv_lua_close(vm);
         return NULL;
     }
@@ -21,6 +21,7 @@ kv_lua *kv_lua_open(const char *version, int version_number) {
 
 void kv_lua_close(kv_lua *vm) {
     if (vm->L) lua_close(vm->L);
+    script_free_spares(&vm->spares);
     free(vm->scratch.bytes);
     free(vm->sizes.bytes);
     free(vm);
@@ -29,17 +30,27 @@ void kv_lua_close(kv_lua *vm) {
 size_t kv_lua_bytes(const kv_lua *vm) { return vm->bytes; }
 
 /// Pushes the job's chunk, or the reason why it does not compile.
-static bool push_chunk(lua_State *L, const kv_lua_job *job) {
+static bool push_chunk(lua_State *L, kv_lua *vm) {
+    const kv_lua_job *job = vm->run.job;
+    kv_lua_text last = vm->last_digest;
+    if (last.start && last.count == job->digest.count && memcmp(last.start, job->digest.start, last.count) == 0) {
+        lua_rawgeti(L, LUA_REGISTRYINDEX, script_last_chunk);
+        return true;
+    }
     lua_rawgeti(L, LUA_REGISTRYINDEX, script_chunks);
     lua_pushlstring(L, job->digest.start, job->digest.count);
     lua_pushvalue(L, -1);
     lua_rawget(L, -3);
-    if (!lua_isnil(L, -1)) return true;
-    lua_pop(L, 1);
-    if (script_compile(L, job->source.start, job->source.count, job->chunk_name) != 0) return false;
-    lua_pushvalue(L, -2);
-    lua_pushvalue(L, -2);
-    lua_rawset(L, -5);
+    if (lua_isnil(L, -1)) {
+        lua_pop(L, 1);
+        if (script_compile(L, job->source.start, job->source.count, job->chunk_name) != 0) return false;
+        lua_pushvalue(L, -2);
+        lua_pushvalue(L, -2);
+        lua_rawset(L, -5);
+    }
+    lua_pushvalue(L, -1);
+    lua_rawseti(L, LUA_REGISTRYINDEX, script_last_chunk);
+    vm->last_digest.start = lua_tolstring(L, -2, &vm->last_digest.count);
     return true;
 }
 
@@ -52,27 +63,41 @@ static void show_globals(lua_State *L, int place) {
     script_vm(L)->run.is_loading_library = place == script_library_globals;
 }
 
-/// Pushes the table of keys, and then the table of arguments.
-static void push_words(lua_State *L, const kv_lua_job *job) {
-    const size_t *size = job->words.sizes;
-    const char *word = job->words.bytes + *size++;
-    size_t counts[] = {job->key_count, job->words.count - 1 - job->key_count};
-    for (int table = 0; table < 2; table++) {
-        lua_createtable(L, (int)counts[table], 0);
-        for (size_t i = 1; i <= counts[table]; i++) {
-            lua_pushlstring(L, word, *size);
-            word += *size++;
-            lua_rawseti(L, -2, (int)i);
+/// Pushes a table of `count` of the job's words, and returns the address of the next word.
+static const char *push_words(lua_State *L, const char *word, size_t count) {
+    lua_createtable(L, (int)count, 0);
+    for (size_t i = 1; i <= count; i++) {
+        size_t size = 0;
+        uint8_t byte = 0x80;
+        for (int shift = 0; byte >= 0x80; shift += 7) {
+            byte = (uint8_t)*word++;
+            size |= (size_t)(byte & 0x7f) << shift;
         }
+        lua_pushlstring(L, word, size);
+        lua_rawseti(L, -2, (int)i);
+        word += size;
     }
+    return word;
 }
 
-/// Pops two values into the globals KEYS and ARGV.
-static void set_words(lua_State *L) {
+static void set_keys_and_arguments(lua_State *L, const kv_lua_job *job) {
     lua_rawgeti(L, LUA_REGISTRYINDEX, script_globals);
-    lua_insert(L, -3);
-    lua_setfield(L, -3, "ARGV");
-    lua_setfield(L, -2, "KEYS");
+    lua_rawgeti(L, LUA_REGISTRYINDEX, script_keys_name);
+    const char *arguments = push_words(L, job->words, job->key_count);
+    lua_rawgeti(L, LUA_REGISTRYINDEX, script_arguments_name);
+    push_words(L, arguments, job->argument_count);
+    lua_rawset(L, -5);
+    lua_rawset(L, -3);
+    lua_pop(L, 1);
+}
+
+static void clear_keys_and_arguments(lua_State *L) {
+    lua_rawgeti(L, LUA_REGISTRYINDEX, script_globals);
+    for (int name = script_arguments_name; name >= script_keys_name; name--) {
+        lua_rawgeti(L, LUA_REGISTRYINDEX, name);
+        lua_pushnil(L);
+        lua_rawset(L, -3);
+    }
     lua_pop(L, 1);
 }
 
@@ -91,15 +116,14 @@ static void load_library(lua_State *L) {
 static int perform(lua_State *L) {
     const kv_lua_job *job = script_vm(L)->run.job;
     if (job->task == kv_lua_task_evaluate) {
-        push_words(L, job);
-        set_words(L);
+        set_keys_and_arguments(L, job);
         lua_call(L, 0, 1);
     } else if (job->task == kv_lua_task_call) {
         load_library(L);
         lua_rawgeti(L, LUA_REGISTRYINDEX, script_functions);
-        lua_pushlstring(L, job->words.bytes, job->words.sizes[0]);
+        lua_pushlstring(L, job->function.start, job->function.count);
         lua_rawget(L, -2);
-        push_words(L, job);
+        push_words(L, push_words(L, job->words, job->key_count), job->argument_count);
         lua_call(L, 2, 1);
     } else {
         if (job->task == kv_lua_task_register) load_library(L);
@@ -139,7 +163,7 @@ static void describe_error(lua_State *L, const char *prefix) {
 static int run_protected(lua_State *L) {
     kv_lua_end *end = lua_touserdata(L, 1);
     kv_lua *vm = script_vm(L);
-    if (!push_chunk(L, vm->run.job)) {
+    if (!push_chunk(L, vm)) {
         describe_error(L, "");
         *end = kv_lua_end_malformed;
         return 0;
@@ -153,16 +177,18 @@ static int run_protected(lua_State *L) {
 
     // The next script must find nothing of this one.
     if (vm->run.is_loading_library) show_globals(L, script_globals);
-    lua_pushnil(L);
-    lua_pushnil(L);
-    set_words(L);
+    clear_keys_and_arguments(L);
     lua_pushnil(L);
     lua_rawseti(L, LUA_REGISTRYINDEX, script_functions);
     *end = has_failed ? kv_lua_end_failed : kv_lua_end_returned;
     return 0;
 }
 
-static int keep_functions(lua_State *L) {
+static int fill_registry(lua_State *L) {
+    lua_pushliteral(L, "KEYS");
+    lua_rawseti(L, LUA_REGISTRYINDEX, script_keys_name);
+    lua_pushliteral(L, "ARGV");
+    lua_rawseti(L, LUA_REGISTRYINDEX, script_arguments_name);
     lua_pushcfunction(L, run_protected);
     lua_rawseti(L, LUA_REGISTRYINDEX, script_run_protected);
     lua_pushcfunction(L, note_line);

@@ -7,9 +7,6 @@ import CLua
 /// SENDABLE: `ScriptEngine` lends it to one thread at a time.
 final class LuaHandle: @unchecked Sendable {
     private let state: OpaquePointer
-    /// The running job's arguments, concatenated.
-    private var bytes: [UInt8] = []
-    private var sizes: [Int] = []
     private let callback = Callback()
 
     /// Returns nil if memory is short.
@@ -21,26 +18,17 @@ final class LuaHandle: @unchecked Sendable {
 
     deinit { kv_lua_close(state) }
 
-    var byteCount: Int { kv_lua_bytes(state) + bytes.capacity + sizes.capacity * MemoryLayout<Int>.size }
+    var byteCount: Int { kv_lua_bytes(state) }
 
     func run(_ job: ScriptJob, _ delegate: (any ScriptDelegate)?) -> ScriptResult {
-        var raw = kv_lua_job()
-        bytes.removeAll(keepingCapacity: true)
-        sizes.removeAll(keepingCapacity: true)
+        var (raw, function) = (kv_lua_job(), "")
         switch job.task {
         case .compile: raw.task = .compile
         case .evaluate: raw.task = .evaluate
         case .register: raw.task = .register
-        case .call(let name):
-            raw.task = .call
-            bytes += name.utf8
+        case .call(let name): (raw.task, function) = (.call, name)
         }
-        sizes.append(bytes.count)
-        job.words.visit { word in
-            bytes += word
-            sizes.append(word.count)
-        }
-        raw.key_count = job.words.keyCount
+        (raw.key_count, raw.argument_count) = (job.words.keyCount, job.words.argumentCount)
         raw.is_resp3 = job.isRESP3
         raw.seed = job.seed
         raw.steps_max = Int64(job.limits.stepsMax)
@@ -58,23 +46,22 @@ final class LuaHandle: @unchecked Sendable {
             guard let context else { preconditionFailure("every job has a context") }
             return Unmanaged<Callback>.fromOpaque(context).takeUnretainedValue().isCancelled
         }
-        return ScriptResult(run(&raw, job.script))
+        return ScriptResult(function.withUTF8 { run(&raw, job.script, calling: .init($0), job.words) })
     }
 
-    private func run(_ job: inout kv_lua_job, _ script: Script) -> kv_lua_result {
+    private func run(
+        _ job: inout kv_lua_job,
+        _ script: Script,
+        calling function: UnsafeRawBufferPointer,
+        _ words: ScriptWords
+    ) -> kv_lua_result {
         script.chunkName.withCString { name in
             script.source.withUnsafeBytes { source in
                 script.digest.withUnsafeBytes { digest in
-                    bytes.withUnsafeBytes { bytes in
-                        sizes.withUnsafeBufferPointer { sizes in
-                            (job.chunk_name, job.source, job.digest) = (name, .init(source), .init(digest))
-                            job.words = .init(
-                                bytes: kv_lua_text(bytes).start,
-                                sizes: sizes.baseAddress,
-                                count: sizes.count
-                            )
-                            return kv_lua_run(state, &job)
-                        }
+                    words.encoded.withUnsafeBytes { words in
+                        (job.chunk_name, job.source, job.digest) = (name, .init(source), .init(digest))
+                        (job.function, job.words) = (.init(function), kv_lua_text(words).start)
+                        return kv_lua_run(state, &job)
                     }
                 }
             }
@@ -104,10 +91,16 @@ private final class Callback {
             case .register: .register
             }
         let sizes = UnsafeBufferPointer(start: words.sizes, count: words.count)
-        let bytes = UnsafeRawBufferPointer(start: words.bytes, count: sizes.reduce(0, +))
-        let request = ScriptRequest(kind: kind, bytes: bytes, sizes: sizes, isRESP3: isRESP3)
+        let encoded = UnsafeRawBufferPointer(start: words.encoded.start, count: words.encoded.count)
+        let request = ScriptRequest(kind: kind, encoded: encoded, sizes: sizes, isRESP3: isRESP3)
         guard let steps = delegate?.answer(request, reply) else { return kv_lua_answer() }
-        return kv_lua_answer(reply: kv_lua_text(reply.bytes), steps: Int64(steps))
+        var answer = kv_lua_answer(form: .resp, text: kv_lua_text(reply.bytes), integer: 0, steps: Int64(steps))
+        switch reply.form {
+        case .resp: break
+        case .string: answer.form = .string
+        case .integer(let number): (answer.form, answer.integer) = (.integer, number)
+        }
+        return answer
     }
 }
 

@@ -1,6 +1,8 @@
+import KVBase
+
 /// Implements the `redis.*` Lua functions that need the server.
 package protocol ScriptDelegate: AnyObject {
-    /// Puts one RESP value into `reply`.
+    /// Puts one value into `reply`.
     ///
     /// - Returns: the steps that the request costs, or nil to interrupt the script.
     func answer(_ request: ScriptRequest, _ reply: ScriptReplyArena) -> Int?
@@ -30,19 +32,22 @@ package struct ScriptRequest {
     }
 
     package let kind: Kind
-    /// The request's arguments, concatenated.
-    package let bytes: UnsafeRawBufferPointer
-    /// The length of each argument in `bytes`; there is at least one argument.
+    /// The request's arguments, each after its length as a varint.
+    package let encoded: UnsafeRawBufferPointer
+    /// The length of each argument; there is at least one argument.
     package let sizes: UnsafeBufferPointer<Int>
     /// Whether the script has asked for replies in RESP3.
     package let isRESP3: Bool
+
+    /// The total length of the arguments.
+    package var byteCount: Int { sizes.reduce(0, &+) }
 
     /// Copies of the arguments.
     package var words: [[UInt8]] {
         var end = 0
         return sizes.map { size in
-            end += size
-            return Array(bytes[(end - size)..<end])
+            end += varintSize(UInt64(size)) + size
+            return Array(encoded[(end - size)..<end])
         }
     }
 }
@@ -51,19 +56,33 @@ package struct ScriptRequest {
 ///
 /// SAFETY: `storage` is owned by the arena, and only `resize` replaces it.
 package final class ScriptReplyArena {
+    enum Form {
+        case resp, string
+        case integer(Int64)
+    }
+
     private static let keptBytes = 4 << 10
 
     private var storage = UnsafeMutableRawBufferPointer.allocate(byteCount: ScriptReplyArena.keptBytes, alignment: 1)
     private var count = 0
+    private(set) var form = Form.resp
 
     deinit { storage.deallocate() }
 
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: storage.baseAddress, count: count) }
 
-    package func set(_ reply: UnsafeRawBufferPointer) {
-        if reply.count > storage.count { resize(to: reply.count) }
-        storage.copyMemory(from: reply)
-        count = reply.count
+    /// Sets a reply that is encoded in RESP.
+    package func set(_ reply: UnsafeRawBufferPointer) { keep(reply, as: .resp) }
+
+    /// Sets a reply that Lua sees as a string.
+    package func set(string: UnsafeRawBufferPointer) { keep(string, as: .string) }
+
+    package func set(integer: Int64) { (form, count) = (.integer(integer), 0) }
+
+    private func keep(_ text: UnsafeRawBufferPointer, as form: Form) {
+        if text.count > storage.count { resize(to: text.count) }
+        storage.copyMemory(from: text)
+        (self.form, count) = (form, text.count)
     }
 
     /// Frees the memory of a long reply.

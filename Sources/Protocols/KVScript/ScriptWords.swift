@@ -5,9 +5,10 @@ package struct ScriptWords: Sendable {
     /// Each word, after its length as a varint.
     package private(set) var encoded: [UInt8] = []
     package let keyCount: Int
+    let argumentCount: Int
 
     package init(keys: [[UInt8]] = [], arguments: [[UInt8]] = []) {
-        keyCount = keys.count
+        (keyCount, argumentCount) = (keys.count, arguments.count)
         for word in keys { encoded.append(lengthPrefixed: word) }
         for word in arguments { encoded.append(lengthPrefixed: word) }
     }
@@ -15,7 +16,7 @@ package struct ScriptWords: Sendable {
     /// Copies the words at `positions`, of which the first `keyCount` are keys.
     package init(_ positions: Range<Int>, keyCount: Int, _ word: (Int) -> UnsafeRawBufferPointer) {
         precondition(keyCount <= positions.count, "\(keyCount) keys among \(positions.count) words")
-        self.keyCount = keyCount
+        (self.keyCount, argumentCount) = (keyCount, positions.count - keyCount)
         encoded.reserveCapacity(positions.reduce(0) { $0 + word($1).count + 5 })
         for position in positions { encoded.append(lengthPrefixed: word(position)) }
     }
@@ -27,6 +28,7 @@ package struct ScriptWords: Sendable {
             count += 1
         }
         self.keyCount = min(keyCount, count)
+        argumentCount = count - self.keyCount
         encoded = Array(bytes)
     }
 

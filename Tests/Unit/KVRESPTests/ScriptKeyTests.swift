@@ -32,6 +32,23 @@ import Testing
         #expect(try harness.call("EXISTS", "a", "b") == ":0\r\n")
     }
 
+    @Test(arguments: ["0", "3"]) func `commands on collections answer with Lua's types`(_ database: String) throws {
+        let harness = try RESPHarness()
+        _ = try harness.call("SELECT", database)
+        let script = """
+            local long = string.rep('x', 5000)
+            return {redis.call('HINCRBY', KEYS[1], 'n', -7), redis.call('RPUSH', KEYS[2], '-a', '', long),
+              redis.call('LPOP', KEYS[2]), redis.call('LPOP', KEYS[2]), redis.call('LPOP', KEYS[2]) == long,
+              type(redis.call('LPOP', KEYS[2])), redis.call('HGETALL', KEYS[1])[2],
+              redis.pcall('LPOP', KEYS[1]).err:sub(1, 9), redis.call('HLEN', KEYS[1])}
+            """
+        #expect(
+            try eval(harness, script, ["a", "b"])
+                == "*9\r\n:-7\r\n:3\r\n$2\r\n-a\r\n$0\r\n\r\n:1\r\n$7\r\nboolean\r\n$2\r\n-7\r\n$9\r\nWRONGTYPE\r\n:1\r\n"
+        )
+        #expect(try harness.call("HGET", "a", "n") == "$2\r\n-7\r\n")
+    }
+
     @Test func `SORT by a constant orders a set, but not a list`() throws {
         let harness = try RESPHarness()
         _ = try harness.pipeline("SELECT 2", "SADD s 9 b 10 a", "RPUSH l 9 b 10 a")

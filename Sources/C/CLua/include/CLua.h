@@ -17,9 +17,9 @@ typedef struct {
     size_t count;
 } kv_lua_text;
 
-/// Strings that lie one after the other in `bytes`.
+/// Strings in the form of a request's arguments: each follows its length, which is a varint.
 typedef struct {
-    const char *bytes;
+    kv_lua_text encoded;
     const size_t *sizes;
     size_t count;
 } kv_lua_words;
@@ -38,9 +38,20 @@ typedef enum __attribute__((enum_extensibility(closed))) {
     kv_lua_ask_register,
 } kv_lua_ask;
 
+/// How the host passes a reply.
+typedef enum __attribute__((enum_extensibility(closed))) {
+    /// The text is one value in RESP.
+    kv_lua_form_resp,
+    /// The text is the content of a bulk string.
+    kv_lua_form_string,
+    kv_lua_form_integer,
+} kv_lua_form;
+
 typedef struct {
-    /// RESP that stays valid until the next request; a null `start` interrupts the script.
-    kv_lua_text reply;
+    kv_lua_form form;
+    /// Stays valid until the next request; a null `start` interrupts the script.
+    kv_lua_text text;
+    int64_t integer;
     /// The cost of the request.
     int64_t steps;
 } kv_lua_answer;
@@ -65,9 +76,12 @@ typedef struct {
     kv_lua_text source;
     /// The name of the source in error messages, with a leading `@`.
     const char *chunk_name;
-    /// The function's name (empty unless one is called), the keys, and then the arguments.
-    kv_lua_words words;
+    /// The name of the function to call.
+    kv_lua_text function;
+    /// The keys and then the arguments, each after its length as a varint. The host has checked the lengths.
+    const char *words;
     size_t key_count;
+    size_t argument_count;
     /// The protocol of the result.
     bool is_resp3;
     uint64_t seed;

@@ -27,6 +27,8 @@ protocol ScriptKeys {
     ///
     /// - Throws: a `ScriptInterruption`, or a `DecodingError` if the bytes are not a request.
     mutating func serve(_ request: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) throws
+    /// Like `serve`, for a command that has not been encoded.
+    mutating func serve(call: CollectionCall, _ body: (borrowing Reply) -> Void) throws
     /// Visits the stored keys in a range in ascending order, until `body` returns false.
     ///
     /// The type is nil if the script's user may not read the key.
@@ -129,6 +131,10 @@ struct KeyView: ScriptKeys {
     }
 
     func countKeys(of database: Database?) throws -> KeyCensus { throw ScriptInterruption.needsLeader([]) }
+
+    func serve(call: CollectionCall, _ body: (borrowing Reply) -> Void) throws {
+        throw ScriptInterruption.needsLeader(Array(call.key))
+    }
 
     mutating func serve(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) throws {
         let request = try Request(bytes, from: .logged)

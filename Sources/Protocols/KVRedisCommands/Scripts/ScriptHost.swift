@@ -26,7 +26,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private var settings: ScriptSettings { session.shared.scriptSettings }
 
     private(set) var keys: Keys
-    private(set) var tally = CallTally()
+    /// Valid until the next script uses the same buffers.
+    var tally: CallTally { buffers.tally }
     /// Collects the side effects that only operators see; if this is nil, they happen immediately.
     var traces: ScriptTraces?
     private(set) var isOutOfTime = false
@@ -48,6 +49,10 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private var earlyEnd: ScriptOutcome?
     /// The current command's index in the table, and whether it was allowed to run.
     private var attempt: (index: Int, isAdmitted: Bool)?
+    /// Whether the current command's reply is a value in the arena, instead of RESP in `output`.
+    private var hasValue = false
+    /// Whether a command has used the session's batch and the capture.
+    private var hasTranslated = false
     private let buffers: ScriptBuffers
     private var output: ByteBuffer {
         get { buffers.output }
@@ -77,18 +82,19 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         assert(session.pipeline.batch.items.isEmpty)
         let before = (session.isRESP3, session.database)
         defer {
-            session.pipeline.batch.removeAll(keepingAtMost: RedisSession.keptBytesMax)
+            if hasTranslated { dropTranslation() }
             (session.isRESP3, session.database) = before
-            buffers.endRun()
+            if output.capacity > RedisSession.keptBytesMax { output = ByteBuffer() }
         }
+        buffers.tally.removeAll()
         session.database = order.database
         switch engine.run(job, self) {
         case .returned(let answer):
-            if answer.first == UInt8(ascii: "-") { tally.passOnError(answer.dropFirst()) }
+            if answer.first == UInt8(ascii: "-") { buffers.tally.passOnError(answer.dropFirst()) }
             return .answer(reads?.prepended(to: answer) ?? answer, actions: actions)
         case .malformed(let reason): return .failure("ERR Error compiling script (new function): \(reason)")
         case .failed(let error, let line):
-            tally.passOnError(error.utf8)
+            buffers.tally.passOnError(error.utf8)
             return .failure(error + place(line))
         case .exceeded(.reply, _):
             hasLongReply = true
@@ -134,14 +140,14 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     @_specialize(where Keys == LeaderKeys)
     func answer(_ request: ScriptRequest, _ reply: ScriptReplyArena) -> Int? {
         let before = handledBytes
-        argumentBytes += request.bytes.count
+        argumentBytes += request.byteCount
         output.clear()
-        attempt = nil
+        (attempt, hasValue) = (nil, false)
         do {
             switch request.kind {
-            case .command: try withArguments(request) { try perform($0, isRESP3: request.isRESP3) }
+            case .command: try withArguments(request) { try perform($0, of: request, reply) }
             case .permission: try withArguments(request) { output.writeNumber(try mayPerform($0) ? 1 : 0) }
-            case .digest: output.writeBulk(ScriptCache.digest(Array(request.bytes)))
+            case .digest: output.writeBulk(ScriptCache.digest(request.words[0]))
             case .log: log(request)
             case .register: preconditionFailure("functions are reported only while a library is registered")
             }
@@ -164,21 +170,23 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             return nil
         }
         output.withUnsafeReadableBytes { bytes in
-            if let attempt { tally.add(attempt.index, isAdmitted: attempt.isAdmitted, reply: bytes) }
-            reply.set(bytes)
+            if let attempt { buffers.tally.add(attempt.index, isAdmitted: attempt.isAdmitted, reply: bytes) }
+            if !hasValue { reply.set(bytes) }
         }
         return Self.callSteps + (handledBytes - before) >> 8
     }
 
     private func withArguments(_ request: ScriptRequest, _ body: (Arguments) throws -> Void) throws {
-        guard let base = request.bytes.baseAddress else { preconditionFailure("even empty words have an address") }
-        buffers.ranges.removeAll(keepingCapacity: true)
-        var offset = 0
-        for size in request.sizes {
-            buffers.ranges.append(ArgumentRange(offset: offset, count: size))
-            offset += size
+        guard let base = request.encoded.baseAddress else { preconditionFailure("a request has a word") }
+        try withUnsafeTemporaryAllocation(of: ArgumentRange.self, capacity: request.sizes.count) { ranges in
+            var end = 0
+            for index in request.sizes.indices {
+                let size = request.sizes[index]
+                end += varintSize(UInt64(size)) + size
+                ranges.initializeElement(at: index, to: ArgumentRange(offset: end - size, count: size))
+            }
+            try body(Arguments(base: base, ranges: UnsafeBufferPointer(rebasing: ranges[..<request.sizes.count])))
         }
-        try buffers.ranges.withUnsafeBufferPointer { try body(Arguments(base: base, ranges: $0)) }
     }
 
     private func trace(_ add: (inout ScriptTraces) -> Void) {
@@ -200,8 +208,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     }
 
     /// `redis.call` and `redis.pcall`.
-    private func perform(_ arguments: Arguments, isRESP3: Bool) throws {
-        let table = session.shared.table
+    private func perform(_ arguments: Arguments, of request: ScriptRequest, _ reply: ScriptReplyArena) throws {
+        let (table, isRESP3) = (session.shared.table, request.isRESP3)
         guard let index = table.find(arguments[0]) else {
             throw RESPError.line(refusal(of: arguments) ?? "ERR Unknown Redis command called from script")
         }
@@ -234,6 +242,9 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         attempt = (index, true)
         if reads != nil { for key in session.tracking.keysRead(by: index, arguments) { reads?.add(key) } }
         if let line = session.monitoring.line(fromScript: index, arguments) { trace { $0.add(monitorLine: line) } }
+        if let command = entry.collectionCommand, let call = call(of: command, arguments, request.encoded) {
+            return try serve(call, isRESP3: isRESP3, reply)
+        }
         if asksServer {
             return try ScriptInfo(session: session).answer(arguments, from: keys, order, isRESP3: isRESP3, to: &output)
         }
@@ -253,6 +264,48 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         try serve(translate(index, arguments, isRESP3: isRESP3), isRESP3: isRESP3)
     }
 
+    /// A command on collections that needs nothing from its handler; nil for all others.
+    ///
+    /// The handler is needed for several keys, for a database's prefix, and to report an exceeded limit.
+    private func call(
+        of named: CollectionCommand,
+        _ arguments: Arguments,
+        _ encoded: UnsafeRawBufferPointer
+    ) -> CollectionCall? {
+        let (shared, name) = (session.shared, arguments.ranges[0])
+        let rest = UnsafeRawBufferPointer(rebasing: encoded[(name.offset + name.count)...])
+        guard named.keyLayout == .first, session.database == .first, rest.count <= shared.settings.argumentBytesMax,
+            shared.limits.allows(key: arguments[1])
+        else { return nil }
+        let command = named.variant(count: arguments.count - 1) { arguments[$0 + 1] }
+        return CollectionCall(
+            command,
+            count: arguments.count - 1,
+            encodedArguments: rest,
+            seed: command.needsSeed ? session.destination.nextSeed() : 0,
+            packedElementsMax: shared.packing.elementsMax(for: command)
+        )
+    }
+
+    /// Serves a command, and passes its reply as a value if possible.
+    private func serve(_ call: CollectionCall, isRESP3: Bool, _ arena: ScriptReplyArena) throws {
+        let (time, bytesMax) = (keys.time, limits.replyBytesMax)
+        var fits = true
+        try keys.serve(call: call) { reply in
+            fits = reply.bytesInScript <= bytesMax
+            guard fits else { return }
+            hasValue = arena.setValue(of: reply)
+            if !hasValue { buffers.output.write(reply, as: .result, isRESP3: isRESP3) { time } }
+        }
+        guard fits else { throw refuseLongReply() }
+    }
+
+    private func refuseLongReply() -> RESPError {
+        hasLongReply = true
+        earlyEnd = endAtLongReply
+        return .line(longReplyLine)
+    }
+
     /// Serves the requests in the connection's batch, and writes their command's reply.
     private func serve(_ capture: Capture, isRESP3: Bool) throws {
         var (writer, room) = (CaptureWriter(capture, isRESP3: isRESP3, time: keys.time), limits.replyBytesMax)
@@ -265,11 +318,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
                     if room >= 0 { writer.take(reply, to: &buffers.output) }
                 }
                 // Limit the reply's size, because even a short command can ask for the same long value many times.
-                guard room >= 0 else {
-                    hasLongReply = true
-                    earlyEnd = endAtLongReply
-                    throw RESPError.line(longReplyLine)
-                }
+                guard room >= 0 else { throw refuseLongReply() }
             }
         }
         guard writer.finish(to: &output) else { throw RESPError.line("ERR internal: a command lacks its reply") }
@@ -278,12 +327,16 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
 
     /// Adds a command's requests to the session's batch, and returns a `Capture` that describes how to build its reply.
     private func translate(_ index: Int, _ arguments: Arguments, isRESP3: Bool) -> Capture {
-        session.pipeline.batch.removeAll()
+        if exchange(&hasTranslated, with: true) { dropTranslation(keepingAtMost: 1 << 20) }
         session.isRESP3 = isRESP3
         let capture = buffers.capture
-        capture.reuse()
         session.destination.run(index, arguments, capture)
         return capture
+    }
+
+    private func dropTranslation(keepingAtMost bytesMax: Int = RedisSession.keptBytesMax) {
+        session.pipeline.batch.removeAll(keepingAtMost: bytesMax)
+        buffers.capture.reuse()
     }
 
     /// `redis.acl_check_cmd`: whether the client may run a command with its keys.
@@ -302,5 +355,20 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         let capture = translate(index, arguments, isRESP3: false)
         let isRefused = capture.parts.contains { $0.answer?.readableBytesView.starts(with: "-NOPERM".utf8) ?? false }
         return !isRefused && session.service.mayDo(session.pipeline.batch)
+    }
+}
+
+extension ScriptReplyArena {
+    /// If a command's whole result is one integer or one string, sets it as the reply and returns true.
+    fileprivate func setValue(of reply: borrowing Reply) -> Bool {
+        guard reply.outcome == .result, let tokens = reply.value else { return false }
+        var reader = ByteReader(tokens)
+        guard let token = try? reader.readToken(), reader.isAtEnd else { return false }
+        switch token {
+        case .integer(let number): set(integer: number)
+        case .bytes(let bytes): set(string: bytes)
+        default: return false
+        }
+        return true
     }
 }

@@ -68,10 +68,11 @@ final class ScriptRunner: ProgramRunner {
     }
 
     private func takeTranslator(for user: Principal?) -> Translator {
+        let hasUser = user != nil
         guard var idle = idleTranslators.withLock({ $0.popLast() }) else {
-            return Translator(session: RedisSession(detachedFrom: shared, loop, user: user), hasUser: user != nil)
+            return Translator(session: RedisSession(detachedFrom: shared, loop, user: user), hasUser: hasUser)
         }
-        if exchange(&idle.hasUser, with: user != nil) || user != nil { idle.session.authorization.begin(as: user) }
+        if exchange(&idle.hasUser, with: hasUser) || hasUser { idle.session.authorization.begin(as: user) }
         return idle
     }
 
@@ -150,7 +151,7 @@ struct LeaderKeys: ScriptKeys {
     private var slot: Slot?
     private(set) var handledBytes = 0
 
-    init(_ keys: any ProgramKeys, _ session: ClientSession, _ order: ScriptOrder) {
+    init(_ keys: any ProgramKeys, _ session: ClientSession, _ order: borrowing ScriptOrder) {
         (self.keys, time) = (keys, keys.time)
         self.session = session.isAdministrator ? nil : session
         isOfOneSlot = order.isOfOneSlot
@@ -179,22 +180,52 @@ struct LeaderKeys: ScriptKeys {
     }
 
     mutating func serve(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) throws {
-        if session != nil || isOfOneSlot {
-            let request = try Request(bytes, from: .logged)
-            slot = slot ?? request.slot
-            if isOfOneSlot, request.slot != slot || request.operation == .across { throw ScriptInterruption.crossSlot }
-            if session?.mayDo(request) == false { return body(.failed(ClientSession.deniedError)) }
+        if checksRequests, try !admits(Request(bytes, from: .logged)) {
+            return body(.failed(ClientSession.deniedError))
         }
-        if try ScriptUpgrade.isNeeded(for: bytes, at: featureLevel) {
-            throw ScriptInterruption.undone(ScriptUpgrade.refusal)
-        }
-        var (failure, byteCount) = (ServiceError?.none, 0)
+        var receipt = Receipt()
         keys.serve(bytes) { reply in
-            if reply.outcome == .failed { failure = reply.error }
-            byteCount += reply.bytesInScript
+            receipt.note(reply)
             body(reply)
         }
-        if let failure, failure.undoesScript { throw ScriptInterruption.undone(failure) }
-        handledBytes += byteCount
+        try settle(receipt)
+    }
+
+    mutating func serve(call: CollectionCall, _ body: (borrowing Reply) -> Void) throws {
+        if checksRequests, try !admits(call.request) { return body(.failed(ClientSession.deniedError)) }
+        var receipt = Receipt()
+        keys.serve(call: call) { reply in
+            receipt.note(reply)
+            body(reply)
+        }
+        try settle(receipt)
+    }
+
+    /// Whether `admits` can refuse anything.
+    private var checksRequests: Bool { session != nil || isOfOneSlot || featureLevel < ScriptUpgrade.level }
+
+    /// Returns whether the user may make the request, and throws if the script must stop.
+    private mutating func admits(_ request: Request) throws(ScriptInterruption) -> Bool {
+        slot = slot ?? request.slot
+        if isOfOneSlot, request.slot != slot || request.operation == .across { throw .crossSlot }
+        if session?.mayDo(request) == false { return false }
+        if ScriptUpgrade.isNeeded(for: request, at: featureLevel) { throw .undone(ScriptUpgrade.refusal) }
+        return true
+    }
+
+    /// The parts of a reply that concern the whole script.
+    private struct Receipt {
+        var failure: ServiceError?
+        var byteCount = 0
+
+        mutating func note(_ reply: borrowing Reply) {
+            if reply.outcome == .failed { failure = reply.error }
+            byteCount += reply.bytesInScript
+        }
+    }
+
+    private mutating func settle(_ receipt: Receipt) throws(ScriptInterruption) {
+        if let failure = receipt.failure, failure.undoesScript { throw .undone(failure) }
+        handledBytes += receipt.byteCount
     }
 }

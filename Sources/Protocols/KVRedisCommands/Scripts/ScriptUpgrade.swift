@@ -16,11 +16,9 @@ enum ScriptUpgrade {
             + " and upgraded"
     )
 
-    /// Whether a script's encoded request must wait for a higher feature level.
-    static func isNeeded(for bytes: UnsafeRawBufferPointer, at featureLevel: UInt8) throws(DecodingError) -> Bool {
-        guard featureLevel < level else { return false }
-        let request = try Request(bytes, from: .logged)
-        return request.operation.isWrite && request.featureLevel >= level
+    /// Whether a script's request must wait for a higher feature level.
+    static func isNeeded(for request: Request, at featureLevel: UInt8) -> Bool {
+        featureLevel < level && request.operation.isWrite && request.featureLevel >= level
     }
 
     /// Asks the cluster to raise its feature level, by sending a write that needs the new level but changes nothing.

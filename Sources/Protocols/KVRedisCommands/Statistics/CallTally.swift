@@ -26,6 +26,13 @@ struct CallTally {
     /// The beginning of the latest error reply, without RESP's leading `-`.
     private var lastError: [UInt8] = []
 
+    /// Starts the tally of another run in the same memory.
+    mutating func removeAll() {
+        commands.removeAll(keepingCapacity: true)
+        if !errors.isEmpty { (errors, lastError) = ([:], []) }
+    }
+
+    /// Counts a command; `reply` is in RESP, and may be empty if it is not an error.
     mutating func add(_ index: Int, isAdmitted: Bool, reply: UnsafeRawBufferPointer) {
         let isError = reply.first == UInt8(ascii: "-")
         let counts = isAdmitted ? CallCounts(calls: 1, failed: isError ? 1 : 0) : CallCounts(rejected: 1)

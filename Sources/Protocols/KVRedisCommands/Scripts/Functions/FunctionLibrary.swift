@@ -66,7 +66,7 @@ private final class Registration: ScriptDelegate {
         }
         line.withUTF8 { reply.set(UnsafeRawBufferPointer($0)) }
         // Charge one step for each byte, so that the step limit also bounds the size of names and descriptions.
-        return 100 + request.bytes.count
+        return 100 + request.byteCount
     }
 
     private func register(_ words: [[UInt8]]) throws(RESPError) {
