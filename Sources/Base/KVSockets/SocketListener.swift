@@ -6,7 +6,7 @@ package import NIOCore
 /// Accepts TCP connections, and gives them to the event loops in turn.
 ///
 /// SENDABLE: its variables are used only on the first loop.
-package final class SocketListener: WatchedSocket, @unchecked Sendable {
+package final class SocketListener: @unchecked Sendable {
     /// Called on the stream's event loop; it must open or close the stream.
     package typealias Handler = @Sendable (any ByteStream) -> Void
 
@@ -65,7 +65,7 @@ package final class SocketListener: WatchedSocket, @unchecked Sendable {
     /// Like `stop`, on `eventLoop`.
     package func close() { if !exchange(&isClosed, with: true) { sets[0].close(descriptor) } }
 
-    func handle(_ conditions: SocketConditions, readingInto buffer: inout ByteBuffer) {
+    func accept() {
         for _ in 0..<Self.acceptsMax {
             guard policy.mayAccept(at: address) else { return pause() }
             var peer = sockaddr_storage()

@@ -17,13 +17,6 @@ struct SocketConditions: OptionSet {
     var isBroken: Bool { rawValue & KV_BROKEN != 0 }
 }
 
-protocol WatchedSocket: AnyObject {
-    /// The conditions are only a hint, because they may belong to a closed socket that had the same descriptor.
-    func handle(_ conditions: SocketConditions, readingInto buffer: inout ByteBuffer)
-
-    func close()
-}
-
 /// The sockets of one event loop that have no channel.
 ///
 /// SENDABLE: used only on its event loop, except for the constants.
@@ -33,20 +26,37 @@ final class SocketSet: @unchecked Sendable {
 
     let eventLoop: any EventLoop
     let descriptor: CInt
+    let receives = TransferArena(isSending: false)
+    let sends = TransferArena(isSending: true)
+    /// Whether short writes wait in `sends`; true during a `SendBatch`.
+    private(set) var isCollectingSends = false
+    /// Nil if the loop makes only plain system calls.
+    private let ring: RingHandle?
+    /// The streams that have had to queue a write of the current `SendBatch`.
+    ///
+    /// Their owners learn of that at the end, so that no owner is called from within another stream's write.
+    private var blocked: [SocketStream] = []
     /// The sockets by their descriptor.
-    private var sockets: [(any WatchedSocket)?] = []
+    private var streams: [SocketStream?] = []
+    private var listeners: [CInt: SocketListener] = [:]
     private let events: UnsafeMutablePointer<kv_event>
     private var buffer = ByteBufferAllocator().buffer(capacity: readBytesMax)
     private var isClosed = false
 
     /// The set of a loop, which is created on first use.
-    static func of(_ loop: any EventLoop) -> EventLoopFuture<SocketSet> {
+    static func of(_ loop: any EventLoop) -> EventLoopFuture<SocketSet> { of(loop) { RingHandle() } }
+
+    static func of(_ loop: any EventLoop, makeRing: @escaping @Sendable () -> RingHandle?) -> EventLoopFuture<SocketSet>
+    {
         loop.flatSubmit {
             if let existing = ofThread.currentValue { return existing }
             do {
-                let set = try SocketSet(on: loop)
+                let set = try SocketSet(on: loop, ring: makeRing())
                 let linked = try EpollLink.link(set).map { set }
                 ofThread.currentValue = linked
+                if set.ring != nil {
+                    SendBatch.current = SendBatch(connectionsMin: TransferArena.slotsMin, collect: set.collectSends)
+                }
                 return linked
             } catch {
                 return loop.makeFailedFuture(error)
@@ -54,8 +64,8 @@ final class SocketSet: @unchecked Sendable {
         }
     }
 
-    private init(on eventLoop: any EventLoop) throws {
-        self.eventLoop = eventLoop
+    private init(on eventLoop: any EventLoop, ring: RingHandle?) throws {
+        (self.eventLoop, self.ring) = (eventLoop, ring)
         descriptor = try checkedCall("epoll_create1", kv_epoll_create())
         events = .allocate(capacity: Int(KV_EVENTS_MAX))
     }
@@ -65,12 +75,22 @@ final class SocketSet: @unchecked Sendable {
         Glibc.close(descriptor)
     }
 
-    /// Watches a socket, and keeps it alive until `close`.
-    func add(_ socket: any WatchedSocket, as number: CInt, for conditions: SocketConditions) throws {
+    /// Watches a stream, and keeps it alive until `close`.
+    func add(_ stream: SocketStream, as number: CInt, for conditions: SocketConditions) throws {
+        try register(number, for: conditions)
+        streams[Int(number)] = stream
+    }
+
+    /// Watches a listener, and keeps it alive until `close`.
+    func add(_ listener: SocketListener, as number: CInt, for conditions: SocketConditions) throws {
+        try register(number, for: conditions)
+        listeners[number] = listener
+    }
+
+    private func register(_ number: CInt, for conditions: SocketConditions) throws {
         guard !isClosed else { throw EventLoopError.shutdown }
         try checkedCall("epoll_ctl", kv_epoll_set(descriptor, number, conditions.rawValue, 1))
-        sockets += repeatElement(nil, count: max(0, Int(number) + 1 - sockets.count))
-        sockets[Int(number)] = socket
+        streams += repeatElement(nil, count: max(0, Int(number) + 1 - streams.count))
     }
 
     /// Changes the conditions of a socket that was added, which cannot fail.
@@ -82,20 +102,67 @@ final class SocketSet: @unchecked Sendable {
     func close(_ number: CInt) {
         kv_epoll_remove(descriptor, number)
         Glibc.close(number)
-        if number < sockets.count { sockets[Int(number)] = nil }
+        if number < streams.count { streams[Int(number)] = nil }
+        listeners[number] = nil
     }
 
     /// Serves each ready socket once; if there are too many, epoll reports the others first next time.
     func poll() {
-        for event in UnsafeBufferPointer(start: events, count: Int(kv_epoll_poll(descriptor, events))) {
-            guard let socket = sockets[Int(event.descriptor)] else { continue }
-            socket.handle(SocketConditions(rawValue: event.conditions), readingInto: &buffer)
+        let count = Int(kv_epoll_poll(descriptor, events))
+        for start in stride(from: 0, to: count, by: TransferArena.slotsMax) {
+            let ready = UnsafeBufferPointer(start: events + start, count: min(count - start, TransferArena.slotsMax))
+            if ready.count >= TransferArena.slotsMin, let ring {
+                receives.removeAll()
+                for event in ready where event.conditions == KV_READABLE {
+                    streams[Int(event.descriptor)]?.joinReceives()
+                }
+                receives.run(on: ring)
+            }
+            for event in ready {
+                if let stream = streams[Int(event.descriptor)] {
+                    stream.handle(SocketConditions(rawValue: event.conditions), readingInto: &buffer)
+                } else {
+                    listeners[event.descriptor]?.accept()
+                }
+            }
         }
     }
 
     func closeAll() {
         isClosed = true
         Self.ofThread.currentValue = nil
-        for socket in sockets { socket?.close() }
+        SendBatch.current = nil
+        for listener in listeners.values { listener.close() }
+        for stream in streams { stream?.close() }
+    }
+
+    // MARK: Batches of sends
+
+    private func collectSends(during body: () -> Void) {
+        guard !exchange(&isCollectingSends, with: true) else { return body() }
+        body()
+        isCollectingSends = false
+        runSends()
+        while let stream = blocked.popLast() { stream.reportQueue() }
+    }
+
+    /// Copies the output of a stream that was added, and returns its slot in `sends`.
+    func sendLater(_ bytes: UnsafeRawBufferPointer, to number: CInt) -> Int {
+        if sends.count == TransferArena.slotsMax { runSends() }
+        let slot = sends.add(number, byteCount: bytes.count)
+        sends.bytes(in: slot).copyMemory(from: bytes)
+        return slot
+    }
+
+    func noteBlocked(_ stream: SocketStream) { blocked.append(stream) }
+
+    private func runSends() {
+        guard let ring else { return }
+        sends.run(on: ring)
+        for slot in 0..<sends.count where sends.result(of: slot) < sends.bytes(in: slot).count {
+            guard let number = sends.socket(of: slot) else { continue }
+            streams[Int(number)]?.queueRest(of: slot, after: sends.result(of: slot))
+        }
+        sends.removeAll()
     }
 }

@@ -1,9 +1,10 @@
+import CEpoll
 import Glibc
 import KVListening
 import NIOCore
 
 /// A `ByteStream` on a connected, non-blocking socket.
-final class SocketStream: ByteStream, WatchedSocket {
+final class SocketStream: ByteStream {
     /// The stages of closing, in their order.
     private enum Stage: Comparable {
         case open
@@ -30,6 +31,17 @@ final class SocketStream: ByteStream, WatchedSocket {
     private var isReading = true
     private var hasInputEnded = false
     private var writtenBytes = 0
+    /// Whether the last read would have filled a slot of a batch; the next one probably would too.
+    private var hasLongInput = false
+    /// The slot of `set.receives` whose input `handle` has yet to deliver.
+    private var receiveSlot: Int?
+    /// Input that a batch had already read when the owner of another stream paused this one.
+    private var heldInput: ByteBuffer?
+    /// The slot of `set.sends` that this stream used last.
+    ///
+    /// While output waits there, it counts as written, and the queue is empty. Anything that depends on the outcome
+    /// calls `leaveSendBatch` first, so the owner cannot notice the delay.
+    private var sendSlot = 0
 
     /// Takes over a descriptor; the caller must then call `open` or `close`.
     init(_ descriptor: CInt, in set: SocketSet, local: SocketAddress?, remote: SocketAddress?) {
@@ -37,9 +49,17 @@ final class SocketStream: ByteStream, WatchedSocket {
     }
 
     var eventLoop: any EventLoop { self.set.eventLoop }
-    var queuedBytes: Int { queue.byteCount }
     var isWritable: Bool { !queue.isFull }
-    var deliveredBytes: Int { writtenBytes - (stage == .closed ? 0 : StallWatch.bytesInKernel(of: descriptor)) }
+
+    var queuedBytes: Int {
+        leaveSendBatch()
+        return queue.byteCount
+    }
+
+    var deliveredBytes: Int {
+        leaveSendBatch()
+        return writtenBytes - (stage == .closed ? 0 : StallWatch.bytesInKernel(of: descriptor))
+    }
 
     func open(for owner: (any ByteStreamOwner)?) {
         precondition(stage != .closed, "a closed stream cannot be opened")
@@ -50,9 +70,13 @@ final class SocketStream: ByteStream, WatchedSocket {
         }
     }
 
+    /// The conditions are only a hint, because they may belong to a closed socket that had the same descriptor.
     func handle(_ conditions: SocketConditions, readingInto buffer: inout ByteBuffer) {
+        if let slot = receiveSlot.take() { return takeInput(from: slot, into: &buffer) }
         if conditions.contains(.writable) { flush() }
-        if conditions.isBroken || conditions.contains(.inputEnded) {
+        let isEnding = conditions.isBroken || conditions.contains(.inputEnded)
+        if heldInput != nil, isReading || isEnding { deliverHeldInput() }
+        if isEnding {
             // What is left is bounded by the kernel's buffer, and a paused owner must still learn of the end.
             while !hasInputEnded, read(into: &buffer) {}
             if conditions.isBroken, hasInputEnded { close() }
@@ -75,29 +99,64 @@ final class SocketStream: ByteStream, WatchedSocket {
     func setReading(_ isReading: Bool) {
         self.isReading = isReading
         // Most pauses end before more input arrives, so a pause changes the watch only when that happens.
-        if isReading { updateWatch() }
+        guard isReading else { return }
+        updateWatch()
+        if heldInput != nil { eventLoop.assumeIsolated().execute { if self.isReading { self.deliverHeldInput() } } }
+    }
+
+    /// Adds the next read to `set.receives`, which must run before the next call of `handle`.
+    func joinReceives() {
+        guard isReading, !hasLongInput, heldInput == nil else { return }
+        receiveSlot = set.receives.add(descriptor, byteCount: TransferArena.slotBytes)
+    }
+
+    private func takeInput(from slot: Int, into buffer: inout ByteBuffer) {
+        let result = set.receives.result(of: slot)
+        guard result > 0 else { return noteNoInput(result) }
+        let bytes = UnsafeRawBufferPointer(rebasing: set.receives.bytes(in: slot)[..<result])
+        guard isReading else {
+            heldInput = ByteBuffer(bytes: bytes)
+            return
+        }
+        buffer.clear()
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: 0) { memory in
+            memory.copyMemory(from: bytes)
+            return result
+        }
+        deliver(buffer)
+    }
+
+    @inline(never)
+    private func deliverHeldInput() { if let bytes = heldInput.take() { deliver(bytes) } }
+
+    private func deliver(_ bytes: ByteBuffer) {
+        hasLongInput = bytes.readableBytes >= TransferArena.slotBytes
+        owner?.streamReceived(bytes)
     }
 
     /// Returns whether the owner has received bytes.
     private func read(into buffer: inout ByteBuffer) -> Bool {
         guard stage != .closed else { return false }
-        var code: CInt = 0
+        var result = 0
         buffer.clear()
-        let count = buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: 0) { memory in
-            let count = recv(descriptor, memory.baseAddress, memory.count, 0)
-            if count < 0 { code = errno }
-            return max(0, count)
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: 0) { memory in
+            result = kv_receive(descriptor, memory.baseAddress, memory.count)
+            return max(0, result)
         }
-        if count > 0 {
-            owner?.streamReceived(buffer)
-        } else if code == 0 {
+        if result > 0 { deliver(buffer) } else { noteNoInput(result) }
+        return result > 0
+    }
+
+    /// `result` is 0 at the end of the input, and otherwise a negated `errno`.
+    @inline(never)
+    private func noteNoInput(_ result: Int) {
+        if result == 0 {
             hasInputEnded = true
             updateWatch()
             owner?.streamInputEnded()
-        } else if noteFailure(code, of: "recv") {
+        } else if noteFailure(CInt(-result), of: "recv") {
             close()
         }
-        return count > 0
     }
 
     /// Returns false if the call only has to be repeated later.
@@ -111,6 +170,13 @@ final class SocketStream: ByteStream, WatchedSocket {
 
     func send(_ bytes: ByteBuffer) {
         guard stage == .open, bytes.readableBytes > 0 else { return }
+        leaveSendBatch()
+        // A stream with an owner is open, so the set can find it if the socket refuses some of the bytes.
+        if set.isCollectingSends, owner != nil, queue.byteCount == 0, bytes.readableBytes <= TransferArena.slotBytes {
+            writtenBytes += bytes.readableBytes
+            sendSlot = bytes.withUnsafeReadableBytes { set.sendLater($0, to: descriptor) }
+            return
+        }
         let sent = queue.byteCount == 0 ? write(bytes) : 0
         guard sent < bytes.readableBytes else { return }
         var rest = bytes
@@ -121,18 +187,20 @@ final class SocketStream: ByteStream, WatchedSocket {
     }
 
     /// Returns how many bytes the socket has accepted.
+    private func write(_ bytes: ByteBuffer) -> Int {
+        noteSent(bytes.withUnsafeReadableBytes { kv_send(descriptor, $0.baseAddress, $0.count) })
+    }
+
+    /// Takes the result of `kv_send`, and returns how many bytes the socket has accepted.
     ///
     /// After a failure, the next poll reports the socket as broken, and reads the remaining input before the close.
-    private func write(_ bytes: ByteBuffer) -> Int {
-        bytes.withUnsafeReadableBytes { bytes in
-            let count = Glibc.send(descriptor, bytes.baseAddress, bytes.count, CInt(MSG_NOSIGNAL))
-            guard count >= 0 else {
-                if noteFailure(errno, of: "send") { shutdown(descriptor, CInt(SHUT_RDWR)) }
-                return 0
-            }
-            writtenBytes += count
-            return count
+    private func noteSent(_ result: Int) -> Int {
+        guard result >= 0 else {
+            if noteFailure(CInt(-result), of: "send") { shutdown(descriptor, CInt(SHUT_RDWR)) }
+            return 0
         }
+        writtenBytes += result
+        return result
     }
 
     private func flush() {
@@ -147,6 +215,30 @@ final class SocketStream: ByteStream, WatchedSocket {
         proceed(to: stage)
     }
 
+    // MARK: Output in a batch
+
+    /// Writes the output that waits in a batch, if any; never calls the owner.
+    private func leaveSendBatch() {
+        // The descriptor of a closed stream may already belong to another one.
+        guard set.sends.socket(of: sendSlot) == descriptor, stage != .closed else { return }
+        set.sends.cancel(sendSlot)
+        let bytes = set.sends.bytes(in: sendSlot)
+        queueRest(of: sendSlot, after: kv_send(descriptor, bytes.baseAddress, bytes.count))
+    }
+
+    /// Queues the bytes of a slot that the socket has not accepted; `result` is that of `kv_send`.
+    func queueRest(of slot: Int, after result: Int) {
+        let bytes = UnsafeRawBufferPointer(set.sends.bytes(in: slot))
+        writtenBytes -= bytes.count
+        let sent = noteSent(result)
+        guard sent < bytes.count else { return }
+        queue.append(ByteBuffer(bytes: bytes[sent...]))
+        updateWatch()
+        set.noteBlocked(self)
+    }
+
+    func reportQueue() { owner?.streamQueueChanged() }
+
     // MARK: Closing
 
     func closeOutput() { proceed(to: .closingOutput) }
@@ -154,14 +246,16 @@ final class SocketStream: ByteStream, WatchedSocket {
     func closeWhenSent() { proceed(to: .closing) }
 
     private func proceed(to next: Stage) {
+        leaveSendBatch()
         stage = max(stage, next)
         guard queue.byteCount == 0 else { return }
         if stage == .closing || stage == .closingOutput && shutdown(descriptor, CInt(SHUT_WR)) != 0 { close() }
     }
 
     func close() {
+        leaveSendBatch()
         guard exchange(&stage, with: .closed) != .closed else { return }
-        queue = OutputQueue()
+        (queue, heldInput) = (OutputQueue(), nil)
         set.close(descriptor)
         let last = owner.take()
         last?.streamClosed()

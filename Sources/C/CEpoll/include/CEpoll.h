@@ -51,4 +51,36 @@ int kv_redirect(int descriptor, int source);
 /// Accepts a non-blocking connection, and stores its peer in a `sockaddr_storage`; the descriptor or -1.
 int kv_accept(int listener, void *peer);
 
+/// `recv` and `send` for a non-blocking socket; the number of bytes, or a negated `errno`.
+///
+/// Unlike the C library's functions, these are not cancellation points, which saves two atomic instructions each.
+long kv_receive(int socket, void *bytes, long count);
+long kv_send(int socket, const void *bytes, long count);
+
+#define KV_TRANSFERS_MAX 32
+/// With fewer transfers than this, plain calls are at least as cheap as one call of io_uring.
+#define KV_TRANSFERS_MIN 4
+
+/// One receive or send of a batch.
+struct kv_transfer {
+    /// Negative if the transfer is cancelled.
+    int socket;
+    void *bytes;
+    long count;
+    /// What `kv_receive` or `kv_send` would have returned.
+    long result;
+};
+
+struct kv_ring;
+
+/// A new io_uring for the calling thread, or null if the kernel lacks or forbids it.
+struct kv_ring *kv_ring_create(void);
+
+void kv_ring_destroy(struct kv_ring *ring);
+
+/// Completes up to `KV_TRANSFERS_MAX` transfers on different sockets, without waiting for any socket.
+///
+/// If the kernel refuses transfers, plain calls make them.
+void kv_ring_transfer(struct kv_ring *ring, struct kv_transfer *transfers, int count, int is_sending);
+
 #endif
