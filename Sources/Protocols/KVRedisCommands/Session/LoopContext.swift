@@ -92,7 +92,7 @@ final class LoopContext: @unchecked Sendable {
         isScheduled = false
         cachedNow = 0
         swap(&dirty, &spare)
-        for session in spare { session.turnEnded() }
+        SendBatch.run(connections: spare.count) { for session in spare { session.turnEnded() } }
         if runs.isEmpty, spare.isEmpty { return }
         let now = NIODeadline.now().uptimeNanoseconds
         for session in spare { session.statistics.noteAnswers(now: now) }
