@@ -80,7 +80,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         for service in resp { service.follow(settings) }
     }
     do {
-        for service in resp { try await service.start(on: group) }
+        for service in resp { try await service.start(on: ClientLoops(of: group, home: machine.home)) }
     } catch {
         await consensus.stop()
         throw error
