@@ -142,7 +142,7 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
         cachedNow = 0
         submitTurn()
         swap(&dirty, &spare)
-        for session in spare { session.turnEnded() }
+        SendBatch.run(connections: spare.count) { for session in spare { session.turnEnded() } }
         // Sessions that were paused may have run further commands.
         submitTurn()
         if runs.isEmpty, spare.isEmpty { return }
