@@ -19,6 +19,8 @@ struct Library {
     let name: String
     let products: [String]
     let dependency: Package.Dependency
+    /// The same dependency, without later versions.
+    let pinned: Package.Dependency
 
     init(
         _ repository: String,
@@ -29,6 +31,7 @@ struct Library {
         name = String(repository.split(separator: "/")[1])
         self.products = products
         dependency = .package(url: "https://github.com/\(repository)", from: version, traits: traits)
+        pinned = .package(url: "https://github.com/\(repository)", exact: version, traits: traits)
     }
 }
 
@@ -114,7 +117,9 @@ let tree: [[Module]] = [
         Module("CLua", .c),
         Module("CMalloc", .c),
         Module("CMemory", .c),
-        Module("COpenAPI", .c)
+        Module("COpenAPI", .c),
+        // It includes the headers of the BoringSSL below this product.
+        Module("CTLS", .c, ["NIOSSL"])
     ),
     folder(
         "Sources/Base",
@@ -228,7 +233,11 @@ let tree: [[Module]] = [
                 "Logging", "NIOCore",
             ]
         ),
-        Module("KVTLS", .library, ["KVListening", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix", "NIOSSL", "NIOTLS"])
+        Module(
+            "KVTLS",
+            .library,
+            ["CTLS", "KVListening", "KVSockets", "Logging", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS"]
+        )
     ),
     folder(
         "Sources/Client",
@@ -502,7 +511,14 @@ let tree: [[Module]] = [
             .test,
             ["KVListening", "KVSockets", "KVTLS", "KVTestSupport", "Logging", "NIOCore", "NIOPosix", "NIOSSL"]
         ),
-        Module("KVTLSTests", .test, ["KVTLS", "KVTestSupport", "Logging", "NIOCore", "NIOPosix", "NIOSSL"]),
+        Module(
+            "KVTLSTests",
+            .test,
+            [
+                "KVFakeStream", "KVSockets", "KVTLS", "KVTestSupport", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix",
+                "NIOSSL",
+            ]
+        ),
         Module("KVTelemetryTests", .test, ["KVBase", "KVTelemetry", "KVTestSupport", "Logging"]),
         Module("LayeringTests", .test, ["KVTestSupport"])
     ),
@@ -689,6 +705,7 @@ let targets: [Target] = (modules + extras).filter { needed.contains($0.name) }.m
         // The sandbox of scripts parses untrusted input, so the fuzzer must see its branches.
         .target(
             name: name,
+            dependencies: imports,
             path: path,
             exclude: embedded[name] ?? [],
             cSettings: fuzzes && name == "CLua" ? [.unsafeFlags(["-fsanitize=fuzzer-no-link"])] : nil
@@ -717,7 +734,10 @@ let package = Package(
     name: "kv",
     // Executable targets become products automatically.
     products: needed.contains("KVClient") ? [.library(name: "KVClient", targets: ["KVClient"])] : [],
-    dependencies: libraries.filter { !needed.isDisjoint(with: $0.products) }.map(\.dependency),
+    dependencies: libraries.filter { !needed.isDisjoint(with: $0.products) }.map {
+        // Any release may change the headers that CTLS includes. Users of KVClient do not build that module.
+        $0.name == "swift-nio-ssl" && !isDependency ? $0.pinned : $0.dependency
+    },
     targets: targets,
     swiftLanguageModes: [.v6]
 )

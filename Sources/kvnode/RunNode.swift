@@ -183,7 +183,7 @@ private func makeRESPServices(
     settings.replies = node.replyBudget
     settings.changeUsers = { [changes = node.ruleChanges] in changes.submit($0, completion: $1) }
     var secure: RESPServer.Securing?
-    if configuration.tls.isOnRESP, let contexts = security.contexts { secure = { try contexts.secureClients($0) } }
+    if configuration.tls.isOnRESP, let contexts = security.contexts { secure = { contexts.secureClient($0) } }
     let makeServer = { settings in
         RESPServer(
             service: node,

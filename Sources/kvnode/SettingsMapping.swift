@@ -116,8 +116,8 @@ extension NodeConfiguration {
     func peerSettings(_ contexts: TLSContexts?) -> PeerSettings {
         var settings = PeerSettings()
         if tls.isOnPeer, let contexts {
-            settings.secureAccepted = { try contexts.secureAcceptedPeer($0) }
-            settings.secureDialed = { try contexts.secureDialedPeer($0, $1) }
+            settings.secureAccepted = { contexts.secureAcceptedPeer($0) }
+            settings.secureDialed = { contexts.secureDialedPeer($0, $1) }
             settings.certifiedNodes = { contexts.certifiedNodes($0).map { $0.map { NodeID($0) } } }
         }
         settings.connectTimeout = peerLinks.connectTimeout

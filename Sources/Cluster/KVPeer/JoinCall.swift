@@ -1,7 +1,7 @@
 import KVBase
+import KVSockets
 package import KVTransport
 package import NIOCore
-import NIOPosix
 
 /// A request to join a cluster: opens a connection to a member, sends a hello and reads one answer.
 package enum JoinCall {
@@ -23,85 +23,76 @@ package enum JoinCall {
             promise.fail(Failure(description: "\(address) does not answer"))
         }
         promise.futureResult.whenComplete { _ in timer.cancel() }
-        ClientBootstrap(group: loop)
-            .connectTimeout(settings.connectTimeout.timeAmount)
-            .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try settings.secureDialed?(channel, address.host)
-                    try channel.pipeline.syncOperations.addHandler(JoinHandler(hello, address, promise))
-                }
+        let timeout = settings.connectTimeout.timeAmount
+        SocketDialer.dial(host: address.host, port: address.port, timeout: timeout, on: loop) { result in
+            switch result {
+            case .success(let socket):
+                JoinConnection(settings.secureDialed?(socket, address.host) ?? socket, address, promise).ask(hello)
+            case .failure(let error):
+                promise.fail(Failure(description: "\(address): \(error)"))
             }
-            .connect(host: address.host, port: address.port)
-            .whenFailure { promise.fail(Failure(description: "\(address): \($0)")) }
+        }
         return promise.futureResult
     }
 }
 
 /// The client side of a join request.
-private final class JoinHandler: ChannelInboundHandler, @unchecked Sendable {
-    // SENDABLE: every method runs on the channel's event loop.
-    typealias InboundIn = ByteBuffer
-
-    private let hello: PeerHello
+private final class JoinConnection: ByteStreamOwner {
+    private let stream: any ByteStream
     private let address: PeerAddress
     private let promise: EventLoopPromise<JoinAnswer>
     private var decoder = PeerFrameDecoder()
     private var arrived = ByteBuffer()
 
-    init(_ hello: PeerHello, _ address: PeerAddress, _ promise: EventLoopPromise<JoinAnswer>) {
-        self.hello = hello
+    init(_ stream: any ByteStream, _ address: PeerAddress, _ promise: EventLoopPromise<JoinAnswer>) {
+        self.stream = stream
         self.address = address
         self.promise = promise
         decoder.frameBytesMax = PeerFrameFormat.joinFrameBytesMax
     }
 
-    func channelActive(context: ChannelHandlerContext) {
+    /// Opens the stream, and closes it when the promise completes for any reason.
+    func ask(_ hello: PeerHello) {
+        stream.open(for: self)
+        promise.futureResult.assumeIsolated().whenComplete { [stream] _ in stream.close() }
         var envelope = WireEnvelope()
         envelope.hello = hello.wire(purpose: .join, wanted: nil)
-        var buffer = context.channel.allocator.buffer(capacity: 512)
+        var buffer = ByteBuffer()
         PeerFrameEncoder.encodeMagic(into: &buffer)
         do {
             try PeerFrameEncoder.encode(envelope, into: &buffer)
         } catch {
-            return fail("\(error)", context)
+            return fail("\(error)")
         }
-        context.channel.writeAndFlush(buffer, promise: nil)
+        stream.send(buffer)
     }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        var bytes = unwrapInboundIn(data)
-        arrived.writeBuffer(&bytes)
+    func streamReceived(_ bytes: ByteBuffer) {
+        arrived.writeImmutableBuffer(bytes)
         do {
             guard var frame = try decoder.next(&arrived) else { return }
             guard frame.envelope.goodbye.reason.isEmpty, frame.envelope.verdict.reason.isEmpty else {
-                return fail(
-                    "refused the request: \(frame.envelope.goodbye.reason)\(frame.envelope.verdict.reason)",
-                    context
-                )
+                return fail("refused the request: \(frame.envelope.goodbye.reason)\(frame.envelope.verdict.reason)")
             }
             guard let bytes = frame.payload.readBytes(length: Int(frame.envelope.joinBytes)) else {
-                return fail("the answer is truncated", context)
+                return fail("the answer is truncated")
             }
             promise.succeed(try JoinAnswer(decoding: bytes))
-            context.close(promise: nil)
         } catch {
-            fail("\(error)", context)
+            fail("\(error)")
         }
     }
 
-    func channelInactive(context: ChannelHandlerContext) {
+    func streamInputEnded() { stream.close() }
+
+    func streamQueueChanged() {}
+
+    func streamClosed() {
+        if let error = stream.failure { return fail("\(error)") }
         fail(
-            "closed the connection without an answer; check that this is the peer address of a member with a compatible version",
-            context
+            "closed the connection without an answer; check that this is the peer address of a member with a compatible version"
         )
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        fail("\(error)", context)
-    }
-
-    private func fail(_ reason: String, _ context: ChannelHandlerContext) {
-        promise.fail(JoinCall.Failure(description: "\(address): \(reason)"))
-        context.close(promise: nil)
-    }
+    private func fail(_ reason: String) { promise.fail(JoinCall.Failure(description: "\(address): \(reason)")) }
 }

@@ -257,7 +257,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
             switch result {
             case .success(let stream):
                 guard let secure = settings.secureDialed else { return connection.open(on: stream) }
-                connection.open(on: stream) { try secure($0, target.host) }
+                connection.open(on: stream) { secure($0, target.host) }
             case .failure(let error):
                 connectionClosed(connection, PeerClosure(closedByPeer: false, reason: "\(target): \(error)"))
             }

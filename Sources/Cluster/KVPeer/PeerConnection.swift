@@ -94,6 +94,7 @@ final class PeerConnection: ByteStreamOwner, @unchecked Sendable {
     private let settings: PeerSettings
     /// Nil before `open` and after the close.
     private var stream: (any ByteStream)?
+    private var isSecured = false
     private var closed: EventLoopPromise<Void>?
     private var stage = Stage.opening
     private var decoder = PeerFrameDecoder()
@@ -126,10 +127,10 @@ final class PeerConnection: ByteStreamOwner, @unchecked Sendable {
     // MARK: Calls from the owner
 
     /// Starts the handshake on a stream that is not open yet, or closes it if this connection was abandoned.
-    func open(on socket: any ByteStream, secure: SecuredStream.Securing? = nil) {
+    func open(on socket: any ByteStream, secure: ((any ByteStream) -> any ByteStream)? = nil) {
         guard stage == .opening else { return socket.close() }
-        let stream: any ByteStream = secure.map { SecuredStream(socket, secure: $0) } ?? socket
-        (self.stream, lastArrival) = (stream, .now())
+        let stream = secure?(socket) ?? socket
+        (self.stream, isSecured, lastArrival) = (stream, secure != nil, .now())
         handshakeTimer = ConnectionTimer(on: stream.eventLoop, in: settings.connectTimeout.timeAmount) { [self] in
             if stage != .ready { fail("the handshake took longer than \(settings.connectTimeout)") }
         }
@@ -323,8 +324,7 @@ final class PeerConnection: ByteStreamOwner, @unchecked Sendable {
 
     /// Returns an error message if the peer's certificate names a different node; nil if it matches or names none.
     private func foreignCertificate(_ theirs: PeerHello) -> String? {
-        guard let channel = (stream as? SecuredStream)?.tlsChannel, let named = settings.certifiedNodes?(channel),
-            !named.isEmpty, !named.contains(theirs.node)
+        guard let stream, let named = settings.certifiedNodes?(stream), !named.isEmpty, !named.contains(theirs.node)
         else { return nil }
         let ids = named.map(\.description).joined(separator: ", ")
         return "node \(theirs.node) presented the certificate of node \(ids)"
@@ -426,7 +426,7 @@ final class PeerConnection: ByteStreamOwner, @unchecked Sendable {
             if isStopping { stream.close() } else { stream.closeWhenSent() }
         }
         // TLS waits for the peer's `close_notify`. Input on a closed socket causes a reset, which drops unsent output.
-        if stream is SecuredStream { stream.closeOutput() } else { stream.closeWhenSent() }
+        if isSecured { stream.closeOutput() } else { stream.closeWhenSent() }
     }
 
     private func write(_ envelope: WireEnvelope, withMagic: Bool = false, payload: [UInt8] = []) {

@@ -1,5 +1,6 @@
 package import KVBase
-package import NIOCore
+package import KVSockets
+import NIOCore
 
 /// A host name or IP address (without brackets), and a port.
 package struct PeerAddress: Hashable, Sendable, CustomStringConvertible {
@@ -51,13 +52,13 @@ package struct PeerSettings: Sendable {
     /// A bulk connection that had nothing to send for this long is closed.
     package var bulkIdleTimeout = Duration.seconds(10)
 
-    /// Sets up TLS on an accepted connection; nil if peers use plaintext.
-    package var secureAccepted: (@Sendable (any Channel) throws -> Void)?
-    /// Sets up TLS on a connection that was dialed with the given host name or address.
-    package var secureDialed: (@Sendable (any Channel, String) throws -> Void)?
+    /// Wraps an accepted stream in TLS; nil if peers use plaintext.
+    package var secureAccepted: (@Sendable (any ByteStream) -> any ByteStream)?
+    /// Wraps a stream in TLS that was dialed with the given host name or address.
+    package var secureDialed: (@Sendable (any ByteStream, String) -> any ByteStream)?
 
     /// Returns the nodes that the peer's certificate names, if any; called on the event loop.
-    package var certifiedNodes: (@Sendable (any Channel) -> [NodeID]?)?
+    package var certifiedNodes: (@Sendable (any ByteStream) -> [NodeID]?)?
 
     package init() {}
 }

@@ -14,7 +14,7 @@ import Synchronization
 /// A connection stays on one event loop. The limits are in `RESPSettings`. Thread-safe.
 package final class RESPServer: Sendable {
     /// Adds TLS to a new connection.
-    package typealias Securing = SecuredStream.Securing
+    package typealias Securing = @Sendable (any ByteStream) -> any ByteStream
 
     private static let cutOffPatience = TimeAmount.milliseconds(100)
 
@@ -147,7 +147,7 @@ package final class RESPServer: Sendable {
 
     /// Serves the Redis protocol on a stream that is not open yet; call it on the stream's event loop.
     package func adopt(_ accepted: any ByteStream) {
-        let stream: any ByteStream = secure.map { SecuredStream(accepted, secure: $0) } ?? accepted
+        let stream = secure?(accepted) ?? accepted
         let remote = stream.remoteAddress.map(Self.text) ?? "?"
         let local = stream.localAddress.map(Self.text) ?? "?"
         guard let session = shared.admit(on: stream.eventLoop, remoteAddress: remote, localAddress: local) else {

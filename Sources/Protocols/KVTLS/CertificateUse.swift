@@ -1,7 +1,3 @@
-import NIOCore
-import NIOEmbedded
-import NIOSSL
-
 /// A reason why clients or other nodes would refuse a certificate that this node can load.
 package struct CertificateDefect: Sendable, Equatable {
     /// The problem and its remedy.
@@ -42,35 +38,5 @@ package struct CertificateUse: Sendable {
             )
         }
         return lackingHosts + lackingUsages
-    }
-}
-
-extension NIOSSLContext {
-    /// Whether this context accepts its own certificate chain.
-    ///
-    /// It runs an in-memory handshake with the context as both client and server.
-    var trustsItself: Bool {
-        let (client, server) = (EmbeddedChannel(), EmbeddedChannel())
-        defer {
-            for channel in [client, server] {
-                // Mark the channel as inactive first, so that closing it does not wait for the other end's final TLS
-                // message.
-                channel.pipeline.fireChannelInactive()
-                _ = try? channel.finish()
-            }
-        }
-        do {
-            try server.pipeline.syncOperations.addHandler(NIOSSLServerHandler(context: self))
-            try client.pipeline.syncOperations.addHandler(NIOSSLClientHandler(context: self, serverHostname: nil))
-            let address = try SocketAddress(ipAddress: "127.0.0.1", port: 0)
-            for channel in [server, client] { channel.connect(to: address, promise: nil) }
-            while let request = try client.readOutbound(as: ByteBuffer.self) {
-                try server.writeInbound(request)
-                while let reply = try server.readOutbound(as: ByteBuffer.self) { try client.writeInbound(reply) }
-            }
-            return true
-        } catch {
-            return false
-        }
     }
 }

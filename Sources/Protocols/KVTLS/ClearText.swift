@@ -6,6 +6,8 @@ import NIOCore
 /// The error uses the client's own protocol, because the client could not read a TLS alert.
 enum ClearText {
     static let reason = "this port speaks TLS: connect with TLS (https://, redis-cli --tls, kvctl --ca)"
+    /// The failure of a connection that gets no answer.
+    static let error = TLSError("the other side sent plaintext, but this port requires TLS")
 
     /// Whether a connection's first byte starts a TLS handshake record.
     static func isTLS(_ first: UInt8) -> Bool { first == 0x16 }
@@ -32,7 +34,6 @@ final class FirstBytes: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundOut = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    private let answers: Bool
     private let onPlaintext: () -> Void
     /// Whether any byte has arrived; health checks of load balancers connect and close without sending.
     private var hasHeard = false
@@ -40,10 +41,7 @@ final class FirstBytes: ChannelInboundHandler, RemovableChannelHandler {
     /// True if the client sent nothing or was already refused; its disconnect is then not reported as an error.
     var isSettled: Bool { !hasHeard || isRefused }
 
-    /// If `answers` is true, a plaintext client gets an error response.
-    ///
-    /// Otherwise an error is passed to the next handler.
-    init(answers: Bool, onPlaintext: @escaping () -> Void) { (self.answers, self.onPlaintext) = (answers, onPlaintext) }
+    init(onPlaintext: @escaping () -> Void) { self.onPlaintext = onPlaintext }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let bytes = Self.unwrapInboundIn(data)
@@ -55,8 +53,8 @@ final class FirstBytes: ChannelInboundHandler, RemovableChannelHandler {
         }
         isRefused = true
         onPlaintext()
-        guard answers, let answer = ClearText.answer(to: bytes) else {
-            context.fireErrorCaught(TLSError("the other side sent plaintext, but this port requires TLS"))
+        guard let answer = ClearText.answer(to: bytes) else {
+            context.fireErrorCaught(ClearText.error)
             return context.close(promise: nil)
         }
         // Close only the output, because a full close with unread input would discard the response. `HandshakeWatch`

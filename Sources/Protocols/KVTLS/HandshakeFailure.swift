@@ -7,6 +7,7 @@ enum HandshakeFailure {
     /// BoringSSL's name for the error, such as `TLSV1_ALERT_UNKNOWN_CA`.
     var code: String? {
         guard case .failed(let error) = self else { return nil }
+        if let error = error as? SessionError { return error.code }
         let text = "\(error)"
         guard let marker = text.firstRange(of: "OPENSSL_internal:") else { return nil }
         return String(text[marker.upperBound...].prefix { $0.isLetter || $0.isNumber || $0 == "_" })

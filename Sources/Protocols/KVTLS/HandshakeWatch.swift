@@ -14,24 +14,15 @@ final class HandshakeWatch: ChannelInboundHandler, @unchecked Sendable {
     typealias InboundOut = ByteBuffer
 
     private let timeout: TimeAmount
-    /// Nil for outgoing connections.
-    private let firstBytes: FirstBytes?
-    /// Rewords an error for operators.
-    private let explain: ((any Error, any Channel) -> any Error)?
+    private let firstBytes: FirstBytes
     /// Reports a failed handshake; it is called at most once.
     private var report: ((HandshakeFailure) -> Void)?
     private var timer: ConnectionTimer?
     private var isDone = false
 
-    init(
-        _ timeout: TimeAmount,
-        _ firstBytes: FirstBytes? = nil,
-        explain: ((any Error, any Channel) -> any Error)? = nil,
-        report: ((HandshakeFailure) -> Void)? = nil
-    ) {
+    init(_ timeout: TimeAmount, _ firstBytes: FirstBytes, report: @escaping (HandshakeFailure) -> Void) {
         self.timeout = timeout
         self.firstBytes = firstBytes
-        self.explain = explain
         self.report = report
     }
 
@@ -58,13 +49,11 @@ final class HandshakeWatch: ChannelInboundHandler, @unchecked Sendable {
         if let error = error as? NIOSSLError, case .uncleanShutdown = error { return }
         note(.failed(error))
         // A load balancer's port check does not count as a failed handshake.
-        if firstBytes?.isSettled != true || error is TLSError {
-            context.fireErrorCaught(explain?(error, context.channel) ?? error)
-        }
+        if !firstBytes.isSettled || error is TLSError { context.fireErrorCaught(error) }
         if !isDone { context.close(promise: nil) }
     }
 
     private func note(_ failure: HandshakeFailure) {
-        if !isDone, firstBytes?.isSettled == false { report.take()?(failure) }
+        if !isDone, !firstBytes.isSettled { report.take()?(failure) }
     }
 }

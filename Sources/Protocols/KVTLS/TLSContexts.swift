@@ -1,5 +1,6 @@
 import Glibc
 import KVListening
+package import KVSockets
 package import Logging
 package import NIOCore
 import NIOSSL
@@ -20,8 +21,9 @@ package final class TLSContexts: Sendable {
         /// For clients that negotiate HTTP/2 through ALPN.
         var http2Clients: NIOSSLContext
         var etcdClients: NIOSSLContext
-        var peersAccepting: NIOSSLContext?
-        var peersDialing: NIOSSLContext?
+        var clientStreams: ContextHandle
+        /// For both directions; without `tls.ca`, it trusts no node.
+        var peers: ContextHandle
         var expiry: CertificateExpiry
         /// This node's certificate.
         var own: CertificateFacts
@@ -42,7 +44,7 @@ package final class TLSContexts: Sendable {
     private let state: Mutex<State>
     private let logger: Logger
     private let notices: ClientNotices
-    private let handshakeTimeout: TimeAmount
+    let handshakeTimeout: TimeAmount
 
     /// Reads the certificate files.
     ///
@@ -139,7 +141,7 @@ package final class TLSContexts: Sendable {
         }
         // Invalid dates or purposes would also fail this test handshake, but they are reported separately.
         if use.peerHost != nil, contexts.expiry.isValid(at: Int64(time(nil))), contexts.own.missingUsages.isEmpty,
-            contexts.peersAccepting?.trustsItself == false
+            !contexts.peers.trustsItself
         {
             let text =
                 "the certificate in \(files.certificate) was not issued by a CA in \(authority): append any intermediate"
@@ -181,39 +183,30 @@ package final class TLSContexts: Sendable {
         (try? channel.pipeline.syncOperations.nioSSL_peerCertificate()).flatMap { CertificateSubject($0)?.commonName }
     }
 
-    /// Adds mutual TLS to an incoming peer connection.
-    ///
-    /// Call this on the channel's event loop, before adding other handlers.
-    package func secureAcceptedPeer(_ channel: any Channel) throws {
-        guard let context = state.withLock({ $0.contexts.peersAccepting }) else {
-            throw TLSError("TLS between peers requires tls.ca")
-        }
-        try accept(NIOSSLServerHandler(context: context), on: channel, isPeer: true)
+    // MARK: Streams
+
+    /// Adds TLS to a client's stream that is not open yet; call this on its event loop.
+    package func secureClient(_ stream: any ByteStream) -> any ByteStream {
+        SecuredStream(stream, with: .client, state.withLock { $0.contexts.clientStreams }, of: self)
     }
 
-    /// Adds mutual TLS to an outgoing peer connection; the peer's certificate must cover `host`.
+    /// Adds mutual TLS to an incoming peer's stream that is not open yet; call this on its event loop.
+    package func secureAcceptedPeer(_ stream: any ByteStream) -> any ByteStream {
+        SecuredStream(stream, with: .acceptedPeer, state.withLock { $0.contexts.peers }, of: self)
+    }
+
+    /// Adds mutual TLS to an outgoing peer's stream that is not open yet; call this on its event loop.
     ///
-    /// Call this on the channel's event loop, before adding other handlers.
-    package func secureDialedPeer(_ channel: any Channel, _ host: String) throws {
-        guard let context = state.withLock({ $0.contexts.peersDialing }) else {
-            throw TLSError("TLS between peers requires tls.ca")
-        }
-        // SNI cannot carry an IP address. Without SNI, the address is checked against those in the certificate.
-        let isAddress = (try? SocketAddress(ipAddress: host, port: 0)) != nil
-        // SNI omits a host name's trailing dot (RFC 6066, 3).
-        let name = host.hasSuffix(".") ? String(host.dropLast()) : host
-        let operations = channel.pipeline.syncOperations
-        try operations.addHandler(NIOSSLClientHandler(context: context, serverHostname: isAddress ? nil : name))
-        try operations.addHandler(HandshakeWatch(handshakeTimeout, explain: { [self] in explain($0, $1) }))
+    /// The peer's certificate must cover `host`.
+    package func secureDialedPeer(_ stream: any ByteStream, _ host: String) -> any ByteStream {
+        SecuredStream(stream, with: .dialedPeer(DialedHost(host)), state.withLock { $0.contexts.peers }, of: self)
     }
 
     /// Extracts node ids from the peer's certificate, which lists them as DNS names of the form `kv-node-NUMBER`.
     ///
-    /// Returns nil if the peer sent no certificate. Call this on the channel's event loop, after the handshake.
-    package func certifiedNodes(_ channel: any Channel) -> [UInt64]? {
-        // The lookup fails on a channel without TLS.
-        guard let certificate = try? channel.pipeline.syncOperations.nioSSL_peerCertificate() else { return nil }
-        return Self.nodes(named: certificate)
+    /// Returns nil if the peer sent no certificate. Call this on the stream's event loop, after the handshake.
+    package func certifiedNodes(_ stream: any ByteStream) -> [UInt64]? {
+        (stream as? SecuredStream)?.peerCertificate.map(Self.nodes)
     }
 
     private static func nodes(named certificate: NIOSSLCertificate) -> [UInt64] {
@@ -227,29 +220,25 @@ package final class TLSContexts: Sendable {
 
     private static let nodeNamePrefix = "kv-node-"
 
-    private func accept(_ handler: NIOSSLServerHandler, on channel: any Channel, isPeer: Bool = false) throws {
-        // The peer transport logs its own failures.
-        let report = isPeer ? nil : reporter(for: channel)
-        let firstBytes = FirstBytes(answers: !isPeer) { report?(.plaintext) }
-        var explain: ((any Error, any Channel) -> any Error)?
-        if isPeer { explain = { [self] in self.explain($0, $1) } }
-        let watch = HandshakeWatch(handshakeTimeout, firstBytes, explain: explain, report: report)
+    // MARK: Handshakes
+
+    private func accept(_ handler: NIOSSLServerHandler, on channel: any Channel) throws {
+        // Read the addresses now, because a closed channel no longer has them.
+        let (client, listener) = (channel.remoteAddress, channel.localAddress)
+        let firstBytes = FirstBytes { [self] in report(.plaintext, from: client, to: listener) }
+        let watch = HandshakeWatch(handshakeTimeout, firstBytes) { [self] in report($0, from: client, to: listener) }
         try channel.pipeline.syncOperations.addHandlers([firstBytes, handler, watch])
     }
 
-    private func reporter(for channel: any Channel) -> (HandshakeFailure) -> Void {
-        // Read the addresses now, because a closed channel no longer has them.
-        let (client, port) = (channel.remoteAddress, channel.localAddress?.port ?? 0)
-        return { [notices] failure in
-            notices.log("a TLS handshake failed on port \(port): \(failure.cause)", from: client, error: failure.code)
-        }
+    func report(_ failure: HandshakeFailure, from client: SocketAddress?, to listener: SocketAddress?) {
+        let text = "a TLS handshake failed on port \(listener?.port ?? 0): \(failure.cause)"
+        notices.log(text, from: client, error: failure.code)
     }
 
     /// Why a connection to or from another node failed, in words for an operator.
-    private func explain(_ error: any Error, _ channel: any Channel) -> any Error {
-        guard error is NIOSSLError || error is BoringSSLError else { return error }
-        // Nil if the handshake failed before the peer's certificate arrived.
-        let other = try? channel.pipeline.syncOperations.nioSSL_peerCertificate()
+    ///
+    /// `other` is nil if the handshake failed before the peer's certificate arrived.
+    func explain(_ error: SessionError, other: NIOSSLCertificate?) -> TLSError {
         let own = state.withLock(\.contexts.own)
         return TLSError(
             CertificateFacts.explain(error, own: own, other: other.map { CertificateFacts($0) }, at: Int64(time(nil)))
@@ -314,27 +303,27 @@ package final class TLSContexts: Sendable {
             etcdClients.certificateVerification = .noHostnameVerification
             expiries.append(expiry(of: clientRoots, path))
         }
-        var contexts = Contexts(
+        return Contexts(
             clients: try context(clients, files),
             http2Clients: try context(http2Clients, files),
             etcdClients: try context(etcdClients, files),
+            clientStreams: try streamContext(read, authorities: nil, files),
+            peers: try streamContext(read, authorities: files.authority == nil ? [] : read[2], files),
             expiry: expiries.compactMap { $0 }.min { $0.ends < $1.ends } ?? own,
             own: CertificateFacts(chain[0]),
             certificate: chain[0]
         )
-        guard !roots.isEmpty else { return contexts }
-        var accepting = clients
-        accepting.trustRoots = .certificates(roots)
-        accepting.certificateVerification = .noHostnameVerification
-        contexts.peersAccepting = try context(accepting, files)
-        var dialing = TLSConfiguration.makeClientConfiguration()
-        dialing.certificateChain = clients.certificateChain
-        dialing.privateKey = .privateKey(key)
-        dialing.trustRoots = .certificates(roots)
-        dialing.certificateVerification = .fullVerification
-        dialing.minimumTLSVersion = .tlsv12
-        contexts.peersDialing = try context(dialing, files)
-        return contexts
+    }
+
+    private static func streamContext(
+        _ read: [[UInt8]],
+        authorities: [UInt8]?,
+        _ files: TLSFiles
+    ) throws(TLSError) -> ContextHandle {
+        guard let context = ContextHandle(chain: read[0], key: read[1], authorities: authorities) else {
+            throw TLSError("\(files.certificate) and \(files.key) cannot be used for TLS; issue a new certificate")
+        }
+        return context
     }
 
     private static func certificates(_ text: [UInt8], _ path: String) throws(TLSError) -> [NIOSSLCertificate] {

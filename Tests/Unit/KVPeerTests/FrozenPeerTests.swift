@@ -53,7 +53,7 @@ struct FrozenPeerTests {
 
     @Test func `a secured connection stays open until the peer has read the goodbye`() async throws {
         var settings = PeerSettings.forTests
-        settings.secureDialed = { _, _ in }
+        settings.secureDialed = { stream, _ in stream }
         let (one, two) = try await TestNode.pair(settings)
         var closed: EventLoopFuture<Void>?
         try await two.whileFrozen {

@@ -139,7 +139,7 @@ actor Loopback {
         try await until { accepted != nil }
         await listener.stop()
         guard var stream = accepted.take() else { throw ChannelError.eof }
-        if let contexts { stream = SecuredStream(stream, secure: contexts.secureClients) }
+        if let contexts { stream = contexts.secureClient(stream) }
         let connection = Connection(stream: stream, channel: channel)
         try channel.pipeline.syncOperations.addHandler(connection.client)
         return connection

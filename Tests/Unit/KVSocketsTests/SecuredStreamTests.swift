@@ -1,4 +1,5 @@
 import KVSockets
+import KVTLS
 import KVTestSupport
 import NIOCore
 import NIOSSL
@@ -26,7 +27,7 @@ import Testing
                 promise: nil
             )
             try await loopback.until { connection.server.isClosed }
-            #expect(connection.stream.failure is BoringSSLError)
+            #expect(connection.stream.failure is SessionError)
         }
     }
 

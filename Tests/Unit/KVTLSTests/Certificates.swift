@@ -18,10 +18,15 @@ struct Certificates {
 
     /// Creates the certificates that do not exist yet.
     func make(_ nodes: [String]) async throws {
+        try await run(Self.root.appending(path: "scripts/certificates"), ["--out", folder.lastPathComponent] + nodes)
+    }
+
+    /// Runs a program in the parent of the folder.
+    func run(_ program: URL, _ arguments: [String]) async throws {
         let process = Process()
-        process.executableURL = Self.root.appending(path: "scripts/certificates")
+        process.executableURL = program
         process.currentDirectoryURL = folder.deletingLastPathComponent()
-        process.arguments = ["--out", folder.lastPathComponent] + nodes
+        process.arguments = arguments
         process.standardOutput = FileHandle.nullDevice
         // Wait asynchronously, so that other tests' threads are not blocked.
         let status = try await withCheckedThrowingContinuation { continuation in

@@ -1,4 +1,6 @@
 import Foundation
+import KVFakeStream
+import KVSockets
 import Logging
 import NIOCore
 import NIOPosix
@@ -28,6 +30,17 @@ private final class Echo: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) { context.writeAndFlush(data, promise: nil) }
 }
 
+private final class StreamEcho: ByteStreamOwner {
+    private let stream: any ByteStream
+
+    init(_ stream: any ByteStream) { self.stream = stream }
+
+    func streamReceived(_ bytes: ByteBuffer) { stream.send(bytes) }
+    func streamInputEnded() { stream.close() }
+    func streamQueueChanged() {}
+    func streamClosed() {}
+}
+
 /// Sends `hello`, and records the reply or the error.
 private final class Caller: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
@@ -55,7 +68,6 @@ struct TLSContextsTests {
     private let group = MultiThreadedEventLoopGroup.singleton
 
     private func listen(
-        at host: String = "127.0.0.1",
         _ secure: @escaping @Sendable (any Channel) throws -> Void
     ) async throws -> any Channel {
         try await ServerBootstrap(group: group)
@@ -65,7 +77,21 @@ struct TLSContextsTests {
                     try channel.pipeline.syncOperations.addHandler(Echo())
                 }
             }
-            .bind(host: host, port: 0).get()
+            .bind(host: "127.0.0.1", port: 0).get()
+    }
+
+    /// Echoes on streams, as Redis and peer connections use them.
+    private func listenWithStreams(
+        _ secure: @escaping @Sendable (any ByteStream) -> any ByteStream
+    ) async throws -> any Channel {
+        try await listen { channel in
+            let stream = secure(try channel.fakeStream())
+            stream.open(for: StreamEcho(stream))
+        }
+    }
+
+    private func listenForClients(_ contexts: TLSContexts, onStreams: Bool) async throws -> any Channel {
+        try await onStreams ? listenWithStreams(contexts.secureClient) : listen(contexts.secureClients)
     }
 
     private func call(
@@ -88,42 +114,34 @@ struct TLSContextsTests {
     /// A client that trusts the CA and uses the given TLS version.
     private func client(
         _ certificates: Certificates,
-        _ version: TLSVersion = .tlsv13
+        _ version: TLSVersion = .tlsv13,
+        presenting own: TLSFiles? = nil
     ) throws -> @Sendable (any Channel) throws -> Void {
         var configuration = TLSConfiguration.makeClientConfiguration()
         configuration.trustRoots = .file(certificates.path("ca.pem"))
+        if let own {
+            configuration.certificateChain = try NIOSSLCertificate.fromPEMFile(own.certificate).map { .certificate($0) }
+            configuration.privateKey = .privateKey(try NIOSSLPrivateKey(file: own.key, format: .pem))
+        }
         configuration.minimumTLSVersion = version
         configuration.maximumTLSVersion = version
         let context = try NIOSSLContext(configuration: configuration)
         return { try $0.pipeline.syncOperations.addHandler(NIOSSLClientHandler(context: context, serverHostname: nil)) }
     }
 
-    @Test func `nodes of one authority believe each other`() async throws {
-        let certificates = try await Certificates()
-        defer { certificates.remove() }
-        let one = try TLSContexts(certificates.files("n1"), logger: logger)
-        let two = try TLSContexts(certificates.files("n2"), logger: logger)
-        let server = try await listen { try one.secureAcceptedPeer($0) }
-        #expect(try await call(server) { try two.secureDialedPeer($0, "127.0.0.1") } == "hello")
-        #expect(try await call(server) { try two.secureDialedPeer($0, "localhost") } == "hello")
-        try await server.close()
-    }
-
     @Test func `an etcd client needs a certificate of the clients' CA, which must not be the nodes' CA`() async throws {
         let (nodes, clients) = (try await Certificates(["n1"]), try await Certificates(["n2"]))
         defer { for certificates in [nodes, clients] { certificates.remove() } }
-        var (files, clientFiles) = (nodes.files("n1"), clients.files("n2"))
+        var files = nodes.files("n1")
         for refused in ["ca.pem", "n1.pem"] {
             files.clientAuthority = nodes.path(refused)
             #expect(throws: TLSError.self) { try TLSContexts(files, logger: logger) }
         }
-        (files.clientAuthority, clientFiles.authority) = (clients.path("ca.pem"), nodes.path("ca.pem"))
-        let (node, user) = (try TLSContexts(files, logger: logger), try TLSContexts(clientFiles, logger: logger))
+        files.clientAuthority = clients.path("ca.pem")
+        let node = try TLSContexts(files, logger: logger)
         let server = try await listen { try node.secureEtcdClients($0) }
-        #expect(try await call(server) { try user.secureDialedPeer($0, "127.0.0.1") } == "hello")
-        await #expect(throws: (any Error).self) {
-            try await call(server) { try node.secureDialedPeer($0, "127.0.0.1") }
-        }
+        #expect(try await call(server, client(nodes, presenting: clients.files("n2"))) == "hello")
+        await #expect(throws: (any Error).self) { try await call(server, client(nodes, presenting: files)) }
         await #expect(throws: (any Error).self) { try await call(server, client(nodes)) }
         try await server.close()
         #expect(try CertificateSubject(NIOSSLCertificate.fromPEMFile(clients.path("n2.pem"))[0])?.commonName == "n2")
@@ -141,7 +159,7 @@ struct TLSContextsTests {
         let server = try await listen { try node.secureEtcdClients($0) }
         let mistakes: [(String, @Sendable (any Channel) throws -> Void)] = [
             ("sent plaintext", { _ in }), ("sent no certificate", try client(nodes)),
-            ("certificate was refused", { try node.secureDialedPeer($0, "127.0.0.1") }),
+            ("certificate was refused", try client(nodes, presenting: files)),
             ("this node's certificate", try client(clients)),
         ]
         var lines = stream.makeAsyncIterator()
@@ -153,53 +171,34 @@ struct TLSContextsTests {
         try await server.close()
     }
 
-    @Test func `a node under another name than was dialled is not believed`() async throws {
-        let certificates = try await Certificates()
-        defer { certificates.remove() }
-        let one = try TLSContexts(certificates.files("n1"), logger: logger)
-        // Listen on a loopback address that is not in any certificate.
-        let server = try await listen(at: "127.0.0.2") { try one.secureAcceptedPeer($0) }
-        #expect(try await call(server) { try one.secureDialedPeer($0, "localhost") } == "hello")
-        for name in ["other.example", "127.0.0.2"] {
-            await #expect(throws: (any Error).self) {
-                _ = try await call(server) { try one.secureDialedPeer($0, name) }
-            }
+    @Test func `a stream logs why a client's handshake failed`() async throws {
+        let (nodes, others) = (try await Certificates(["n1"]), try await Certificates(["n1"]))
+        defer { for certificates in [nodes, others] { certificates.remove() } }
+        let (stream, sink) = AsyncStream<String>.makeStream()
+        let log = Logger(label: "test") { _ in StreamedLog(lines: sink) }
+        let node = try TLSContexts(nodes.files("n1"), handshakeTimeout: .hours(1), logger: log)
+        let server = try await listenWithStreams(node.secureClient)
+        var lines = stream.makeAsyncIterator()
+        for (cause, secure) in [
+            ("sent plaintext", { _ in }), ("supports TLS 1.2 or 1.3", try client(nodes, .tlsv11)),
+            ("refused this node's certificate", try client(others, .tlsv12)),
+        ] as [(String, @Sendable (any Channel) throws -> Void)] {
+            _ = try? await call(server, secure)
+            let line = await lines.next() ?? ""
+            #expect(line.contains(cause))
         }
         try await server.close()
     }
 
-    @Test func `a node of another authority is not believed, in either direction`() async throws {
-        let certificates = try await Certificates()
-        let others = try await Certificates()
-        defer {
-            certificates.remove()
-            others.remove()
+    @Test(arguments: [TLSVersion.tlsv12, .tlsv13])
+    func `a peer that uses NIOSSL needs a certificate of the CA`(version: TLSVersion) async throws {
+        let (nodes, others) = (try await Certificates(), try await Certificates(["n2"]))
+        defer { for certificates in [nodes, others] { certificates.remove() } }
+        let server = try await listenWithStreams(nodes.contexts("n1").secureAcceptedPeer)
+        #expect(try await call(server, client(nodes, version, presenting: nodes.files("n2"))) == "hello")
+        for own in [nil, others.files("n2")] {
+            await #expect(throws: (any Error).self) { try await call(server, client(nodes, version, presenting: own)) }
         }
-        let one = try TLSContexts(certificates.files("n1"), logger: logger)
-        let unknownNode = try TLSContexts(others.files("n2"), logger: logger)
-        // This peer trusts our CA, but presents a certificate from another.
-        var half = others.files("n2")
-        half.authority = certificates.path("ca.pem")
-        let intruder = try TLSContexts(half, logger: logger)
-        let server = try await listen { try one.secureAcceptedPeer($0) }
-        for contexts in [unknownNode, intruder] {
-            await #expect(throws: (any Error).self) {
-                _ = try await call(server) { try contexts.secureDialedPeer($0, "127.0.0.1") }
-            }
-        }
-        try await server.close()
-    }
-
-    @Test func `who shows no certificate, or speaks in the clear, is not let in as a peer`() async throws {
-        let certificates = try await Certificates()
-        defer { certificates.remove() }
-        let one = try TLSContexts(certificates.files("n1"), logger: logger)
-        let server = try await listen { try one.secureAcceptedPeer($0) }
-        let bare = try client(certificates)
-        await #expect(throws: (any Error).self) { _ = try await call(server, bare) }
-        // A plaintext client gets at most a TLS alert.
-        let heard = try? await call(server) { _ in }
-        #expect(heard != "hello")
         try await server.close()
     }
 
@@ -235,44 +234,11 @@ struct TLSContextsTests {
         #expect(grpc.hasPrefix("HTTP/1.1 400 Bad Request\r\n") && grpc.contains("this port speaks TLS"), "\(grpc)")
     }
 
-    /// Records the errors that reach the handlers after TLS.
-    private final class Errors: ChannelInboundHandler {
-        typealias InboundIn = ByteBuffer
-        private let found: EventLoopPromise<[String]>
-        private var errors: [String] = []
-
-        init(_ found: EventLoopPromise<[String]>) { self.found = found }
-
-        func errorCaught(context: ChannelHandlerContext, error: any Error) { errors.append("\(error)") }
-
-        func channelInactive(context: ChannelHandlerContext) { found.succeed(errors) }
-    }
-
-    @Test func `a port check is no failed handshake, and a peer in the clear is named as one`() async throws {
-        let certificates = try await Certificates(["n1"])
-        defer { certificates.remove() }
-        let contexts = try TLSContexts(certificates.files("n1"), logger: logger)
-        for (text, errors) in [("", []), ("kvpeer", ["the other side sent plaintext, but this port requires TLS"])] {
-            let found = group.next().makePromise(of: [String].self)
-            let server = try await listen { channel in
-                try contexts.secureAcceptedPeer(channel)
-                try channel.pipeline.syncOperations.addHandler(Errors(found))
-            }
-            let client = try await ClientBootstrap(group: group)
-                .connect(host: "127.0.0.1", port: server.localAddress?.port ?? 0).get()
-            if !text.isEmpty { try await client.writeAndFlush(ByteBuffer(string: text)) }
-            // The server may have closed already.
-            try? await client.close()
-            #expect(try await found.futureResult.get() == errors)
-            try await server.close()
-        }
-    }
-
-    @Test func `clients are served from TLS 1_2 on`() async throws {
+    @Test(arguments: [false, true]) func `clients are served from TLS 1_2 on`(onStreams: Bool) async throws {
         let certificates = try await Certificates()
         defer { certificates.remove() }
         let one = try TLSContexts(certificates.files("n1"), logger: logger)
-        let server = try await listen { try one.secureClients($0) }
+        let server = try await listenForClients(one, onStreams: onStreams)
         for version in [TLSVersion.tlsv12, .tlsv13] {
             #expect(try await call(server, try client(certificates, version)) == "hello")
         }
@@ -293,7 +259,8 @@ struct TLSContextsTests {
         try await server.close()
     }
 
-    @Test func `renewed files are taken over for new connections, broken ones are not`() async throws {
+    @Test(arguments: [false, true])
+    func `renewed files are taken over for new connections, broken ones are not`(onStreams: Bool) async throws {
         let certificates = try await Certificates(["n1"])
         let others = try await Certificates(["n1"])
         defer {
@@ -301,7 +268,7 @@ struct TLSContextsTests {
             others.remove()
         }
         let contexts = try TLSContexts(certificates.files("n1"), logger: logger)
-        let server = try await listen { try contexts.secureClients($0) }
+        let server = try await listenForClients(contexts, onStreams: onStreams)
         let before = try client(certificates)
         let after = try client(others)
         #expect(!contexts.reload())

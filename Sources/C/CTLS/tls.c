@@ -1,0 +1,254 @@
+// swift-nio-ssl does not offer these headers as an API, so Package.swift pins its version. No other file includes them.
+#include "CTLS.h"
+
+#include <CNIOBoringSSL_err.h>
+#include <CNIOBoringSSL_pem.h>
+#include <CNIOBoringSSL_ssl.h>
+#include <limits.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct kv_tls {
+    SSL *ssl;
+    // The unused parts of the caller's buffers; both are empty between calls.
+    const uint8_t *input;
+    size_t input_count;
+    uint8_t *output;
+    size_t output_room;
+    // Only handshakes and alerts usually end up here, so an idle session has no buffer.
+    uint8_t *pending;
+    size_t pending_count;
+    uint32_t error;
+};
+
+// MARK: Contexts
+
+static BIO *text(const uint8_t *bytes, size_t count) { return BIO_new_mem_buf(bytes, (ossl_ssize_t)count); }
+
+// Reads the same certificates as NIOSSLCertificate.fromPEMBytes, which has already refused a malformed file.
+static bool add_certificates(SSL_CTX *context, const uint8_t *bytes, size_t count, bool are_authorities) {
+    BIO *file = text(bytes, count);
+    X509 *certificate = file ? PEM_read_bio_X509_AUX(file, NULL, NULL, NULL) : NULL;
+    bool is_added = certificate != NULL;
+    for (bool is_first = true; certificate; is_first = false) {
+        is_added = are_authorities ? X509_STORE_add_cert(SSL_CTX_get_cert_store(context), certificate)
+                   : is_first      ? SSL_CTX_use_certificate(context, certificate)
+                                   : SSL_CTX_add1_chain_cert(context, certificate);
+        X509_free(certificate);
+        certificate = is_added ? PEM_read_bio_X509(file, NULL, NULL, NULL) : NULL;
+    }
+    BIO_free(file);
+    ERR_clear_error();
+    return is_added;
+}
+
+static bool add_key(SSL_CTX *context, const uint8_t *bytes, size_t count) {
+    BIO *file = text(bytes, count);
+    EVP_PKEY *key = file ? PEM_read_bio_PrivateKey(file, NULL, NULL, NULL) : NULL;
+    bool is_added = key && SSL_CTX_use_PrivateKey(context, key);
+    EVP_PKEY_free(key);
+    BIO_free(file);
+    ERR_clear_error();
+    return is_added;
+}
+
+kv_tls_context *kv_tls_context_new(const char *ciphers, const uint8_t *chain, size_t chain_count, const uint8_t *key,
+                                   size_t key_count) {
+    // NIOSSL offers the same groups on the other listeners.
+    static const uint16_t groups[] = {SSL_GROUP_X25519_MLKEM768, SSL_GROUP_X25519, SSL_GROUP_SECP256R1,
+                                      SSL_GROUP_SECP384R1};
+    SSL_CTX *context = SSL_CTX_new(TLS_method());
+    if (context && SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) &&
+        SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) && SSL_CTX_set_cipher_list(context, ciphers) &&
+        SSL_CTX_set1_group_ids(context, groups, sizeof groups / sizeof *groups) &&
+        add_certificates(context, chain, chain_count, false) && add_key(context, key, key_count)) {
+        return (kv_tls_context *)context;
+    }
+    SSL_CTX_free(context);
+    ERR_clear_error();
+    return NULL;
+}
+
+bool kv_tls_context_require(kv_tls_context *opaque, const uint8_t *authorities, size_t count) {
+    SSL_CTX *context = (SSL_CTX *)opaque;
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+    return X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_TRUSTED_FIRST) &&
+           (count == 0 || add_certificates(context, authorities, count, true));
+}
+
+void kv_tls_context_free(kv_tls_context *context) { SSL_CTX_free((SSL_CTX *)context); }
+
+// MARK: The caller's buffers as a BIO
+
+static int read_input(BIO *bio, char *bytes, int room) {
+    kv_tls *session = BIO_get_data(bio);
+    size_t count = session->input_count < (size_t)room ? session->input_count : (size_t)room;
+    if (count == 0) {
+        // The flag may stay set, because every other read and write succeeds unless memory is short.
+        BIO_set_retry_read(bio);
+        return -1;
+    }
+    memcpy(bytes, session->input, count);
+    session->input += count;
+    session->input_count -= count;
+    return (int)count;
+}
+
+static int write_output(BIO *bio, const char *bytes, int length) {
+    kv_tls *session = BIO_get_data(bio);
+    size_t count = (size_t)length;
+    if (length <= 0) return 0;
+    if (session->pending_count == 0 && count <= session->output_room) {
+        memcpy(session->output, bytes, count);
+        session->output += count;
+        session->output_room -= count;
+        return length;
+    }
+    uint8_t *pending = realloc(session->pending, session->pending_count + count);
+    if (!pending) {
+        BIO_clear_retry_flags(bio);
+        return -1;
+    }
+    memcpy(pending + session->pending_count, bytes, count);
+    session->pending = pending;
+    session->pending_count += count;
+    return length;
+}
+
+static long control(BIO *bio, int command, long number, void *pointer) { return command == BIO_CTRL_FLUSH; }
+
+static BIO_METHOD *buffers;
+
+static void define_buffers(void) {
+    buffers = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "buffers");
+    if (!buffers) return;
+    BIO_meth_set_read(buffers, read_input);
+    BIO_meth_set_write(buffers, write_output);
+    BIO_meth_set_ctrl(buffers, control);
+}
+
+// MARK: Sessions
+
+kv_tls *kv_tls_new(kv_tls_context *context, bool is_dialing, const char *server_name) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, define_buffers);
+    kv_tls *session = calloc(1, sizeof *session);
+    SSL *ssl = SSL_new((SSL_CTX *)context);
+    BIO *bio = buffers ? BIO_new(buffers) : NULL;
+    if (!session || !ssl || !bio) {
+        BIO_free(bio);
+        SSL_free(ssl);
+        free(session);
+        return NULL;
+    }
+    session->ssl = ssl;
+    BIO_set_data(bio, session);
+    BIO_set_init(bio, 1);
+    SSL_set_bio(ssl, bio, bio);
+    SSL_set_renegotiate_mode(ssl, ssl_renegotiate_never);
+    is_dialing ? SSL_set_connect_state(ssl) : SSL_set_accept_state(ssl);
+    // A name that is too long is not announced.
+    if (server_name && !SSL_set_tlsext_host_name(ssl, server_name)) ERR_clear_error();
+    return session;
+}
+
+void kv_tls_free(kv_tls *session) {
+    SSL_free(session->ssl);
+    free(session->pending);
+    free(session);
+}
+
+// All sessions of a thread share one error queue, also with NIOSSL, so a failure must leave it empty.
+static KVTLSStatus fail(kv_tls *session) {
+    session->error = ERR_peek_error();
+    ERR_clear_error();
+    return KVTLSStatusFailed;
+}
+
+static kv_tls_result finish(kv_tls *session, size_t count, KVTLSStatus status) {
+    session->input_count = session->output_room = 0;
+    return (kv_tls_result){count, status, session->pending_count > 0};
+}
+
+static int clamped(size_t count) { return count < INT_MAX ? (int)count : INT_MAX; }
+
+kv_tls_result kv_tls_handshake(kv_tls *session, const void *input, size_t count) {
+    session->input = input;
+    session->input_count = count;
+    int code = SSL_get_error(session->ssl, SSL_do_handshake(session->ssl));
+    KVTLSStatus status = code == SSL_ERROR_NONE        ? KVTLSStatusDone
+                           : code == SSL_ERROR_WANT_READ ? KVTLSStatusIncomplete
+                                                         : fail(session);
+    return finish(session, count - session->input_count, status);
+}
+
+kv_tls_result kv_tls_decrypt(kv_tls *session, const void *input, size_t count, void *plain, size_t room) {
+    session->input = input;
+    session->input_count = count;
+    size_t filled = 0;
+    // This condition saves a last SSL_read that finds nothing.
+    while (session->input_count > 0 || SSL_has_pending(session->ssl)) {
+        int read = SSL_read(session->ssl, (uint8_t *)plain + filled, clamped(room - filled));
+        if (read <= 0) {
+            int code = SSL_get_error(session->ssl, read);
+            if (code == SSL_ERROR_WANT_READ) break;
+            return finish(session, filled, code == SSL_ERROR_ZERO_RETURN ? KVTLSStatusEnded : fail(session));
+        }
+        filled += (size_t)read;
+    }
+    return finish(session, filled, KVTLSStatusDone);
+}
+
+kv_tls_result kv_tls_encrypt(kv_tls *session, const void *plain, size_t count, void *records, size_t room) {
+    session->output = records;
+    session->output_room = room;
+    for (size_t used = 0; used < count;) {
+        int written = SSL_write(session->ssl, (const uint8_t *)plain + used, clamped(count - used));
+        if (written <= 0) return finish(session, 0, fail(session));
+        used += (size_t)written;
+    }
+    return finish(session, room - session->output_room, KVTLSStatusDone);
+}
+
+void kv_tls_end(kv_tls *session) {
+    if (SSL_shutdown(session->ssl) < 0) fail(session);
+}
+
+kv_tls_bytes kv_tls_pending_output(const kv_tls *session) {
+    return (kv_tls_bytes){session->pending, session->pending_count};
+}
+
+void kv_tls_drop_pending_output(kv_tls *session) {
+    free(session->pending);
+    session->pending = NULL;
+    session->pending_count = 0;
+}
+
+const char *kv_tls_failure(const kv_tls *session) {
+    const char *name = session->error ? ERR_reason_error_string(session->error) : NULL;
+    return name ? name : "UNKNOWN_ERROR";
+}
+
+kv_tls_bytes kv_tls_peer_certificate(const kv_tls *session) {
+    const STACK_OF(CRYPTO_BUFFER) *chain = SSL_get0_peer_certificates(session->ssl);
+    const CRYPTO_BUFFER *first = chain ? sk_CRYPTO_BUFFER_value(chain, 0) : NULL;
+    return first ? (kv_tls_bytes){CRYPTO_BUFFER_data(first), CRYPTO_BUFFER_len(first)} : (kv_tls_bytes){NULL, 0};
+}
+
+size_t kv_tls_peer_common_name(const kv_tls *session, uint8_t *name, size_t room) {
+    X509 *certificate = SSL_get_peer_certificate(session->ssl);
+    if (!certificate) return 0;
+    const X509_NAME *subject = X509_get_subject_name(certificate);
+    int last = -1;
+    for (int next; (next = X509_NAME_get_index_by_NID(subject, NID_commonName, last)) >= 0;) last = next;
+    uint8_t *utf8 = NULL;
+    int length =
+        last < 0 ? 0 : ASN1_STRING_to_UTF8(&utf8, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, last)));
+    size_t count = length > 0 && (size_t)length <= room ? (size_t)length : 0;
+    if (count > 0) memcpy(name, utf8, count);
+    OPENSSL_free(utf8);
+    X509_free(certificate);
+    ERR_clear_error();
+    return count;
+}
