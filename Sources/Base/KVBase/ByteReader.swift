@@ -45,7 +45,7 @@ package struct ByteReader {
 
     /// The next byte.
     /// - Throws: `truncated` at the end.
-    @inlinable
+    @inlinable @inline(__always)
     package mutating func readByte() throws(DecodingError) -> UInt8 {
         guard offset < bytes.count else { throw .truncated(offset: offset) }
         defer { position += 1 }
@@ -54,7 +54,7 @@ package struct ByteReader {
 
     /// The next fixed-width little-endian number.
     /// - Throws: `truncated` if fewer bytes are left.
-    @inlinable
+    @inlinable @inline(__always)
     package mutating func readLittleEndian<T: FixedWidthInteger>(_ type: T.Type = T.self) throws(DecodingError) -> T {
         let size = MemoryLayout<T>.size
         guard remaining >= size else { throw .truncated(offset: offset) }
@@ -64,7 +64,7 @@ package struct ByteReader {
 
     /// The next LEB128 number.
     /// - Throws: `truncated` or `badVarint`.
-    @inlinable
+    @inlinable @inline(__always)
     package mutating func readVarint() throws(DecodingError) -> UInt64 {
         // Most numbers take one byte.
         guard offset < bytes.count, bytes[offset] < 0x80 else { return try readLongVarint() }
@@ -91,7 +91,7 @@ package struct ByteReader {
 
     /// The next `count` bytes, as a view into the same memory.
     /// - Throws: `truncated` if fewer are left or `count` is negative.
-    @inlinable
+    @inlinable @inline(__always)
     package mutating func readBytes(_ count: Int) throws(DecodingError) -> UnsafeRawBufferPointer {
         guard count >= 0, count <= remaining else { throw .truncated(offset: offset) }
         return take(count)
@@ -99,7 +99,7 @@ package struct ByteReader {
 
     /// A varint length and that many bytes, as a view into the same memory.
     /// - Throws: `truncated` or `badVarint`.
-    @inlinable
+    @inlinable @inline(__always)
     package mutating func readLengthPrefixed() throws(DecodingError) -> UnsafeRawBufferPointer {
         let start = offset
         let length = try readVarint()

@@ -33,10 +33,7 @@ extension [UInt8] {
     /// Appends a varint length and then the bytes.
     @inlinable
     package mutating func append(lengthPrefixed bytes: UnsafeRawBufferPointer) {
-        append(byteCount: varintSize(UInt64(bytes.count)) + bytes.count) { memory in
-            let start = memory.store(varint: UInt64(bytes.count))
-            UnsafeMutableRawBufferPointer(rebasing: memory[start...]).copyMemory(from: bytes)
-        }
+        append(byteCount: varintSize(UInt64(bytes.count)) + bytes.count) { _ = $0.store(lengthPrefixed: bytes) }
     }
 
     /// Appends a varint length and then the bytes.
@@ -70,10 +67,20 @@ extension UnsafeMutableRawBufferPointer {
         self[offset] = UInt8(truncatingIfNeeded: rest)
         return offset &+ 1
     }
+
+    /// Writes a varint length and then the bytes, and returns the offset after them.
+    ///
+    /// SAFETY: the caller must have checked that both fit.
+    @inlinable @inline(__always)
+    package func store(lengthPrefixed bytes: UnsafeRawBufferPointer, at start: Int = 0) -> Int {
+        let offset = store(varint: UInt64(truncatingIfNeeded: bytes.count), at: start)
+        UnsafeMutableRawBufferPointer(rebasing: self[offset...]).copyMemory(from: bytes)
+        return offset &+ bytes.count
+    }
 }
 
 /// How many bytes `value` takes as a varint, 1 to 10.
 @inlinable
 package func varintSize(_ value: UInt64) -> Int {
-    (64 - (value | 1).leadingZeroBitCount + 6) / 7
+    value < 0x80 ? 1 : (70 &- value.leadingZeroBitCount) / 7
 }
