@@ -100,6 +100,11 @@ extension Request {
 
     /// Whether an encoded request is a transaction, possibly wrapped in a session or an idempotency token.
     package static func isTransaction(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        // Every write is checked, so rule out most of them without decoding them.
+        switch bytes.first {
+        case Operation.transaction.rawValue, Operation.inSession.rawValue, Operation.once.rawValue: break
+        default: return false
+        }
         // Ignore decoding errors here; a malformed request is refused when it is applied.
         guard let request = try? Request(bytes, from: .logged) else { return false }
         return switch request.body {
