@@ -1,16 +1,16 @@
 import KVBase
 
-/// What the writes of one request do to the used disk space, which decides whether a full disk accepts them.
+/// The effect of one request's writes on the used disk space, which decides whether a full disk accepts them.
 package struct SpaceUse: Sendable {
     /// How much a full disk still accepts; the raw value is sent to the coordinator.
     package enum Room: Int64, Sendable {
         /// A request that takes elements from a queue may also record that, with a few short writes.
         case bookkeeping = 1
-        /// What is left of the reserve is needed for compactions, so no request may add anything.
+        /// The rest of the reserve is needed for compactions, so no request may add anything.
         case exhausted = 2
     }
 
-    /// What one command did when it ran.
+    /// The effect that one command had when it ran.
     package struct Effect {
         /// The length of what the command logs; 0 if it changed nothing.
         package var loggedBytes = 0
