@@ -97,30 +97,29 @@ final class HeavyWrites {
             for item in batch.items where item.isWrite && item.operation != .expire {
                 let request = UnsafeRawBufferPointer(rebasing: bytes[Int(item.offset)..<Int(item.offset + item.length)])
                 var written = request.count
-                defer {
-                    if written >= RecentLongWrites.bytesMin {
-                        recent.note(bytes: written, in: item.slot, now: router.clock.monotonicNanoseconds)
-                    }
+                if WriteScale.mayWeigh(request, item.operation, hasLongElements: hasLongElements(item.slot, at: router))
+                {
+                    let certain = scale.certainBytes
+                    weight += self.weight(of: request, on: &scale, at: router)
+                    written = min(max(written, scale.certainBytes - certain), Limits.valueBytesMax)
                 }
-                guard
-                    WriteScale.mayWeigh(
-                        request,
-                        item.operation,
-                        hasLongElements: hasLongElements(item.slot, at: router)
-                    )
-                else { continue }
-                let certain = scale.certainBytes
-                weight += scale.add(request) { key in
-                    let slot = Slot(key: key)
-                    let (shard, group, _) = router.cluster.slots.map.locate(slot)
-                    let machine = router.groups.shardMachine(of: group)
-                    let stored = machine?.storedValue(of: key, in: shard) ?? .assumed(Self.remoteValueBytes)
-                    guard !recent.isEmpty else { return stored }
-                    return stored.after(writeOf: recent.bytes(in: slot, now: router.clock.monotonicNanoseconds))
-                }
-                written = min(max(written, scale.certainBytes - certain), Limits.valueBytesMax)
+                guard written >= RecentLongWrites.bytesMin else { continue }
+                recent.note(bytes: written, in: item.slot, now: router.clock.monotonicNanoseconds)
             }
             return weight
+        }
+    }
+
+    /// This is a function of its own, because its closure would otherwise retain the router for every write of a batch.
+    @inline(never)
+    private func weight(of request: UnsafeRawBufferPointer, on scale: inout WriteScale, at router: Router) -> Int {
+        scale.add(request) { key in
+            let slot = Slot(key: key)
+            let (shard, group, _) = router.cluster.slots.map.locate(slot)
+            let machine = router.groups.shardMachine(of: group)
+            let stored = machine?.storedValue(of: key, in: shard) ?? .assumed(Self.remoteValueBytes)
+            guard !recent.isEmpty else { return stored }
+            return stored.after(writeOf: recent.bytes(in: slot, now: router.clock.monotonicNanoseconds))
         }
     }
 }

@@ -42,23 +42,24 @@ package struct WriteScale {
         // The inner request follows a header of five bytes. A script outside a transaction is not counted here, because
         // it reserves the memory for its reply itself.
         case .coordinated: bytes[5] != Operation.program.rawValue
-        case .collectionWrite: mayWeigh(collectionWrite: bytes, hasLongElements)
+        case .collectionWrite: mayWeigh(collectionWrite: bytes) ?? hasLongElements()
         default: false
         }
     }
 
-    private static func mayWeigh(collectionWrite bytes: UnsafeRawBufferPointer, _ hasLongElements: () -> Bool) -> Bool {
+    /// Returns nil if the command uses one element, so that the answer depends on the length of the elements.
+    private static func mayWeigh(collectionWrite bytes: UnsafeRawBufferPointer) -> Bool? {
         var reader = ByteReader(bytes)
         guard (try? reader.readBytes(4)) != nil, (try? reader.readLengthPrefixed()) != nil,
             let command = (try? reader.readByte()).flatMap(CollectionCommand.init(rawValue:))
         else { return false }
         switch command.reach {
         case .nothing: return command.changesBitmap
-        case .one: return hasLongElements()
+        case .one: return nil
         case .countAfterKey:
             // Skip the three header fields and the key argument.
             _ = try? (reader.readByte(), reader.readVarint(), reader.readVarint(), reader.readLengthPrefixed())
-            return !reader.isAtEnd || hasLongElements()
+            return reader.isAtEnd ? nil : true
         default: return true
         }
     }
