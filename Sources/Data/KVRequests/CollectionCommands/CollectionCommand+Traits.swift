@@ -16,7 +16,7 @@ extension CollectionCommand {
 
     package var row: Row { Self.rowsByNumber[Int(rawValue)] }
 
-    private var traits: Traits { Self.traitsByNumber[Int(rawValue)] }
+    var traits: Traits { Self.traitsByNumber[Int(rawValue)] }
 
     /// The name in lower case.
     package var name: String { row.name }

@@ -70,16 +70,19 @@ package struct CollectionRequest {
     /// Whether the header's operation, key and slot agree with the command, so that the header can be trusted.
     func agrees(with operation: Operation, _ key: UnsafeRawBufferPointer, _ slot: Slot, spans: Bool) -> Bool {
         guard command.isWrite == (operation == .collectionWrite) else { return false }
-        guard command.keyLayout == .first else {
-            var agrees = true
-            forEachKey(first: key) {
-                agrees = agrees && $0.count <= Limits.keyBytesMax && (spans || Slot(key: $0) == slot)
-            }
-            return agrees
-        }
+        guard command.keyLayout == .first else { return hasValidKeys(first: key, in: spans ? nil : slot) }
         var reader = ByteReader(encodedArguments)
-        guard let first = try? reader.readLengthPrefixed(), first.count == key.count else { return false }
-        return key.indices.allSatisfy { first[$0] == key[$0] }
+        return (try? reader.readLengthPrefixed())?.hasSameBytes(as: key) == true
+    }
+
+    /// Whether no key is too long, and all keys are in `slot`; nil allows any slots.
+    @inline(never)
+    private func hasValidKeys(first: UnsafeRawBufferPointer, in slot: Slot?) -> Bool {
+        var areValid = true
+        forEachKey(first: first) {
+            areValid = areValid && $0.count <= Limits.keyBytesMax && (slot == nil || Slot(key: $0) == slot)
+        }
+        return areValid
     }
 }
 

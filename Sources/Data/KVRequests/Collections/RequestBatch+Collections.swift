@@ -6,7 +6,7 @@ extension RequestBatch {
     /// The reply has the outcome `result`. It also carries the first key's type, version and expiry after the command.
     ///
     /// - Precondition: the command accepts `count` arguments. Its keys are in one slot, unless `makeLastSpanSlots` is
-    ///   called next. Otherwise the request is refused.
+    ///   called next. Otherwise the request is refused. `argument` returns the same bytes each time it gets an index.
     package mutating func collection(
         _ command: CollectionCommand,
         count: Int,
@@ -18,18 +18,26 @@ extension RequestBatch {
     ) {
         // If the command's key-count argument is invalid, no key can be found, so route by the second argument. The
         // shard will reject the command anyway.
-        let first = command.keyLayout == .first ? 0 : command.keyIndices(count: count, argument).first ?? 1
-        let key = UnsafeRawBufferPointer(rebasing: argument(first).prefix(Limits.keyBytesMax))
-        add(command.isWrite ? .collectionWrite : .collectionRead, [], key, Slot(key: key), tag: tag) { bytes in
-            bytes.append(command.rawValue)
-            bytes.append(UInt8(clamping: packedElementsMax))
-            bytes.append(varint: 0)
-            bytes.append(varint: seed)
-            for index in 0..<count { bytes.append(lengthPrefixed: argument(index)) }
+        let traits = command.traits
+        let first = traits.keys == .first ? 0 : command.keyIndices(count: count, argument).first ?? 1
+        var key = argument(first)
+        if key.count > Limits.keyBytesMax { key = UnsafeRawBufferPointer(rebasing: key[..<Limits.keyBytesMax]) }
+        var size = 3 + varintSize(seed)
+        for index in 0..<count {
+            let length = argument(index).count
+            size += varintSize(UInt64(length)) + length
         }
-        items[items.count - 1].consistency = consistency
-        items[items.count - 1].usesCollections = true
-        requireForLast(command.featureLevel)
+        add(traits.effect == .read ? .collectionRead : .collectionWrite, [], key, Slot(key: key), tag: tag) { bytes in
+            bytes.append(byteCount: size) { fields in
+                (fields[0], fields[1], fields[2]) = (command.rawValue, UInt8(clamping: packedElementsMax), 0)
+                var offset = fields.store(varint: seed, at: 3)
+                for index in 0..<count { offset = fields.store(lengthPrefixed: argument(index), at: offset) }
+            }
+        }
+        let last = items.count - 1
+        items[last].usesCollections = true
+        if consistency != .linearizable { items[last].consistency = consistency }
+        requireForLast(traits.level)
     }
 
     /// Adds a command on collections from owned arguments.

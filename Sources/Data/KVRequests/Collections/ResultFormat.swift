@@ -86,6 +86,7 @@ extension [UInt8] {
 
 extension ByteReader {
     /// The next token of a result.
+    @inline(__always)
     package mutating func readToken() throws(DecodingError) -> ResultToken {
         let tag = try readByte()
         switch tag {

@@ -36,6 +36,7 @@ extension ByteBuffer {
         writeError(ServiceError.damagedCollection.respLine)
     }
 
+    @inline(__always)
     private mutating func write(_ token: ResultToken, as shape: ReplyShape, isRESP3: Bool, now: @Sendable () -> UInt64)
     {
         switch token {
