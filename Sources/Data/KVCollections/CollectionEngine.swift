@@ -45,7 +45,7 @@ package enum CollectionEngine {
         on rows: any CollectionRows,
         _ context: CommandContext
     ) throws -> CommandOutcome {
-        let call = Call(.page, [], workspace(for: listing.key, rows, context))
+        let call = Call(.page, workspace(for: listing.key, rows, context))
         return try call.outcome {
             guard let row = try call.workspace.row(of: listing.key) else { throw DecodingError.inconsistent("no key") }
             try call.emit(listing, of: StoredCollection(listing.key, row, call.workspace))
@@ -67,7 +67,7 @@ package enum CollectionEngine {
         // Do not record keyspace events here, because the caller records them for the whole command.
         context.recordsEvents = false
         let workspace = Workspace(rows, context, slot: nil, packedElementsMax: CollectionLimits.packedElementsMax)
-        let call = Call(.load, [], workspace)
+        let call = Call(.load, workspace)
         return try call.outcome {
             let collection = try StoredCollection(source, row, call.workspace)
             if keepsSource {
@@ -97,7 +97,7 @@ package enum CollectionEngine {
             var context = context
             context.recordsEvents = false
             let workspace = Workspace(rows, context, slot: nil, packedElementsMax: CollectionLimits.packedElementsMax)
-            return try Call(.load, [], workspace).outcome {
+            return try Call(.load, workspace).outcome {
                 try StoredCollection(source, row, workspace).copyPages(of: row, to: destination)
             }
         }

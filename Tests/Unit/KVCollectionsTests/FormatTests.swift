@@ -48,6 +48,22 @@ import Testing
         #expect((keys + pages).withUnsafeBytes { SipHash.hash($0, seed: 0) } == 17_529_588_610_966_478_946)
     }
 
+    /// As above, a different checksum needs a new feature level.
+    @Test func `appending and trimming always give the same pages`() throws {
+        let run = MemoryKeyspace()
+        var random = SeededGenerator(state: 2)
+        for step in 0..<6_000 {
+            let value = String(repeating: "v", count: random.below(50) == 0 ? 900 : random.below(40))
+            try run(.xadd, "x", "MAXLEN", step % 2_000 == 1_999 ? "=" : "~", 3_000, "*", "field", value)
+            try run(.rpush, "l", value)
+            run.advance(milliseconds: UInt64(random.below(2)))
+        }
+        let keys = run.keys.sorted { $0.key.lexicographicallyPrecedes($1.key) }.flatMap(\.value.bytes)
+        let pages = run.pages.sorted { $0.key < $1.key }.flatMap { $0.key.rowKey + $0.value }
+        let checksum: UInt64 = (keys + pages).reduce(0) { $0 &* 1_000_003 &+ UInt64($1) }
+        #expect(checksum == 543_940_620_568_620_806)
+    }
+
     /// The expected texts are the replies of redis-server 7.4.
     @Test(arguments: [
         ("3", "3"), ("0.1", "0.1"), ("-2.50", "-2.5"), ("1e18", "1000000000000000000"), ("1e25", "1e+25"),

@@ -26,13 +26,31 @@ import Testing
         let keys = makeKeys(seed: 2)
         var (page, starts) = (Page(), [0])
         for key in keys {
-            page.append(key: key[...], value: Bytes(repeating: 0, count: key.count % 4))
+            page.replace(page.size..<page.size, key: key[...], value: Bytes(repeating: 0, count: key.count % 4))
             starts.append(page.size)
         }
         for bound in keys + makeKeys(seed: 3) {
             let index = keys.firstIndex { bound.lexicographicallyPrecedes($0) } ?? keys.count
-            let found = try page.seek(above: bound[...], orEqual: false, isBranch: isBranch)
+            let found = try bound.withUnsafeBytes { try page.seek(above: $0, orEqual: false, isBranch: isBranch) }
             #expect([found.index, found.start, found.previous] == [index, starts[index], starts[max(0, index - 1)]])
+        }
+    }
+
+    @Test func `bookmarks do not change which child a search finds, even after cells have moved`() throws {
+        let keys = makeKeys(seed: 4)
+        var (branch, random) = (Page(), SeededGenerator(state: 5))
+        for (index, key) in keys.enumerated() {
+            key.withUnsafeBytes {
+                CountedTree.Child(number: UInt64(index), count: 1).append(to: &branch, separator: $0)
+            }
+        }
+        for bound in (keys + makeKeys(seed: 6)).shuffled(using: &random) {
+            let step = try bound.withUnsafeBytes { try CountedTree.descend(in: branch, to: .element($0)) }
+            #expect(step.child.number == UInt64(keys.lastIndex { !bound.lexicographicallyPrecedes($0) } ?? 0))
+            branch.bookmarks.add(step.cell)
+            // A count of 200 takes one byte more than a count of 1.
+            if random.below(10) == 0 { branch.replaceLastNumber(of: step.cell, UInt64(step.child.count), with: 200) }
+            #expect(try CountedTree.descend(in: branch, to: .end).child.number == UInt64(keys.count - 1))
         }
     }
 }

@@ -6,8 +6,8 @@ extension Call {
     /// Records a keyspace event.
     ///
     /// If a command never calls this, its `usualEvent` is recorded instead.
-    func notice(_ event: KeyEvent, _ key: Bytes) {
-        if workspace.context.recordsEvents { notices.append((event, key)) }
+    func notice(_ event: KeyEvent, _ key: @autoclosure () -> Bytes) {
+        if workspace.context.recordsEvents { notices.append((event, key())) }
     }
 
     /// The command's events in Redis's order: new keys, then changes, then deleted keys.

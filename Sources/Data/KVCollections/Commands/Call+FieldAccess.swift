@@ -55,7 +55,7 @@ extension Call {
 
     /// Replies with the value of each field, and calls `change` after reading a field that exists.
     private func replyWithValues(
-        of names: ArraySlice<Bytes>,
+        of names: Slice<CallArguments>,
         in hash: StoredCollection?,
         change: (StoredCollection, Bytes, Field) throws -> Void
     ) throws {

@@ -138,7 +138,7 @@ extension Call {
     }
 
     /// Parses `FIELDS count field…`, which must be the last arguments.
-    func fieldNames(from index: Int = 1, _ countError: String = Call.fieldCountError) throws -> ArraySlice<Bytes> {
+    func fieldNames(from index: Int = 1, _ countError: String = Call.fieldCountError) throws -> Slice<CallArguments> {
         guard arguments[index].matches("FIELDS") else {
             throw ServiceError.refused("Mandatory argument FIELDS is missing or not at the right position")
         }

@@ -5,7 +5,7 @@ extension Call {
         guard let list = creates ? try editOrCreate(arguments[0], .list) : try edit(arguments[0], .list) else {
             return reply(0)
         }
-        for element in arguments.dropFirst() { try list.insert(element, at: toFront ? 0 : list.count) }
+        for index in 1..<arguments.count { try list.insert(arguments.view(index), at: toFront ? 0 : list.count) }
         reply(list.count)
     }
 
@@ -58,7 +58,7 @@ extension Call {
     func setElement() throws {
         guard let list = try edit(arguments[0], .list) else { throw ServiceError(.notFound, "no such key") }
         guard let index = try index(in: list) else { throw ServiceError.refused("index out of range") }
-        try list.replace(at: index, with: arguments[2])
+        try list.replace(at: index, with: arguments.view(2))
         reply(.ok)
     }
 

@@ -17,17 +17,17 @@ extension Call {
         let options = try addOptions()
         guard arguments.count > options.first + 2 else {
             return try addScores(
-                CollectionOfOne((score: try score(options.first), member: arguments[options.first + 1])),
+                CollectionOfOne((score: try score(options.first), member: arguments.view(options.first + 1))),
                 options
             )
         }
         let pairs = try stride(from: options.first, to: arguments.count, by: 2).map {
-            (score: try score($0), member: arguments[$0 + 1])
+            (score: try score($0), member: arguments.view($0 + 1))
         }
         try addScores(pairs, options)
     }
 
-    func addScores(_ pairs: some Sequence<(score: Double, member: Bytes)>, _ options: AddOptions) throws {
+    func addScores(_ pairs: some Sequence<(score: Double, member: BytesView)>, _ options: AddOptions) throws {
         let set = try editOrCreate(arguments[0], .sortedSet)
         var (count, last): (Int, Double?) = (0, nil)
         for (given, member) in pairs {
@@ -47,7 +47,7 @@ extension Call {
     private func addOptions() throws -> AddOptions {
         var options = AddOptions(increments: command == .zincrby)
         // Every option starts with a letter, so skip option parsing if the argument after the key does not.
-        guard arguments[1].first ?? 0 > UInt8(ascii: "9") else { return try checked(options) }
+        guard arguments.view(1).first ?? 0 > UInt8(ascii: "9") else { return try checked(options) }
         while options.first < arguments.count {
             switch arguments[options.first] {
             case let word where word.matches("NX"): options.onlyNew = true

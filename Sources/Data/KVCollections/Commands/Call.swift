@@ -8,7 +8,7 @@ import KVRequests
 final class Call {
     private(set) var command: CollectionCommand
     /// The arguments after the name; the command's arity has been checked.
-    private(set) var arguments: [Bytes]
+    private(set) var arguments = CallArguments()
     let workspace: Workspace
     /// How far logged time is ahead of real time; this is added to Unix times in the arguments.
     private(set) var millisecondsAhead: UInt64 = 0
@@ -19,30 +19,25 @@ final class Call {
     var notices: [(event: KeyEvent, key: Bytes)] = []
     /// The stream that XADD has opened, which stays open for the rest of a series.
     var appended: StoredStream?
-    /// What trimming has looked up about the stream's oldest entry; a series reuses it until entries are removed.
+    /// The rank and size of the stream's oldest entry, if trimming has read them; valid until entries are removed.
     var oldestEntry: (rank: Int?, fieldBytes: Int?) = (nil, nil)
     private var edited: [StoredCollection] = []
 
-    init(_ command: CollectionCommand, _ arguments: [Bytes], _ workspace: Workspace) {
+    init(_ command: CollectionCommand, _ workspace: Workspace) {
         self.command = command
-        self.arguments = arguments
         self.workspace = workspace
     }
 
     convenience init(_ request: CollectionRequest, _ workspace: Workspace) throws {
-        self.init(request.command, [], workspace)
-        arguments.reserveCapacity(4)
+        self.init(request.command, workspace)
         try turn(to: request)
     }
 
     /// Switches to the next request of a series, keeping the open collections and the reply so far.
     func turn(to request: CollectionRequest) throws {
         try workspace.spend(request.encodedArguments.count)
-        let bytes = Array(request.encodedArguments)
-        var reader = CellReader(request.encodedArguments)
         command = request.command
-        arguments.removeAll(keepingCapacity: true)
-        while !reader.isAtEnd { arguments.append(bytes[try reader.readField()]) }
+        try arguments.read(request.encodedArguments)
         millisecondsAhead = min(request.millisecondsAhead, 1 << 48)
         draws = Draws(
             seed: workspace.context.secret ^ request.seed,
@@ -116,7 +111,7 @@ final class Call {
     // MARK: Arguments
 
     func integer(_ index: Int) throws -> Int {
-        guard let number = arguments[index].integer else { throw ServiceError.notAnInteger }
+        guard let number = decimal(arguments.view(index)) else { throw ServiceError.notAnInteger }
         return Int(number)
     }
 
@@ -124,7 +119,9 @@ final class Call {
     ///
     /// If it is not an integer or is below `minimum`, this throws an error with the text `message`.
     func integer(_ index: Int, atLeast minimum: Int, _ message: String) throws -> Int {
-        guard let number = arguments[index].integer, number >= minimum else { throw ServiceError.refused(message) }
+        guard let number = decimal(arguments.view(index)), number >= minimum else {
+            throw ServiceError.refused(message)
+        }
         return Int(number)
     }
 
@@ -138,7 +135,7 @@ final class Call {
     }
 
     func score(_ index: Int) throws -> Double {
-        guard let score = arguments[index].score else { throw ServiceError.notAFloat }
+        guard let score = ScoreText.read(arguments.view(index)) else { throw ServiceError.notAFloat }
         return score
     }
 
@@ -151,8 +148,9 @@ final class Call {
     }
 
     /// Whether the argument at `index` is `word` and at least `values` arguments follow it.
+    @inline(__always)
     func isOption(_ index: Int, _ word: StaticString, values: Int = 0) -> Bool {
-        index + values < arguments.count && arguments[index].matches(word)
+        index + values < arguments.count && isWord(arguments.view(index), word)
     }
 
     // MARK: The reply

@@ -16,7 +16,7 @@ struct FieldOptions {
     ]
 
     /// The names of the fields; for HSETEX, each is followed by its value.
-    let fields: ArraySlice<Bytes>
+    let fields: Slice<CallArguments>
     let expiry: ExpiryChange
     /// True if all fields must exist (FXX), and false if none may exist (FNX).
     private(set) var mustExist: Bool?
@@ -24,7 +24,7 @@ struct FieldOptions {
     init(_ call: Call) throws {
         let isSet = call.command == .hsetex
         let plainOption: StaticString = isSet ? "KEEPTTL" : "PERSIST"
-        var (fields, expiry): (ArraySlice<Bytes>?, ExpiryChange?) = (nil, nil)
+        var (fields, expiry): (Slice<CallArguments>?, ExpiryChange?) = (nil, nil)
         var (mustExist, index): (Bool?, Int) = (nil, 1)
         while index < call.arguments.count {
             let word = call.arguments[index]
@@ -60,7 +60,7 @@ struct FieldOptions {
         (self.fields, self.expiry, self.mustExist) = (fields, expiry ?? (isSet ? .remove : .keep), mustExist)
     }
 
-    private static func fields(of call: Call, countAt index: Int, width: Int) throws -> ArraySlice<Bytes> {
+    private static func fields(of call: Call, countAt index: Int, width: Int) throws -> Slice<CallArguments> {
         guard index < call.arguments.count else { throw ServiceError.wrongArity(call.command) }
         guard let count = call.arguments[index].integer.flatMap(Int32.init(exactly:)), count > 0 else {
             throw ServiceError.refused("invalid number of fields")

@@ -18,6 +18,8 @@ package struct PackedAddition: PackedEdit {
     private var value: UnsafeRawBufferPointer?
     /// Whether the field's value is `number` as text, instead of `value`.
     private var isSum = false
+    /// The size of the new cell's value.
+    private var valueBytes = 0
 
     package init?(_ request: CollectionRequest, on row: (kind: ValueKind, bytes: UnsafeRawBufferPointer)?) {
         switch request.command {
@@ -36,7 +38,9 @@ package struct PackedAddition: PackedEdit {
             return nil
         }
         if request.command == .hincrby, (try? addToOldValue()) != true { return nil }
-        let cellBytes = self.cellBytes
+        if let value { valueBytes = 1 + (isSum ? CellWriter.size(ofDecimal: number) : value.count) }
+        let cellBytes =
+            cells.count - replaced.count + CellWriter.size(ofField: keyBytes) + CellWriter.size(ofField: valueBytes)
         guard count <= request.packedElementsMax, cellBytes <= CollectionFormat.packedBytesMax else { return nil }
         size = CellWriter.size(of: UInt64(count)) + cellBytes
     }
@@ -60,12 +64,9 @@ package struct PackedAddition: PackedEdit {
     }
 
     private var keyBytes: Int { member.count + (score == nil ? 0 : 8) }
-    private var valueBytes: Int { value.map { 1 + (isSum ? CellWriter.size(ofDecimal: number) : $0.count) } ?? 0 }
-    private var cellBytes: Int {
-        cells.count - replaced.count + CellWriter.size(ofField: keyBytes) + CellWriter.size(ofField: valueBytes)
-    }
 
     /// Returns whether the arguments are the key and exactly one element.
+    @inline(__always)
     private mutating func readArguments(_ encoded: UnsafeRawBufferPointer) throws -> Bool {
         var reader = CellReader(encoded)
         _ = try reader.readView()
@@ -96,6 +97,7 @@ package struct PackedAddition: PackedEdit {
     ///
     /// Returns true if this fast path can handle the element. That is the case for a new element, and for an existing
     /// hash field that has an inline value and no expiry time.
+    @inline(__always)
     private mutating func place(_ command: CollectionCommand) throws -> Bool {
         var (reader, start) = (CellReader(cells), command == .lpush ? 0 : cells.count)
         while type != .list, !reader.isAtEnd {
@@ -110,7 +112,7 @@ package struct PackedAddition: PackedEdit {
                     start = offset
                 }
             }
-            guard key.count == member.count, compare(key, member) == 0 else { continue }
+            guard key.hasSameBytes(as: member) else { continue }
             (replaced, number) = (offset..<reader.offset, 0)
             return type == .hash && !stored.isEmpty && cells[stored.lowerBound] == 0
         }

@@ -25,6 +25,7 @@ extension PackedEdit {
     /// Returns the cells of a row and their count.
     ///
     /// Returns nil if the row is not a packed collection of the given type, or if it has expiring fields.
+    @inline(__always)
     static func cells(
         of row: (kind: ValueKind, bytes: UnsafeRawBufferPointer),
         _ type: ValueType

@@ -57,14 +57,13 @@ package struct PackedRead {
         var reader = CellReader(cells)
         while !reader.isAtEnd {
             let (key, stored) = (try reader.readView(), try reader.readView())
-            guard key.count == name.count, compare(key, name) == 0 else { continue }
+            guard key.hasSameBytes(as: name) else { continue }
             // The first byte holds the field's flags. If it is 0, the value follows directly.
             guard stored.first == 0 else { return }
             let value = UnsafeRawBufferPointer(rebasing: stored[1...])
             return CellWriter.lend(count: 1 + CellWriter.size(ofField: value.count)) { writer in
                 writer.write(UInt64(ResultToken.bytesTag))
-                writer.write(UInt64(value.count))
-                writer.write(value)
+                writer.write(field: value)
             } to: {
                 body($0)
             }

@@ -57,7 +57,7 @@ package struct PackedRemoval: PackedEdit {
             var key = CellReader(try reader.readView())
             let value = try reader.readView()
             if type == .sortedSet { _ = try key.readWord() }
-            if let wanted, key.rest.count != wanted.count || compare(key.rest, wanted) != 0 { continue }
+            if let wanted, !key.rest.hasSameBytes(as: wanted) { continue }
             // The first byte of a hash value holds the field's flags. If any flag is set, `CollectionEngine` must
             // handle the command.
             guard type != .hash || value.first == 0 else { return false }

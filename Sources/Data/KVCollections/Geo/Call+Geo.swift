@@ -23,7 +23,7 @@ extension Call {
             throw ServiceError.syntax
         }
         let pairs = try stride(from: options.first, to: arguments.count, by: 3).map {
-            (score: Double(GeoCell(containing: try point($0)).bits), member: arguments[$0 + 2])
+            (score: Double(GeoCell(containing: try point($0)).bits), member: arguments.view($0 + 2))
         }
         try addScores(pairs, options)
     }

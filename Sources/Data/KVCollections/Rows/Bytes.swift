@@ -4,6 +4,9 @@ import KVRequests
 /// The bytes of an argument or an element, as a slice of the request or page that contains them.
 package typealias Bytes = ArraySlice<UInt8>
 
+/// Bytes that are only lent for the duration of a call, which avoids the reference counting of `Bytes`.
+typealias BytesView = UnsafeRawBufferPointer
+
 /// Compares bytewise; the result is negative, zero or positive.
 @inline(__always)
 func compare(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Int {
@@ -46,7 +49,7 @@ extension Bytes {
     /// Returns whether two slices hold the same bytes.
     ///
     /// This is faster than `==`, which compares one byte at a time through a protocol.
-    func equals(_ other: Bytes) -> Bool { count == other.count && compared(to: other) == 0 }
+    func equals(_ other: Bytes) -> Bool { withUnsafeBytes { a in other.withUnsafeBytes { a.hasSameBytes(as: $0) } } }
 
     func compared(to other: Bytes) -> Int { withUnsafeBytes { a in other.withUnsafeBytes { compare(a, $0) } } }
 

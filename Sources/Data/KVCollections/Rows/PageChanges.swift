@@ -7,6 +7,15 @@ package struct PageChanges: Sequence, Sendable {
         package let key: PageKey
         package fileprivate(set) var page: [UInt8]?
         fileprivate var size: Int
+        fileprivate var bookmarks = Bookmarks()
+
+        /// Returns the size of the old page.
+        @inline(__always)
+        fileprivate mutating func replace(with page: consuming [UInt8]?, size: Int, _ bookmarks: Bookmarks) -> Int {
+            self.page = page
+            self.bookmarks = bookmarks
+            return exchange(&self.size, with: size)
+        }
     }
 
     private static let unindexedMax = 8
@@ -50,6 +59,8 @@ package struct PageChanges: Sequence, Sendable {
     /// Returns a changed page's new contents, `.some(nil)` if the page was removed, or nil if it has not changed.
     package subscript(key: PageKey) -> [UInt8]?? { position(of: key).map { entries[$0].page } }
 
+    func page(at position: Int) -> [UInt8]? { entries[position].page }
+
     /// Returns how much `byteCount` would grow if the given changes were merged into this set.
     package func growth(byMerging other: PageChanges) -> Int {
         guard !isEmpty else { return other.byteCount }
@@ -66,22 +77,24 @@ package struct PageChanges: Sequence, Sendable {
         for change in other.entries { set(change.key, to: change.page) }
     }
 
-    /// Like the subscript, but moves the page out so that it can be edited in place.
+    /// Moves a page out, so that it can be edited in place.
     ///
-    /// The caller must put the page back with `set(_:to:)`.
-    mutating func lend(_ key: PageKey) -> [UInt8]?? {
-        guard let position = position(of: key) else { return nil }
-        return .some(entries[position].page.take())
+    /// The caller must set the page again.
+    @inline(__always)
+    mutating func lend(at position: Int) -> [UInt8]? { entries[position].page.take() }
+
+    func bookmarks(at position: Int) -> Bookmarks { entries[position].bookmarks }
+
+    @inline(__always)
+    mutating func set(at position: Int, to page: consuming [UInt8]?, _ bookmarks: Bookmarks = .init()) {
+        let size = (page?.count ?? 0) &+ CollectionFormat.rowOverheadBytes
+        byteCount &+= size &- entries[position].replace(with: page, size: size, bookmarks)
     }
 
     package mutating func set(_ key: PageKey, to page: [UInt8]?) {
+        if let position = position(of: key) { return set(at: position, to: page) }
         let change = Element(key: key, page: page, size: (page?.count ?? 0) + CollectionFormat.rowOverheadBytes)
         byteCount += change.size
-        if let position = position(of: key) {
-            byteCount -= entries[position].size
-            entries[position] = change
-            return
-        }
         if entries.isEmpty { entries.reserveCapacity(Self.unindexedMax) }
         entries.append(change)
         guard count > Self.unindexedMax else { return }
@@ -93,6 +106,13 @@ package struct PageChanges: Sequence, Sendable {
         for position in entries.indices { slots[slot(for: entries[position].key)] = Int32(position + 1) }
     }
 
+    /// A changed page's position, which stays the same when other pages change; nil if the page has not changed.
+    ///
+    /// It is `mutating` only because a class would otherwise retain both arrays for the call.
+    @inline(never)
+    mutating func locate(_ key: PageKey) -> Int? { position(of: key) }
+
+    @inline(__always)
     private func position(of key: PageKey) -> Int? {
         guard !slots.isEmpty else { return entries.indices.first { entries[$0].key == key } }
         let found = Int(slots[slot(for: key)])
@@ -100,6 +120,7 @@ package struct PageChanges: Sequence, Sendable {
     }
 
     /// The index slot that holds `key`, or the empty slot in which to insert it.
+    @inline(__always)
     private func slot(for key: PageKey) -> Int {
         let mixed = ((key.id &* 0xd6e8_feb8_6659_fd93) ^ key.place).multipliedFullWidth(by: 0x9e37_79b9_7f4a_7c15)
         var slot = Int(truncatingIfNeeded: mixed.high ^ (mixed.low >> 32)) & (slots.count - 1)

@@ -19,6 +19,16 @@ package struct RowChanges {
 ///
 /// The limits count bytes, not time, so every replica reaches them at the same point.
 final class Workspace {
+    /// A page's key, and the result of looking it up in the changes, so that reading and writing it take one search.
+    struct Address {
+        fileprivate let key: PageKey
+        /// The page's position in the changes; nil if the command had not changed the page.
+        fileprivate let position: Int?
+    }
+
+    /// The limit on `unchangedPages`, which suffices for one path through a tree.
+    private static let unchangedPagesMax = 8
+
     let context: CommandContext
     /// The slot that all of the command's keys share; nil if the keys may span slots.
     let slot: Slot?
@@ -33,6 +43,8 @@ final class Workspace {
     var checksLookups = false
     private let rows: any CollectionRows
     private var heldBytes = 0
+    /// Pages that were borrowed and returned without a change, such as the branches above a stream's state.
+    private var unchangedPages = PageChanges()
 
     init(_ rows: any CollectionRows, _ context: CommandContext, slot: Slot?, packedElementsMax: Int) {
         self.rows = rows
@@ -58,32 +70,82 @@ final class Workspace {
 
     func set(_ key: Bytes, to row: KeyRow?) { changes.keys.append((key, row)) }
 
-    func page(_ key: PageKey) throws -> [UInt8]? {
-        let page = if let changed = changes.pages[key] { changed } else { try rows.page(key) }
+    func page(_ key: PageKey) throws -> [UInt8]? { try page(at: address(of: key)) }
+
+    func set(_ key: PageKey, to page: [UInt8]?) throws {
+        changes.pages.set(key, to: page)
+        try checkChangedBytes()
+    }
+
+    /// Looks a page up in the changes; the address is valid until the page is set.
+    @inline(__always)
+    func address(of key: PageKey) -> Address { Address(key: key, position: changes.pages.locate(key)) }
+
+    @inline(__always)
+    func page(at address: Address) throws -> [UInt8]? {
+        let page =
+            if let position = address.position { changes.pages.page(at: position) } else { try rows.page(address.key) }
         try spend((page?.count ?? 0) + CollectionFormat.accessWorkBytes)
         return page
     }
 
     /// Returns a page for editing.
     ///
-    /// If `isLent` is true, the page was moved out of `changes`. The caller must then put the page back before anything
-    /// else reads it.
-    func borrow(_ key: PageKey) throws -> (page: [UInt8]?, isLent: Bool) {
-        let lent = changes.pages.lend(key)
-        let page = if let lent { lent } else { try rows.page(key) }
+    /// The caller must pass the page to `set` or `giveBack` before anything else reads it. If `willChange` is set, a
+    /// cache may drop its reference to the page.
+    @inline(__always)
+    func borrow(_ address: Address, willChange: Bool) throws -> [UInt8]? {
+        guard let position = address.position else { return try borrowStored(address.key, willChange: willChange) }
+        let page = changes.pages.lend(at: position)
         try spend((page?.count ?? 0) + CollectionFormat.accessWorkBytes)
-        return (page, lent != nil)
+        return page
+    }
+
+    /// The bookmarks that were last set with a page.
+    @inline(__always)
+    func bookmarks(at address: Address) -> Bookmarks {
+        if let position = address.position { changes.pages.bookmarks(at: position) } else { Bookmarks() }
+    }
+
+    @inline(never)
+    private func borrowStored(_ key: PageKey, willChange: Bool) throws -> [UInt8]? {
+        let page =
+            if let position = unchangedPages.locate(key) { unchangedPages.page(at: position) } else {
+                try rows.page(key)
+            }
+        try spend((page?.count ?? 0) + CollectionFormat.accessWorkBytes)
+        if willChange { rows.willChange(key) }
+        return page
+    }
+
+    /// Returns a borrowed page that has not changed.
+    func giveBack(_ page: Page, to address: Address) throws {
+        guard address.position == nil else { return try set(at: address, to: page.bytes, page.bookmarks) }
+        guard unchangedPages.count < Self.unchangedPagesMax, unchangedPages.locate(address.key) == nil else { return }
+        unchangedPages.set(address.key, to: page.bytes)
     }
 
     /// Drops other references to a page, so that the caller can edit it in place.
     ///
     /// The caller must store the page with `set` afterwards.
-    func release(_ key: PageKey) {
-        if case .none = changes.pages.lend(key) { rows.willChange(key) }
+    @inline(__always)
+    func release(_ address: Address) {
+        if let position = address.position {
+            _ = changes.pages.lend(at: position)
+        } else {
+            rows.willChange(address.key)
+        }
     }
 
-    func set(_ key: PageKey, to page: [UInt8]?) throws {
-        changes.pages.set(key, to: page)
+    @inline(__always)
+    func set(at address: Address, to page: consuming [UInt8]?, _ bookmarks: Bookmarks = .init()) throws {
+        guard let position = address.position else { return try set(address.key, to: page) }
+        changes.pages.set(at: position, to: page, bookmarks)
+        try checkChangedBytes()
+    }
+
+    @inline(__always)
+    private func checkChangedBytes() throws {
         changedBytesPeak = max(changedBytesPeak, changes.pages.byteCount)
         guard
             changes.pages.byteCount <= Limits.stagedCollectionBytesMax / 4 * 3

@@ -67,13 +67,11 @@ extension Call {
     // MARK: The reply
 
     func reply(id: StreamID) throws {
-        let count = CellWriter.size(ofDecimal: id.milliseconds) + 1 + CellWriter.size(ofDecimal: id.sequence)
-        try CellWriter.lend(count: count) { writer in
-            writer.write(decimal: id.milliseconds)
-            withUnsafeBytes(of: UInt8(ascii: "-")) { writer.write($0) }
-            writer.write(decimal: id.sequence)
-        } to: {
-            try reply(view: $0)
+        // The text has two numbers of up to 20 digits and a dash, and is written from its end.
+        try withUnsafeTemporaryAllocation(byteCount: 41, alignment: 1) { text in
+            let dash = text.store(decimal: id.sequence, before: text.count) - 1
+            text[dash] = UInt8(ascii: "-")
+            try reply(view: BytesView(rebasing: text[text.store(decimal: id.milliseconds, before: dash)...]))
         }
     }
 

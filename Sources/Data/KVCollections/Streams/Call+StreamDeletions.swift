@@ -40,8 +40,8 @@ extension Call {
     func referencePolicy(at index: Int) -> ReferencePolicy? { arguments[index].withUnsafeBytes(ReferencePolicy.init) }
 
     /// Parses a policy and `IDS count id…`, in either order.
-    private func deletionOptions(from start: Int) throws -> (policy: ReferencePolicy, ids: ArraySlice<Bytes>) {
-        var (policy, ids): (ReferencePolicy?, ArraySlice<Bytes>?) = (nil, nil)
+    private func deletionOptions(from start: Int) throws -> (policy: ReferencePolicy, ids: Slice<CallArguments>) {
+        var (policy, ids): (ReferencePolicy?, Slice<CallArguments>?) = (nil, nil)
         var index = start
         while index < arguments.count {
             if policy == nil, let named = referencePolicy(at: index) {
@@ -60,13 +60,13 @@ extension Call {
         return (policy ?? .keepReferences, ids)
     }
 
-    private func replyUnknown(_ ids: ArraySlice<Bytes>) {
+    private func replyUnknown(_ ids: Slice<CallArguments>) {
         reply(.array(ids.count))
         for _ in ids { reply(Deletion.unknownID.rawValue) }
     }
 
     private func replyWithDeletions(
-        _ ids: ArraySlice<Bytes>,
+        _ ids: Slice<CallArguments>,
         from stream: StoredStream,
         _ delete: (StreamID) throws -> Deletion
     ) throws {

@@ -31,9 +31,9 @@ extension Call {
     /// XADD.
     func addEntry() throws {
         let options = try trimOptions()
-        let wanted = options.end < arguments.count ? try newID(arguments[options.end]) : .automatic
+        let wanted = options.end < arguments.count ? try newID(at: options.end) : .automatic
         try validate(options)
-        let fields = arguments.dropFirst(options.end + 1)
+        let fields = min(options.end + 1, arguments.count)..<arguments.count
         guard !fields.isEmpty, fields.count.isMultiple(of: 2) else { throw ServiceError.wrongArity(.xadd) }
         if case .exactly(.zero) = wanted {
             throw ServiceError.refused("The ID specified in XADD must be greater than 0-0")
@@ -44,14 +44,20 @@ extension Call {
         guard let stream = appended else { return reply(.null) }
         let id = try resolve(wanted, after: stream.state.lastID)
         try stream.changeState { ($0.lastID, $0.addedCount) = (id, $0.addedCount.incremented) }
-        try stream.records.add(Element(member: StreamEntry.record(id, fields: fields)))
+        try StreamEntry.withRecord(id, fields: fields) {
+            arguments.view($0)
+        } to: {
+            // Entries sort after all other records, and the new id is the largest, so the record needs no search.
+            try stream.records.insert($0, at: stream.records.count)
+        }
         notice(.xadd, arguments[0])
         try trim(stream, options)
         try reply(id: id)
     }
 
-    private func newID(_ text: Bytes) throws -> NewID {
-        if text.matches("*") { return .automatic }
+    private func newID(at index: Int) throws -> NewID {
+        if isOption(index, "*") { return .automatic }
+        let text = arguments[index]
         guard text.suffix(2).matches("-*") else { return .exactly(try streamID(text)) }
         return .nextSequence(milliseconds: try streamID(text.dropLast() + "0".utf8).milliseconds)
     }

@@ -62,7 +62,7 @@ extension StoredStream {
     /// Adds or overwrites items, given as alternating members and values.
     ///
     /// Loading is idempotent and works in any order.
-    func load(_ values: ArraySlice<Bytes>) throws {
+    func load(_ values: Slice<CallArguments>) throws {
         for index in stride(from: values.startIndex, to: values.endIndex, by: 2) {
             try workspace.hold(values[index + 1].count)
             guard let item = StreamItem(member: values[index], value: values[index + 1]) else {

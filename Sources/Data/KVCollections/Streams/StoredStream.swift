@@ -25,12 +25,16 @@ final class StoredStream {
     /// Reads use the clock so that idle times keep growing while nothing is logged.
     var now: Int64 { Int64(clamping: workspace.context.wallTime) }
 
+    @inline(__always)
     func changeState(_ change: (inout StreamState) -> Void) throws {
         let old = state
         change(&state)
-        guard state != old else { return }
+        if state != old { try storeState() }
+    }
+
+    private func storeState() throws {
         // The state's key sorts before all others, so its record needs no search.
-        try records.replace(at: 0, with: state.record)
+        try state.withRecord { try records.replace(at: 0, with: $0) }
     }
 
     // MARK: Single records
@@ -54,18 +58,15 @@ final class StoredStream {
 
     private func replace(_ old: Bytes, with new: Bytes) throws {
         guard !old.equals(new) else { return }
-        try records.tree.replace(old, with: new, &records.space)
+        try old.withUnsafeBytes { old in
+            try new.withUnsafeBytes { try records.tree.replace(old, with: $0, &records.space) }
+        }
         try records.changed()
     }
 
     private func stored(_ key: [UInt8]) throws -> Bytes? {
-        var page = records.tree.root
-        try workspace.spend(page.size)
-        for _ in 0..<records.tree.height {
-            page = try records.space.node(CountedTree.descend(in: page, to: .element(key[...])).child.number)
-        }
-        let cell = try page.cell(at: CountedTree.locate(.element(key[...]), inLeaf: page).offset)
-        return cell.map(page.key(of:)).flatMap { $0.prefix(key.count).compared(to: key[...]) == 0 ? $0 : nil }
+        let found = try key.withUnsafeBytes { try records.tree.element(near: $0, records.space) }
+        return found?.prefix(key.count).equals(key[...]) == true ? found : nil
     }
 
     // MARK: Ranges

@@ -81,11 +81,22 @@ struct StreamState: StreamRecord, Equatable {
 
     var key: [UInt8] { StreamSection.state.prefix() }
 
-    func appendValue(to bytes: inout [UInt8]) {
-        bytes.append(value: lastID)
-        bytes.append(value: lastDeletedID)
-        bytes.append(varint: UInt64(addedCount))
-        bytes.append(varint: nextNumber)
+    func appendValue(to bytes: inout [UInt8]) { withRecord { bytes += $0.dropFirst() } }
+
+    /// Lends the record to `use`, without an allocation.
+    @inline(__always)
+    func withRecord(_ use: (BytesView) throws -> Void) rethrows {
+        // The section's byte is followed by six varints of up to ten bytes.
+        try withUnsafeTemporaryAllocation(byteCount: 61, alignment: 1) { record in
+            record[0] = StreamSection.state.rawValue
+            var end = record.store(varint: lastID.milliseconds, at: 1)
+            end = record.store(varint: lastID.sequence, at: end)
+            end = record.store(varint: lastDeletedID.milliseconds, at: end)
+            end = record.store(varint: lastDeletedID.sequence, at: end)
+            end = record.store(varint: UInt64(addedCount), at: end)
+            end = record.store(varint: nextNumber, at: end)
+            try use(BytesView(rebasing: record[..<end]))
+        }
     }
 }
 
@@ -221,14 +232,26 @@ extension StreamEntry {
         self.init(id: id, encodedFields: bytes[...])
     }
 
-    /// The same bytes as `StreamEntry(id, fields: fields).record`, built with one allocation.
-    static func record(_ id: StreamID, fields: ArraySlice<Bytes>) -> Bytes {
-        CellWriter.make(count: fields.reduce(1 + 16) { $0 + CellWriter.size(ofField: $1.count) }) { writer in
+    /// Lends an entry's record to `use`, so that a short one needs no allocation.
+    ///
+    /// `field` returns the field name or value for each index in `fields`.
+    @inline(__always)
+    static func withRecord(
+        _ id: StreamID,
+        fields: Range<Int>,
+        _ field: (Int) -> BytesView,
+        to use: (BytesView) throws -> Void
+    ) rethrows {
+        var size = 1 + 16
+        for index in fields { size += CellWriter.size(ofField: field(index).count) }
+        try CellWriter.lend(count: size) { writer in
             writer.write(UInt64(StreamSection.entry.rawValue))
             writer.write(littleEndian: id.milliseconds.byteSwapped)
             writer.write(littleEndian: id.sequence.byteSwapped)
-            for field in fields { writer.write(field: field) }
-        }[...]
+            for index in fields { writer.write(field: field(index)) }
+        } to: {
+            try use($0)
+        }
     }
 }
 

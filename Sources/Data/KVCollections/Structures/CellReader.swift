@@ -2,7 +2,7 @@ import KVBase
 
 /// Reads the varints and fields of a page.
 ///
-/// This is the innermost loop of every command, so varints of up to three bytes are decoded inline. `ByteReader`
+/// This is the innermost loop of every command, so varints of up to two bytes are decoded inline. `ByteReader`
 /// decodes longer varints.
 ///
 /// SAFETY: it holds a view; the caller keeps the bytes alive. Every length is checked before it is used.
@@ -38,13 +38,16 @@ struct CellReader {
             offset &+= 2
             return Int(bytes[offset &- 2] & 0x7f) | Int(bytes[offset &- 1]) << 7
         }
-        if offset &+ 2 < bytes.count, bytes[offset &+ 2] < 0x80 {
-            offset &+= 3
-            return Int(bytes[offset &- 3] & 0x7f) | Int(bytes[offset &- 2] & 0x7f) << 7 | Int(bytes[offset &- 1]) << 14
-        }
+        let (count, end) = try Self.longCount(in: bytes, at: offset)
+        offset = end
+        return count
+    }
+
+    /// This function is static, so that the caller's reader can stay in registers.
+    @inline(never)
+    private static func longCount(in bytes: UnsafeRawBufferPointer, at offset: Int) throws -> (count: Int, end: Int) {
         var reader = ByteReader(bytes, at: offset)
-        defer { offset = reader.offset }
-        return try reader.readElementCount()
+        return (try reader.readElementCount(), reader.offset)
     }
 
     /// Reads a length-prefixed field, and returns its byte range.
@@ -53,13 +56,28 @@ struct CellReader {
         let length = try readCount()
         guard length <= bytes.count &- offset else { throw DecodingError.truncated(offset: offset) }
         offset &+= length
-        return offset &- length..<offset
+        return Range(uncheckedBounds: (offset &- length, offset))
     }
 
     /// Reads a length-prefixed field, and returns a view of it.
     @inline(__always)
     mutating func readView() throws -> UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(rebasing: bytes[try readField()])
+        view(try readField())
+    }
+
+    @inline(__always)
+    mutating func readCell() throws -> Page.Cell {
+        Page.Cell(start: offset, key: try readField(), value: try readField())
+    }
+
+    /// The bytes of a field that this reader has read.
+    @inline(__always)
+    func view(_ field: Range<Int>) -> UnsafeRawBufferPointer {
+        // SAFETY: `bytes` holds at least the field's length, so it has an address.
+        UnsafeRawBufferPointer(
+            start: bytes.baseAddress.unsafelyUnwrapped + field.lowerBound,
+            count: field.upperBound &- field.lowerBound
+        )
     }
 
     /// Skips short cells whose keys certainly sort before the search key, but may not skip all such cells.

@@ -43,26 +43,22 @@ struct CellWriter {
     }
 
     @inline(__always)
-    static func size(of number: UInt64) -> Int { (70 - (number | 1).leadingZeroBitCount) / 7 }
+    static func size(of number: UInt64) -> Int { varintSize(number) }
 
     @inline(__always)
-    static func size(ofField count: Int) -> Int { size(of: UInt64(count)) + count }
+    static func size(ofField count: Int) -> Int { size(of: UInt64(truncatingIfNeeded: count)) &+ count }
 
-    static func size(ofDecimal number: some FixedWidthInteger) -> Int {
+    static func size(ofDecimal number: Int) -> Int {
         var (size, rest) = (number < 0 ? 2 : 1, number.magnitude)
         while rest >= 10 { (size, rest) = (size + 1, rest / 10) }
         return size
     }
 
     /// Writes a number as text.
-    mutating func write(decimal number: some FixedWidthInteger) {
+    mutating func write(decimal number: Int) {
         let end = offset + Self.size(ofDecimal: number)
         precondition(end <= bytes.count, "a page is too short")
-        var rest = number.magnitude
-        for position in (offset..<end).reversed() {
-            bytes[position] = UInt8(ascii: "0") + UInt8(rest % 10)
-            rest /= 10
-        }
+        _ = bytes.store(decimal: UInt64(number.magnitude), before: end)
         if number < 0 { bytes[offset] = UInt8(ascii: "-") }
         offset = end
     }
@@ -70,13 +66,14 @@ struct CellWriter {
     /// Writes a varint.
     @inline(__always)
     mutating func write(_ number: UInt64) {
-        precondition(Self.size(of: number) <= bytes.count - offset, "a page is too short")
+        precondition(Self.size(of: number) <= bytes.count &- offset, "a page is too short")
         offset = bytes.store(varint: number, at: offset)
     }
 
     @inline(__always)
     mutating func write(_ part: UnsafeRawBufferPointer) {
-        precondition(part.count <= bytes.count - offset, "a page is too short")
+        guard !part.isEmpty else { return }
+        precondition(part.count <= bytes.count &- offset, "a page is too short")
         UnsafeMutableRawBufferPointer(rebasing: bytes[offset...]).copyMemory(from: part)
         offset &+= part.count
     }
@@ -86,8 +83,24 @@ struct CellWriter {
 
     /// Writes bytes with their length before them.
     @inline(__always)
-    mutating func write(field: Bytes) {
-        write(UInt64(field.count))
-        field.withUnsafeBytes { write($0) }
+    mutating func write(field: BytesView) {
+        write(UInt64(truncatingIfNeeded: field.count))
+        write(field)
+    }
+}
+
+extension UnsafeMutableRawBufferPointer {
+    /// Writes a number as text that ends at `end`, and returns the offset of its first digit.
+    ///
+    /// SAFETY: the caller must have checked that the digits fit.
+    @inline(__always)
+    func store(decimal number: UInt64, before end: Int) -> Int {
+        var (rest, start) = (number, end)
+        repeat {
+            start &-= 1
+            self[start] = UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: rest % 10)
+            rest /= 10
+        } while rest > 0
+        return start
     }
 }

@@ -26,20 +26,23 @@ struct CountedTree {
         @inline(__always)
         init(_ bytes: UnsafeRawBufferPointer) throws {
             var reader = CellReader(bytes)
-            number = UInt64(try reader.readCount())
+            number = UInt64(truncatingIfNeeded: try reader.readCount())
             count = try reader.readCount()
         }
 
         @inline(__always)
         init(_ cell: Page.Cell, of branch: Page) throws {
-            self = try branch.bytes.withUnsafeBytes { try Child(UnsafeRawBufferPointer(rebasing: $0[cell.value])) }
+            self = try branch.bytes.withUnsafeBytes { try Child(CellReader($0).view(cell.value)) }
         }
 
-        var encoded: Bytes {
-            CellWriter.make(count: CellWriter.size(of: number) + CellWriter.size(of: UInt64(count))) { writer in
+        /// Adds a cell for this child to the end of a branch.
+        func append(to branch: inout Page, separator: BytesView) {
+            CellWriter.lend(count: CellWriter.size(of: number) + CellWriter.size(of: UInt64(count))) { writer in
                 writer.write(number)
                 writer.write(UInt64(count))
-            }[...]
+            } to: {
+                branch.replace(branch.size..<branch.size, key: separator, value: $0)
+            }
         }
     }
 
@@ -48,7 +51,17 @@ struct CountedTree {
         /// The position before the element with this rank, or the end of the sequence.
         case rank(Int)
         /// The position before the first element that is greater than or equal to these bytes.
-        case element(Bytes)
+        case element(BytesView)
+        /// The position after the last element, which is found without reading keys or counts.
+        case end
+    }
+
+    /// The way from a branch to one of its children.
+    struct Step {
+        let cell: Page.Cell
+        let child: Child
+        /// The number of elements in earlier children.
+        var skipped = 0
     }
 
     let isOrdered: Bool
@@ -62,13 +75,17 @@ struct CountedTree {
 
     /// The number of elements that sort before `element`.
     func rank(of element: Bytes, _ space: PageSpace) throws -> Int {
+        try element.withUnsafeBytes { try rank(of: $0, space) }
+    }
+
+    private func rank(of element: BytesView, _ space: PageSpace) throws -> Int {
         var (page, rank) = (root, 0)
         for _ in 0..<height {
-            let step = try Self.step(in: page, to: .element(element))
+            let step = try Self.step(in: page, toElement: element)
             rank += step.skipped
             page = try space.node(step.child.number)
         }
-        rank += try Self.locate(.element(element), inLeaf: page).index
+        rank += try page.seek(above: element, orEqual: true).index
         guard rank <= count else { throw DecodingError.inconsistent("a count that is too low") }
         return rank
     }
@@ -77,12 +94,20 @@ struct CountedTree {
         var (page, rank) = (root, rank)
         try space.workspace.spend(root.size)
         for _ in 0..<height {
-            let step = try Self.step(in: page, to: .rank(rank))
+            let step = try Self.step(in: page, toRank: rank)
             rank -= step.skipped
             page = try space.node(step.child.number)
         }
         guard let cell = try page.cell(index: rank) else { throw DecodingError.inconsistent("too few elements") }
         return page.key(of: cell)
+    }
+
+    /// The first element that is not below `bound`, among those in the leaf that would hold `bound`.
+    func element(near bound: BytesView, _ space: PageSpace) throws -> Bytes? {
+        var page = root
+        try space.workspace.spend(page.size)
+        for _ in 0..<height { page = try space.node(Self.descend(in: page, to: .element(bound)).child.number) }
+        return try page.cell(at: Self.offset(of: .element(bound), inLeaf: page)).map(page.key(of:))
     }
 
     /// Visits the elements in a range of ranks while `body` returns true.
@@ -142,51 +167,55 @@ struct CountedTree {
 
     // MARK: Finding a place
 
-    /// Finds the child of `branch` that contains `place`; `skipped` is the number of elements in earlier children.
-    static func step(in branch: Page, to place: Place) throws -> (cell: Page.Cell, child: Child, skipped: Int) {
-        var found: (cell: Page.Cell, child: Child, skipped: Int)?
-        var before = 0
-        // A local function for the lines that both cases share would move these two variables to the heap.
-        switch place {
-        case .rank(let rank):
-            _ = try branch.first { cell, _, value in
-                let child = try Child(value)
-                (found, before) = ((cell, child, before), before + child.count)
-                return before > rank
-            }
-        case .element(let element):
-            _ = try element.withUnsafeBytes { element in
-                try branch.first { cell, key, value in
-                    if cell.start > 0, compare(key, element) > 0 { return true }
-                    let child = try Child(value)
-                    (found, before) = ((cell, child, before), before + child.count)
-                    return false
-                }
-            }
+    private static func step(in branch: Page, toRank rank: Int) throws -> Step {
+        var (found, before): (Step?, Int) = (nil, 0)
+        _ = try branch.first { cell, _, value in
+            let child = try Child(value)
+            (found, before) = (Step(cell: cell, child: child, skipped: before), before + child.count)
+            return before > rank
         }
-        guard let found else { throw DecodingError.inconsistent("an empty branch") }
+        guard let found else { throw emptyBranch }
         return found
     }
 
-    /// Like `step`, but a search by `.element` does not add up the counts and returns 0 for `skipped`.
-    static func descend(in branch: Page, to place: Place) throws -> (cell: Page.Cell, child: Child, skipped: Int) {
-        switch place {
-        case .rank: return try step(in: branch, to: place)
-        case .element(let element):
-            guard let first = try branch.cell(at: 0) else { throw DecodingError.inconsistent("an empty branch") }
-            let start = try branch.seek(above: element, orEqual: false, from: first.end, isBranch: true).previous
-            let cell = try branch.cell(at: start) ?? first
-            return (cell, try Child(cell, of: branch), 0)
+    private static func step(in branch: Page, toElement element: BytesView) throws -> Step {
+        var (found, before): (Step?, Int) = (nil, 0)
+        _ = try branch.first { cell, key, value in
+            if cell.start > 0, compare(key, element) > 0 { return true }
+            let child = try Child(value)
+            (found, before) = (Step(cell: cell, child: child, skipped: before), before + child.count)
+            return false
         }
+        guard let found else { throw emptyBranch }
+        return found
     }
 
-    /// The byte offset of a place in a leaf, and the number of elements before it.
-    static func locate(_ place: Place, inLeaf leaf: Page) throws -> (offset: Int, index: Int) {
+    /// Finds the child of `branch` that contains `place`; only a search by rank sets `skipped`.
+    static func descend(in branch: Page, to place: Place) throws -> Step {
+        let found: Page.Cell?
         switch place {
-        case .rank(let rank): return (try leaf.cell(index: rank)?.start ?? leaf.size, rank)
+        case .rank(let rank): return try step(in: branch, toRank: rank)
+        case .end: found = try branch.lastCell()
         case .element(let element):
-            let found = try leaf.seek(above: element, orEqual: true)
-            return (found.start, found.index)
+            guard let first = try branch.lastBookmark(where: { branch.compareKey(of: $0, to: element) <= 0 }) else {
+                throw emptyBranch
+            }
+            let start = try branch.seek(above: element, orEqual: false, from: first.end, isBranch: true).previous
+            found = try branch.cell(at: max(start, first.start))
+        }
+        guard let found else { throw emptyBranch }
+        return Step(cell: found, child: try Child(found, of: branch))
+    }
+
+    private static var emptyBranch: DecodingError { .inconsistent("an empty branch") }
+
+    /// The byte offset of a place in a leaf.
+    @inline(__always)
+    static func offset(of place: Place, inLeaf leaf: Page) throws -> Int {
+        switch place {
+        case .rank(let rank): try rank == 0 ? 0 : leaf.cell(index: rank)?.start ?? leaf.size
+        case .element(let element): try leaf.seek(above: element, orEqual: true).start
+        case .end: leaf.size
         }
     }
 }

@@ -27,20 +27,39 @@ struct MemberTable {
 
     /// Where a member is, or would be added; valid until the table changes.
     struct Spot {
-        fileprivate let bucket: UInt64
+        /// The member's bucket; nil while the collection is packed.
+        fileprivate let bucket: Workspace.Address?
         fileprivate var page: Page
         fileprivate let cell: Page.Cell?
 
         var value: Bytes? { cell.map(page.value) }
+
+        /// The value as the score of a sorted set's member.
+        @inline(__always)
+        func score() throws -> SortableScore? {
+            guard let cell else { return nil }
+            return try page.bytes.withUnsafeBytes { try SortableScore(CellReader($0).view(cell.value)) }
+        }
     }
 
     func spot(of member: Bytes, _ space: PageSpace) throws -> Spot {
-        try space.workspace.spend(member.count + 64)
-        let position = position(of: member)
-        let page = try page(covering: position, space)
-        let (range, cell) = (bucket(covering: position), try page.find(member))
-        if space.workspace.checksLookups, cell == nil, bucketCount > 0 { try checkMembers(of: page, in: range, space) }
-        return Spot(bucket: range.lowerBound, page: page, cell: cell)
+        try member.withUnsafeBytes { try spot(of: $0, space) }
+    }
+
+    @inline(__always)
+    func spot(of member: BytesView, _ space: PageSpace) throws -> Spot {
+        let workspace = space.workspace
+        try workspace.spend(member.count + 64)
+        guard bucketCount > 0 else {
+            try workspace.spend(packed.size)
+            return Spot(bucket: nil, page: packed, cell: try packed.find(member))
+        }
+        let range = bucket(covering: position(of: member))
+        let address = workspace.address(of: space.key(.bucket, range.lowerBound))
+        let page = Page(try workspace.page(at: address) ?? [])
+        let cell = try page.find(member)
+        if workspace.checksLookups, cell == nil { try checkMembers(of: page, in: range, space) }
+        return Spot(bucket: address, page: page, cell: cell)
     }
 
     @inline(never)
@@ -69,27 +88,30 @@ struct MemberTable {
     mutating func set(_ member: Bytes, at spot: inout Spot, to value: Bytes?, _ space: PageSpace) throws -> Bytes? {
         let old = spot.value
         let isSame = if let old, let value { old.equals(value) } else { old == nil && value == nil }
-        if !isSame { try change(member, at: &spot, to: value, space) }
+        guard !isSame else { return old }
+        try member.withUnsafeBytes { member in
+            guard let value else { return try change(member, at: &spot, to: nil, space) }
+            try value.withUnsafeBytes { try change(member, at: &spot, to: $0, space) }
+        }
         return old
     }
 
     /// Sets a member's value, or removes the member if the new value is nil.
     ///
     /// The new value must differ from the current one.
-    mutating func change(_ member: Bytes, at spot: inout Spot, to value: Bytes?, _ space: PageSpace) throws {
-        var page = exchange(&spot.page, with: Page())
-        if bucketCount == 0 { packed = Page() } else { space.workspace.release(space.key(.bucket, spot.bucket)) }
-        let size = page.size
+    mutating func change(_ member: BytesView, at spot: inout Spot, to value: BytesView?, _ space: PageSpace) throws {
+        if let bucket = spot.bucket { space.workspace.release(bucket) } else { packed = Page() }
+        let size = spot.page.size
         let range = spot.cell?.range ?? size..<size
-        if let value { page.replace(range, key: member, value: value) } else { page.remove(range) }
+        if let value { spot.page.replace(range, key: member, value: value) } else { spot.page.remove(range) }
         count += (value == nil ? 0 : 1) - (spot.cell == nil ? 0 : 1)
-        byteCount += page.size - size
+        byteCount += spot.page.size - size
         guard count >= 0, byteCount >= 0 else { throw ServiceError.damagedCollection }
-        guard bucketCount > 0 else {
-            packed = page
+        guard let bucket = spot.bucket else {
+            packed = spot.page
             return
         }
-        try space.setBucket(spot.bucket, to: page)
+        try space.workspace.set(at: bucket, to: spot.page.isEmpty ? nil : spot.page.bytes)
         try resize(space)
     }
 

@@ -1,4 +1,5 @@
 import KVBase
+import KVRequests
 
 /// A short series of cells, each with a key and a value: a packed collection, a bucket, or a node of a tree.
 ///
@@ -18,6 +19,8 @@ struct Page {
     private static var spareBytesMax: Int { 160 }
 
     private(set) var bytes: [UInt8]
+    /// Any change that moves a cell clears the bookmarks.
+    var bookmarks = Bookmarks()
 
     init(_ bytes: [UInt8] = []) { self.bytes = bytes }
 
@@ -38,16 +41,30 @@ struct Page {
         try bytes.withUnsafeBytes { bytes in
             var reader = CellReader(bytes, at: offset)
             while !reader.isAtEnd {
-                let cell = Cell(start: reader.offset, key: try reader.readField(), value: try reader.readField())
-                let key = UnsafeRawBufferPointer(rebasing: bytes[cell.key])
-                if try isWanted(cell, key, UnsafeRawBufferPointer(rebasing: bytes[cell.value])) { return cell }
+                let cell = try reader.readCell()
+                if try isWanted(cell, reader.view(cell.key), reader.view(cell.value)) { return cell }
             }
             return nil
         }
     }
 
     /// The cell that starts at `offset`; nil at the end of the page.
+    @inline(__always)
     func cell(at offset: Int) throws -> Cell? { try first(from: offset) { _, _, _ in true } }
+
+    /// The last bookmarked cell that satisfies `isWanted`, or else the first cell of the page.
+    @inline(__always)
+    func lastBookmark(where isWanted: (Cell) -> Bool) throws -> Cell? {
+        var rest = bookmarks
+        while let start = rest.popLast() {
+            if let cell = try cell(at: start), isWanted(cell) { return cell }
+        }
+        return try cell(at: 0)
+    }
+
+    func lastCell() throws -> Cell? {
+        try first(from: lastBookmark { _ in true }?.start ?? 0) { [size] cell, _, _ in cell.end == size }
+    }
 
     /// Returns the cell at `index`; nil if the index is past the page's last cell.
     func cell(index: Int) throws -> Cell? {
@@ -61,13 +78,17 @@ struct Page {
     /// Finds the cell whose key equals `wanted`.
     ///
     /// The comparison ignores a prefix of each stored key, whose length in bytes is `skipped`.
-    func find(_ wanted: Bytes, skipped: Int = 0) throws -> Cell? {
-        try wanted.withUnsafeBytes { wanted in
-            try first { _, key, _ in
-                key.count == wanted.count + skipped
-                    && compare(UnsafeRawBufferPointer(rebasing: key[skipped...]), wanted) == 0
-            }
+    @inline(__always)
+    func find(_ wanted: BytesView, skipped: Int = 0) throws -> Cell? {
+        try first { _, key, _ in
+            key.count == wanted.count &+ skipped && BytesView(rebasing: key[skipped...]).hasSameBytes(as: wanted)
         }
+    }
+
+    /// Compares a cell's key with `other`; the result is negative, zero or positive.
+    @inline(__always)
+    func compareKey(of cell: Cell, to other: BytesView) -> Int {
+        bytes.withUnsafeBytes { compare(CellReader($0).view(cell.key), other) }
     }
 
     /// Finds the first cell whose key is greater than `bound`, or equal to it if `orEqual`.
@@ -76,39 +97,37 @@ struct Page {
     ///   cells skipped.
     @inline(__always)
     func seek(
-        above bound: Bytes,
+        above bound: BytesView,
         orEqual: Bool,
         from offset: Int = 0,
         isBranch: Bool = false
     ) throws -> (start: Int, previous: Int, index: Int) {
-        try bound.withUnsafeBytes { bound in
-            try bytes.withUnsafeBytes { bytes in
-                let wanted = leadingWord(of: bound)
-                var (reader, previous, index) = (CellReader(bytes, at: offset), 0, 0)
-                // Keys ascend, so nothing more can be skipped after a key that shares the bound's first eight bytes.
-                var canSkip = true
-                while true {
-                    if canSkip, isBranch {
-                        index &+= reader.skipUnevenCells(below: wanted, last: &previous)
-                    } else if canSkip {
-                        index &+= reader.skipCells(below: wanted, last: &previous)
-                    }
-                    guard !reader.isAtEnd else { return (bytes.count, previous, index) }
-                    let (start, key) = (reader.offset, try reader.readView())
-                    let order = compare(key, bound)
-                    if order > 0 || order == 0 && orEqual { return (start, previous, index) }
-                    _ = try reader.readField()
-                    canSkip = canSkip && (key.count < 8 || leadingWord(of: key) != wanted)
-                    previous = start
-                    index &+= 1
+        try bytes.withUnsafeBytes { bytes in
+            let wanted = leadingWord(of: bound)
+            var (reader, previous, index) = (CellReader(bytes, at: offset), 0, 0)
+            // Keys ascend, so nothing more can be skipped after a key that shares the bound's first eight bytes.
+            var canSkip = true
+            while true {
+                if canSkip, isBranch {
+                    index &+= reader.skipUnevenCells(below: wanted, last: &previous)
+                } else if canSkip {
+                    index &+= reader.skipCells(below: wanted, last: &previous)
                 }
+                guard !reader.isAtEnd else { return (bytes.count, previous, index) }
+                let (start, key) = (reader.offset, try reader.readView())
+                let order = compare(key, bound)
+                if order > 0 || order == 0 && orEqual { return (start, previous, index) }
+                _ = try reader.readField()
+                canSkip = canSkip && (key.count < 8 || leadingWord(of: key) != wanted)
+                previous = start
+                index &+= 1
             }
         }
     }
 
     func cells() throws -> [Cell] {
         var cells: [Cell] = []
-        cells.reserveCapacity(32)
+        cells.reserveCapacity(min(size / 8, 128))
         _ = try first { cell, _, _ in
             cells.append(cell)
             return false
@@ -134,29 +153,43 @@ struct Page {
     // MARK: Changing
 
     /// Puts a cell in place of the bytes in `range`, which must start and end between cells.
-    mutating func replace(_ range: Range<Int>, key: Bytes, value: Bytes = []) {
+    mutating func replace(_ range: Range<Int>, key: BytesView, value: BytesView = .empty) {
         splice(range, count: CellWriter.size(ofField: key.count) + CellWriter.size(ofField: value.count)) { writer in
             writer.write(field: key)
             writer.write(field: value)
         }
     }
 
-    /// Replaces a cell's value with two varints.
-    mutating func replaceValue(of cell: Cell, with first: UInt64, _ second: UInt64) {
-        let count = CellWriter.size(of: first) + CellWriter.size(of: second)
-        splice(cell.key.upperBound..<cell.end, count: 1 + count) { writer in
-            writer.write(UInt64(count))
-            writer.write(first)
-            writer.write(second)
+    mutating func replace(_ range: Range<Int>, key: Bytes, value: Bytes) {
+        key.withUnsafeBytes { key in value.withUnsafeBytes { replace(range, key: key, value: $0) } }
+    }
+
+    /// Replaces the varint `old`, with which the cell's value ends.
+    @inline(__always)
+    mutating func replaceLastNumber(of cell: Cell, _ old: UInt64, with new: UInt64) {
+        let (oldSize, size) = (CellWriter.size(of: old), CellWriter.size(of: new))
+        guard size == oldSize else { return replaceEnd(of: cell, count: oldSize, with: new) }
+        bytes.withUnsafeMutableBytes { bytes in
+            var writer = CellWriter(bytes, at: cell.end &- size)
+            writer.write(new)
         }
     }
 
-    mutating func append(key: Bytes, value: Bytes = []) { replace(size..<size, key: key, value: value) }
+    /// Replaces the last `count` bytes of a cell's value with a varint.
+    @inline(never)
+    private mutating func replaceEnd(of cell: Cell, count: Int, with number: UInt64) {
+        var value = Array(value(of: cell).dropLast(count))
+        value.append(varint: number)
+        replace(cell.range, key: key(of: cell), value: value[...])
+    }
 
     /// Appends whole cells of another page.
     mutating func append(cells: Bytes) { bytes.append(contentsOf: cells) }
 
-    mutating func replace(_ range: Range<Int>, cells: Page) { bytes.replaceSubrange(range, with: cells.bytes) }
+    mutating func replace(_ range: Range<Int>, cells: Page) {
+        bookmarks = Bookmarks()
+        bytes.replaceSubrange(range, with: cells.bytes)
+    }
 
     mutating func remove(_ range: Range<Int>) { splice(range, count: 0) { _ in } }
 
@@ -167,19 +200,25 @@ struct Page {
     private mutating func splice(_ range: Range<Int>, count: Int, _ fill: (inout CellWriter) -> Void) {
         let (size, growth) = (size, count - range.count)
         precondition(range.lowerBound >= 0 && range.upperBound <= size, "a range outside its page")
-        if growth > 0 {
+        bookmarks = Bookmarks()
+        if growth < 0 {
+            bytes.removeSubrange(range.lowerBound..<range.lowerBound - growth)
+        } else if growth > 0 {
             let needed = size + growth
-            bytes.reserveCapacity(needed <= bytes.capacity ? needed : needed + min(needed / 4, Self.spareBytesMax))
-            bytes.append(byteCount: growth) { $0.initializeMemory(as: UInt8.self, repeating: 0) }
+            if needed > bytes.capacity {
+                bytes.reserveCapacity(needed + min(max(needed / 4, 4 * growth), Self.spareBytesMax))
+            }
+            // SAFETY: moving the later cells and calling `fill` together write all of the new bytes.
+            bytes.append(byteCount: growth) { _ in }
         }
+        guard count > 0 else { return }
         bytes.withUnsafeMutableBytes { bytes in
-            if growth != 0, let base = bytes.baseAddress {
+            if growth > 0, range.upperBound < size, let base = bytes.baseAddress {
                 let rest = base + range.upperBound
                 (rest + growth).copyMemory(from: rest, byteCount: size - range.upperBound)
             }
             var writer = CellWriter(bytes, at: range.lowerBound)
             fill(&writer)
         }
-        if growth < 0 { bytes.removeLast(-growth) }
     }
 }

@@ -23,18 +23,16 @@ struct PageSpace {
 
     func node(_ number: UInt64) throws -> Page { try node(number, workspace.page(key(.node, number))) }
 
-    /// Returns a tree node for editing.
-    ///
-    /// If `isLent` is true, the caller must put the page back with `setNode`, even if the page is unchanged.
-    func borrowNode(_ number: UInt64) throws -> (page: Page, isLent: Bool) {
-        let (bytes, isLent) = try workspace.borrow(key(.node, number))
-        return (try node(number, bytes), isLent)
+    /// Checks the bytes that were read for a node.
+    @inline(__always)
+    func node(_ number: UInt64, _ bytes: consuming [UInt8]?) throws -> Page {
+        guard let bytes, !bytes.isEmpty else { throw Self.noPage(number, id: id) }
+        return Page(bytes)
     }
 
-    @inline(__always)
-    private func node(_ number: UInt64, _ bytes: [UInt8]?) throws -> Page {
-        guard let bytes, !bytes.isEmpty else { throw DecodingError.inconsistent("the id \(id) and no page \(number)") }
-        return Page(bytes)
+    @inline(never)
+    private static func noPage(_ number: UInt64, id: UInt64) -> DecodingError {
+        .inconsistent("the id \(id) and no page \(number)")
     }
 
     func setNode(_ number: UInt64, to page: Page?) throws { try workspace.set(key(.node, number), to: page?.bytes) }

@@ -14,9 +14,9 @@ extension StoredCollection {
         case .hash: try setField(element.member, to: element.value, expiresAt: element.expiresAt)
         case .list: try insert(element.member, at: count)
         case .set: try addMember(element.member)
-        case .sortedSet: try updateScore(of: element.member) { _ in element.score }
+        case .sortedSet: try element.member.withUnsafeBytes { try updateScore(of: $0) { _ in element.score } }
         case .stream:
-            try tree.insert(element.member, at: .element(element.member), &space)
+            try element.member.withUnsafeBytes { try tree.insert($0, &space) }
             try changed()
         case .string: throw ServiceError.wrongType
         }
@@ -183,12 +183,14 @@ extension StoredCollection {
 // MARK: Lists
 
 extension StoredCollection {
-    func insert(_ element: Bytes, at index: Int) throws {
-        try tree.insert(element, at: .rank(index), &space)
+    func insert(_ element: Bytes, at index: Int) throws { try element.withUnsafeBytes { try insert($0, at: index) } }
+
+    func insert(_ element: BytesView, at index: Int) throws {
+        try tree.insert(element, at: index, &space)
         try changed()
     }
 
-    func replace(at index: Int, with element: Bytes) throws {
+    func replace(at index: Int, with element: BytesView) throws {
         try tree.replace(at: index, with: element, &space)
         try changed()
     }

@@ -99,10 +99,7 @@ extension StoredCollection {
         if after != 0 { hasFieldExpiries = true }
         guard space.isSpread, before != after else { return old }
         if before != 0 { try tree.remove(SortableScore(bits: before).entry(name), &space) }
-        if after != 0 {
-            let entry = SortableScore(bits: after).entry(name)
-            try tree.insert(entry, at: .element(entry), &space)
-        }
+        if after != 0 { try SortableScore(bits: after).entry(name).withUnsafeBytes { try tree.insert($0, &space) } }
         return old
     }
 

@@ -15,7 +15,13 @@ struct SortableScore {
     }
 
     /// Reads the first eight bytes.
-    init(_ bytes: Bytes) throws { bits = try bytes.read { try $0.readLittleEndian(UInt64.self).byteSwapped } }
+    init(_ bytes: Bytes) throws { self = try bytes.withUnsafeBytes { try SortableScore($0) } }
+
+    @inline(__always)
+    init(_ bytes: BytesView) throws {
+        var reader = CellReader(bytes)
+        bits = try reader.readWord().byteSwapped
+    }
 
     var score: Double { Double(bitPattern: bits >> 63 == 1 ? bits & ~(1 << 63) : ~bits) }
     /// The next higher encoded score, for use as an exclusive upper bound.
@@ -28,13 +34,28 @@ struct SortableScore {
             member.withUnsafeBytes { writer.write($0) }
         }[...]
     }
+
+    /// Like `entry`, but lends the element to `use`, so that a short one needs no allocation.
+    @inline(__always)
+    func withEntry(_ member: BytesView, _ use: (BytesView) throws -> Void) rethrows {
+        try CellWriter.lend(count: 8 + member.count) { writer in
+            writer.write(littleEndian: bits.byteSwapped)
+            writer.write(member)
+        } to: {
+            try use($0)
+        }
+    }
 }
 
 extension StoredCollection {
     /// The score of a member; members of a plain set have the score 1.
     func score(of member: Bytes) throws -> Double? {
         if type == .set { return try table.value(of: member, space).map { _ in 1 } }
-        if space.isSpread { return try table.value(of: member, space).map { try SortableScore($0).score } }
+        if space.isSpread { return try table.spot(of: member, space).score()?.score }
+        return try member.withUnsafeBytes(packedScore)
+    }
+
+    private func packedScore(of member: BytesView) throws -> Double? {
         try space.workspace.spend(tree.root.size)
         return try tree.root.find(member, skipped: 8).map { try SortableScore(tree.root.key(of: $0)).score }
     }
@@ -43,16 +64,26 @@ extension StoredCollection {
     ///
     /// `decide` receives the current score, and returns the new score or nil for no change.
     @inline(__always)
-    func updateScore(of member: Bytes, _ decide: (_ old: Double?) throws -> Double?) throws {
-        var spot = space.isSpread ? try table.spot(of: member, space) : nil
-        let old = space.isSpread ? try spot?.value.map { try SortableScore($0).score } : try score(of: member)
+    func updateScore(of member: BytesView, _ decide: (_ old: Double?) throws -> Double?) throws {
+        guard space.isSpread else {
+            let old = try packedScore(of: member)
+            guard let score = try decide(old), score != old else { return }
+            return try move(member, from: old, to: score)
+        }
+        var spot = try table.spot(of: member, space)
+        let old = try spot.score()?.score
         guard let score = try decide(old), score != old else { return }
-        let entry = SortableScore(score).entry(member)
-        if var spot = spot.take() { try table.change(member, at: &spot, to: entry.prefix(8), space) }
-        if let old {
-            try tree.replace(SortableScore(old).entry(member), with: entry, &space)
-        } else {
-            try tree.insert(entry, at: .element(entry), &space)
+        try withUnsafeBytes(of: SortableScore(score).bits.bigEndian) {
+            try table.change(member, at: &spot, to: $0, space)
+        }
+        try move(member, from: old, to: score)
+    }
+
+    /// Gives a member its new place in the tree; `old` is nil for a new member.
+    private func move(_ member: BytesView, from old: Double?, to score: Double) throws {
+        try SortableScore(score).withEntry(member) { entry in
+            guard let old else { return try tree.insert(entry, &space) }
+            try SortableScore(old).withEntry(member) { try tree.replace($0, with: entry, &space) }
         }
         try changed()
     }

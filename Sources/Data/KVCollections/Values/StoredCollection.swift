@@ -146,13 +146,17 @@ final class StoredCollection {
     }
 
     /// Records a change, and spreads the collection over pages if it no longer fits into its key's row.
+    @inline(__always)
     func changed() throws {
         isChanged = true
+        if !space.isSpread { try spreadIfTooLarge() }
+    }
+
+    @inline(never)
+    private func spreadIfTooLarge() throws {
         let workspace = space.workspace
         let (elements, bytes) = (tree.count + table.count, tree.root.size + table.packed.size)
-        guard !space.isSpread, elements > workspace.packedElementsMax || bytes > CollectionFormat.packedBytesMax else {
-            return
-        }
+        guard elements > workspace.packedElementsMax || bytes > CollectionFormat.packedBytesMax else { return }
         space.id = workspace.makeID()
         try workspace.set(space.key(.head), to: Array(key))
         let packed = isRanked ? tree.root : table.packed
