@@ -5,6 +5,14 @@ import KVStorage
 
 // Buffers the rows changed by collection commands, and writes each row once at the end of the entry.
 
+/// A `PackedEdit` whose new row is in `rowBuffer`.
+private struct BufferedEdit {
+    let type: ValueType
+    let size: Int
+    /// The reply, if it is an integer; any other reply is in `tokenBuffer`.
+    let number: Int64?
+}
+
 extension ShardStateMachine {
     /// Stages a command's row changes.
     ///
@@ -31,10 +39,12 @@ extension ShardStateMachine {
     ///
     /// If the fast path cannot handle the command, returns nil and stages nothing.
     func editPacked(_ collection: CollectionRequest, _ key: UnsafeRawBufferPointer) -> StagedReply? {
-        guard let index = known.position(of: key) else { return nil }
+        guard collection.command.keyLayout == .first else { return nil }
+        // The key is known already. Unlike `position(of:)`, a mutating method does not retain the arrays of `known`.
+        let index = known.add(key)
         let (before, isLive) = (known[index], isLive(known[index]))
         guard before.state == .present || before.state == .absent else { return nil }
-        let edited = arena.withUnsafeBytes { arena -> (type: ValueType, size: Int)? in
+        let edited = arena.withUnsafeBytes { arena -> BufferedEdit? in
             let row = isLive ? (before.kind, UnsafeRawBufferPointer(rebasing: arena[before.bytes])) : nil
             if let edit = PackedAddition(collection, on: row) {
                 return buffer(edit.type, edit.size, edit.reply, edit.write)
@@ -48,8 +58,9 @@ extension ShardStateMachine {
             let row = UnsafeRawBufferPointer(rebasing: bytes[..<edited.size])
             deferWrite(row, isKept ? ValueKind(edited.type) : nil, expiresAt, at: index)
         }
-        answer.value = arena.count..<arena.count + tokenBuffer.count
-        arena += tokenBuffer
+        let start = arena.count
+        if let number = edited.number { arena.append(token: .integer(number)) } else { arena += tokenBuffer }
+        answer.value = start..<arena.count
         if isKept { (answer.version, answer.expiresAt, answer.type) = (staged.revision, expiresAt, edited.type) }
         collections.workBytes += edited.size
         if demand.contains(.changes), let event = collection.command.usualEvent {
@@ -67,12 +78,13 @@ extension ShardStateMachine {
         _ size: Int,
         _ reply: ResultToken,
         _ write: (UnsafeMutableRawBufferPointer) -> Void
-    ) -> (type: ValueType, size: Int) {
+    ) -> BufferedEdit {
         if rowBuffer.count < size { rowBuffer = Array(repeating: 0, count: max(256, 2 * size)) }
         rowBuffer.withUnsafeMutableBytes(write)
+        if case .integer(let number) = reply { return BufferedEdit(type: type, size: size, number: number) }
         tokenBuffer.removeAll(keepingCapacity: true)
         tokenBuffer.append(token: reply)
-        return (type, size)
+        return BufferedEdit(type: type, size: size, number: nil)
     }
 
     private func index(of key: Bytes) -> Int {

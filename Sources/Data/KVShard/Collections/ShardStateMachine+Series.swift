@@ -11,19 +11,19 @@ extension ShardStateMachine {
     /// A series needs at least two requests.
     @_specialize(where Store == Tablet)
     func series(from start: Int) throws(ApplyError) -> [CollectionRequest] {
-        let key = BorrowedKey(requests[start].key)
+        let key = requests[start].key
         // Do not combine commands into a series while keyspace events are being recorded. Generating the events
         // requires each command's changes separately.
-        guard start + 1 < requests.count, BorrowedKey(requests[start + 1].key) == key, !demand.contains(.changes),
+        guard start + 1 < requests.count, requests[start + 1].key.hasSameBytes(as: key), !demand.contains(.changes),
             case .collection(let first) = requests[start].body, let type = CommandSeries.type(for: first.command),
             isServed(commands[start]), !removesForeignRow(requests[start]), try !meetsLock(requests[start]),
-            let row = try present(key.bytes), missing.isEmpty, isLive(row),
+            let row = try present(key), missing.isEmpty, isLive(row),
             row.kind.type == type, CommandSeries.canStart(on: row.kind)
         else { return [] }
         var series: [CollectionRequest] = []
         for position in start..<requests.count {
             guard case .collection(let request) = requests[position].body, isServed(commands[position]),
-                CommandSeries.type(for: request.command) == type, BorrowedKey(requests[position].key) == key
+                CommandSeries.type(for: request.command) == type, requests[position].key.hasSameBytes(as: key)
             else { break }
             series.append(request)
         }
