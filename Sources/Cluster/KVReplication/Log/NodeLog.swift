@@ -361,7 +361,8 @@ package final class NodeLog: @unchecked Sendable {
         for done in batch.done {
             switch done {
             case .append(let work, let runs):
-                var index = groups[work.group] ?? GroupLogIndex()
+                // Remove the index while it changes. Otherwise each new seek point would copy all earlier ones.
+                var index = groups.removeValue(forKey: work.group) ?? GroupLogIndex()
                 if let hardState = work.hardState { index.set(hardState) }
                 for run in runs {
                     let replaced = index.append(first: run.first, last: run.last, terms: run.terms, at: run.location)
