@@ -42,7 +42,8 @@ struct Proposals {
             bytes += request.bytes.count
             guard request.item.operation.isCompound else { return }
             hasCompound = true
-            if Request.isTransaction(request.bytes) { transactions += 1 }
+            // `isTransaction` decodes the whole request, so spare it the most frequent kind.
+            if request.item.operation != .collectionWrite, Request.isTransaction(request.bytes) { transactions += 1 }
         }
 
         /// Adds the request and returns true if the entry has room, or if the request joins the previous one.
