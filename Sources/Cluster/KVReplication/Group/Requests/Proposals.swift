@@ -26,9 +26,8 @@ struct Proposals {
         /// limit.
         var isOfRounds = false
 
-        /// It is `mutating` only because the compiler would otherwise copy the entry and retain its arrays.
         @inline(__always)
-        mutating func isFull(at bytesMax: Int) -> Bool {
+        func isFull(at bytesMax: Int) -> Bool {
             if isOfRounds { return true }
             if transactions >= transactionsMax { return true }
             return entry.payload.count >= bytesMax
@@ -117,7 +116,7 @@ struct Proposals {
         let deadline: UInt64
     }
 
-    private(set) var filling: Deque<Filling> = []
+    private(set) var filling = FillingQueue()
     private(set) var waiters: Deque<Waiter> = []
     /// The total size of the pending writes, whether or not they have been proposed yet.
     private(set) var bytes = 0
@@ -143,29 +142,33 @@ struct Proposals {
     /// A write with `joinsPrevious` always shares the previous write's entry.
     mutating func add(_ request: RoutedRequest, origin: Origin) {
         // Limit the size of an entry, because the replies to all of its requests are held in memory at the same time.
-        if filling.isEmpty || !filling[filling.count - 1].add(request, origin: origin, unlessFullAt: entryBytesMax) {
+        if filling.isEmpty || !filling.last.add(request, origin: origin, unlessFullAt: entryBytesMax) {
             beginEntry()
-            filling[filling.count - 1].add(request, origin: origin)
+            filling.last.add(request, origin: origin)
         }
-        if request.item.joinsPrevious, request.item.operation != .put { filling[filling.count - 1].mayOverflow = true }
+        if request.item.joinsPrevious, request.item.operation != .put { filling.last.mayOverflow = true }
         bytes += request.bytes.count
     }
 
     /// Adds a step of one of the coordinator's rounds, in an entry that holds no clients' writes.
     mutating func add(step: RoutedRequest, origin: Origin) {
         guard !plantedBugs.contains(.finishesInFullEntry) else { return add(step, origin: origin) }
-        if filling.last.map({ !$0.isOfRounds || $0.entry.size >= entryBytesMax }) ?? true {
+        if filling.isEmpty || !filling.last.isOfRounds || filling.last.entry.size >= entryBytesMax {
             filling.append(Filling(isOfRounds: true))
         }
-        filling[filling.count - 1].add(step, origin: origin)
+        filling.last.add(step, origin: origin)
         bytes += step.bytes.count
     }
 
     /// Removes and returns the matching steps of the coordinator's rounds that are not proposed yet.
     mutating func takeSteps(where isTaken: (UnsafeRawBufferPointer) -> Bool) -> [HeldRequest] {
         var taken: [HeldRequest] = []
-        for position in filling.indices where filling[position].isOfRounds {
-            let (all, countBefore) = (filling[position], taken.count)
+        for all in filling.takeAll() {
+            guard all.isOfRounds else {
+                filling.append(all)
+                continue
+            }
+            let countBefore = taken.count
             var kept = Filling(isOfRounds: true)
             all.entry.payload.withUnsafeBytes { payload in
                 for (step, origin) in zip(all.requests(in: payload), all.origins) {
@@ -176,21 +179,22 @@ struct Proposals {
                     }
                 }
             }
-            if taken.count > countBefore { (filling[position], bytes) = (kept, bytes - all.bytes + kept.bytes) }
+            bytes -= all.bytes - kept.bytes
+            if !kept.items.isEmpty { filling.append(taken.count > countBefore ? kept : all) }
         }
-        filling.removeAll { $0.isOfRounds && $0.items.isEmpty }
         return taken
     }
 
     /// Removes and returns a caller's last unproposed write, together with the earlier writes that it is joined to.
     mutating func takeLastJoined(of caller: any ReplySink) -> [HeldRequest] {
-        guard let last = filling.last, last.origins.last?.sink === caller else { return [] }
+        let last = filling.last
+        guard last.origins.last?.sink === caller else { return [] }
         let start = last.items.lastIndex { !$0.joinsPrevious } ?? 0
         return last.entry.payload.withUnsafeBytes { payload in
             let writes = zip(last.requests(in: payload), last.origins)
             var kept = Filling(mayOverflow: last.mayOverflow)
             for (request, origin) in writes.prefix(start) { kept.add(request, origin: origin) }
-            filling.removeLast()
+            filling.popLast()
             if start > 0 { filling.append(kept) }
             bytes -= last.bytes - kept.bytes
             return writes.dropFirst(start).map(HeldRequest.init)
@@ -199,13 +203,14 @@ struct Proposals {
 
     /// After a split, readdresses the unproposed writes to the shards that now own their slots.
     mutating func relocate(by locate: ShardLocator) {
-        for position in filling.indices {
-            filling[position].entry.take().withUnsafeBytes { payload in
-                for request in filling[position].requests(in: payload) {
+        for var filled in filling.takeAll() {
+            filled.entry.take().withUnsafeBytes { payload in
+                for request in filled.requests(in: payload) {
                     let (shard, _, epoch) = locate(request.item.slot)
-                    filling[position].entry.append(request.bytes, shard: shard, epoch: epoch)
+                    filled.entry.append(request.bytes, shard: shard, epoch: epoch)
                 }
             }
+            filling.append(filled)
         }
     }
 
@@ -214,7 +219,7 @@ struct Proposals {
     /// The caller must then add the write with `add(_:origin:)`.
     mutating func weigh(_ request: RoutedRequest, _ stored: (UnsafeRawBufferPointer) -> WriteScale.Stored) {
         let mayBegin = !request.item.joinsPrevious
-        if filling.isEmpty || mayBegin && filling[filling.count - 1].isFull(at: entryBytesMax) { beginEntry() }
+        if filling.isEmpty || mayBegin && filling.last.isFull(at: entryBytesMax) { beginEntry() }
         let added = scale.add(request.bytes, stored)
         if mayBegin, weight > 0, added > 0, weight + added > Self.entryWeightMax {
             beginEntry()
