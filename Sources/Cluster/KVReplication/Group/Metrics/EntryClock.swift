@@ -34,7 +34,7 @@ struct EntryClock {
     /// Attaches the lock wait in `released` to a proposed entry, and returns the origin of the write that waited.
     ///
     /// Returns nil if there is no such write, or if the entry does not contain it.
-    mutating func assignLockWait(to index: LogIndex, _ term: Term, holding origins: [Origin]) -> Origin? {
+    mutating func assignLockWait(to index: LogIndex, _ term: Term, holding origins: some Sequence<Origin>) -> Origin? {
         guard let wait = released.take() else { return nil }
         let own = wait.request.origin
         guard origins.contains(where: { $0.deadline == own.deadline && $0.tag == own.tag }) else { return nil }
