@@ -65,6 +65,20 @@ struct ProposalsTests {
         #expect(counts == [16, 16, 8])
     }
 
+    @Test func `each origin keeps its sink and its numbers when sinks alternate`() {
+        let other = Listener()
+        var origins = OriginList()
+        for tag: UInt64 in 0..<5 {
+            origins.append(Origin(sink: tag == 2 ? other : listener, tag: tag, deadline: 10 + tag, arrival: 20 + tag))
+        }
+        for origin in origins { origin.fail(ServiceError(.overloaded, "busy")) }
+        let (deadlines, arrivals) = (origins.map { $0.deadline }, origins.map { $0.arrival })
+        #expect(listener.heard.keys.sorted() == [0, 1, 3, 4])
+        #expect(other.heard.keys.sorted() == [2])
+        #expect(deadlines == [10, 11, 12, 13, 14])
+        #expect(arrivals == [20, 21, 22, 23, 24])
+    }
+
     @Test func `a leader elected again takes back the places of its earlier reign`() throws {
         var proposals = Proposals(entryBytesMax: 1_000)
         let old = try filled(&proposals, tag: 1)

@@ -41,7 +41,7 @@ struct ApplyPipeline {
     /// Whether a snapshot is being installed.
     private(set) var isInstalling = false
     /// The callers that wait for the oldest entry; nil until applying that entry has begun.
-    private(set) var origins: [Origin]?
+    private(set) var origins: OriginList?
     /// The requests, one for each element of `origins` and in the same order.
     private(set) var items: [RequestBatch.Item] = []
     /// The bytes of entries that `GroupLoops` has already applied in this turn.
@@ -65,7 +65,7 @@ struct ApplyPipeline {
     ///
     /// `waiter` is nil if none of the entry's callers is on this node.
     mutating func beginCommands(for waiter: Proposals.Waiter?) {
-        origins = waiter?.origins ?? []
+        origins = waiter?.origins ?? OriginList()
         items = waiter?.items ?? []
     }
 
@@ -76,7 +76,7 @@ struct ApplyPipeline {
 
     /// Removes and returns the callers that wait for the oldest entry; used when this replica will not apply that
     /// entry.
-    mutating func takeOrigins() -> [Origin]? { origins.take() }
+    mutating func takeOrigins() -> OriginList? { origins.take() }
 
     // MARK: Waits and failures
 

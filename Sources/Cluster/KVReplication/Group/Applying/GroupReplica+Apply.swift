@@ -86,12 +86,12 @@ extension GroupReplica {
     }
 
     /// Returns the callers that wait for `entry`; a retry of the entry gets the same callers.
-    func beginCommands(_ entry: Entry) -> [Origin] {
+    func beginCommands(_ entry: Entry) -> OriginList {
         if pipeline.origins == nil {
             let waiter = proposals.takeWaiter(at: entry.index, term: entry.term)
             pipeline.beginCommands(for: waiter)
         }
-        return pipeline.origins ?? []
+        return pipeline.origins ?? OriginList()
     }
 
     /// The kinds of key events to record while the next entry is applied; only a leader records any.
@@ -165,7 +165,7 @@ extension GroupReplica {
     }
 
     /// Passes requests back to the node to be routed again; they had no effect, because their shard is moving.
-    private func returnMoving(_ positions: Set<Int>, _ entry: Entry, _ origins: [Origin]) {
+    private func returnMoving(_ positions: Set<Int>, _ entry: Entry, _ origins: OriginList) {
         entry.payload.withUnsafeBytes { payload in
             var reader = EntryReader(payload)
             // The entry was applied, so decoding cannot fail.

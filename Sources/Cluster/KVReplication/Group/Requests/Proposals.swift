@@ -9,7 +9,7 @@ struct Proposals {
     struct Filling {
         var entry = EntryBuilder()
         var items: [RequestBatch.Item] = []
-        var origins: [Origin] = []
+        var origins = OriginList()
         /// The size of the requests, without the entry's framing.
         var bytes = 0
         /// The number of transactions, each of which may produce a reply of 16 MiB.
@@ -110,7 +110,7 @@ struct Proposals {
         let term: Term
         let bytes: Int
         /// The callers that wait for the entry; nil if they were already answered with "outcome unknown".
-        var origins: [Origin]?
+        var origins: OriginList?
         /// The requests, in the order of `origins`; empty for a control command.
         let items: [RequestBatch.Item]
         let deadline: UInt64
@@ -322,6 +322,6 @@ struct Proposals {
     private func fail(_ waiter: Waiter, cause: String? = nil) {
         let problem = cause.map { "the write timed out because, \($0)" } ?? "no majority confirmed the write in time"
         let error = ServiceError(.unknownOutcome, "\(problem); it may or may not take effect: read before a retry")
-        for origin in waiter.origins ?? [] { origin.fail(error) }
+        for origin in waiter.origins ?? OriginList() { origin.fail(error) }
     }
 }
