@@ -33,9 +33,14 @@ package struct EntryBuilder: Sendable {
     /// Adds an encoded request; returns its ordinal in the entry.
     @discardableResult
     package mutating func append(_ request: UnsafeRawBufferPointer, shard: ShardID, epoch: Epoch) -> Int {
-        payload.append(varint: UInt64(shard.rawValue))
-        payload.append(varint: epoch.rawValue)
-        payload.append(lengthPrefixed: request)
+        let (number, length) = (UInt64(shard.rawValue), UInt64(request.count))
+        let headerCount: Int = varintSize(number) + varintSize(epoch.rawValue) + varintSize(length)
+        payload.append(byteCount: headerCount + request.count) { memory in
+            var offset = memory.store(varint: number)
+            offset = memory.store(varint: epoch.rawValue, at: offset)
+            offset = memory.store(varint: length, at: offset)
+            UnsafeMutableRawBufferPointer(rebasing: memory[offset...]).copyMemory(from: request)
+        }
         defer { count += 1 }
         return count
     }
