@@ -39,15 +39,17 @@ package struct WriteBatch: Sendable {
         _ first: UnsafeRawBufferPointer,
         _ second: UnsafeRawBufferPointer
     ) {
-        begin(WriteKind.put, keyPrefix, key, valueCount: header.count + first.count + second.count)
-        bytes.append(contentsOf: header)
-        bytes.append(contentsOf: first)
-        if !second.isEmpty { bytes.append(contentsOf: second) }
+        let secondOffset = header.count + first.count
+        addPrefixed(WriteKind.put, keyPrefix, key, valueCount: secondOffset + second.count) { value in
+            value.copyMemory(from: header)
+            UnsafeMutableRawBufferPointer(rebasing: value[header.count...]).copyMemory(from: first)
+            UnsafeMutableRawBufferPointer(rebasing: value[secondOffset...]).copyMemory(from: second)
+        }
     }
 
     /// Removes the key `keyPrefix + key`.
     package mutating func delete(_ keyPrefix: UInt8, _ key: UnsafeRawBufferPointer) {
-        begin(WriteKind.delete, keyPrefix, key, valueCount: 0)
+        addPrefixed(WriteKind.delete, keyPrefix, key, valueCount: 0) { _ in }
     }
 
     /// Calls `body` with the last `count` staged bytes.
@@ -124,20 +126,29 @@ package struct WriteBatch: Sendable {
         }
     }
 
-    /// Stages an operation's header and key; the caller must append the value next.
-    private mutating func begin(
+    /// Stages an operation on the key `keyPrefix + key` with a single append.
+    ///
+    /// SAFETY: `fillValue` receives uninitialized memory, and must write exactly `valueCount` bytes.
+    @inline(__always)
+    private mutating func addPrefixed(
         _ kind: UInt8,
         _ keyPrefix: UInt8,
         _ key: UnsafeRawBufferPointer,
-        valueCount: Int
+        valueCount: Int,
+        fillValue: (UnsafeMutableRawBufferPointer) -> Void
     ) {
         let keyCount = key.count + 1
         precondition(keyCount <= Self.keyBytesMax, "key of \(keyCount) bytes, at most \(Self.keyBytesMax) are taken")
-        bytes.append(kind)
-        bytes.append(varint: UInt64(keyCount))
-        bytes.append(varint: UInt64(valueCount))
-        bytes.append(keyPrefix)
-        bytes.append(contentsOf: key)
+        let keyOffset: Int = 1 + varintSize(UInt64(keyCount)) + varintSize(UInt64(valueCount))
+        let valueOffset = keyOffset + keyCount
+        bytes.append(byteCount: valueOffset + valueCount) { memory in
+            memory[0] = kind
+            let offset = memory.store(varint: UInt64(keyCount), at: 1)
+            _ = memory.store(varint: UInt64(valueCount), at: offset)
+            memory[keyOffset] = keyPrefix
+            UnsafeMutableRawBufferPointer(rebasing: memory[(keyOffset + 1)...]).copyMemory(from: key)
+            fillValue(UnsafeMutableRawBufferPointer(rebasing: memory[valueOffset...]))
+        }
         count += 1
         payloadBytes += keyCount + valueCount
     }
