@@ -28,10 +28,14 @@ package struct ContentHash: Sendable, Equatable {
             add(Self.word(bytes, offset))
             offset &+= 8
         }
-        var (tail, end): (UInt64, Int) = (0, bytes.count)
-        while end > offset {
-            end &-= 1
-            tail = tail << 8 | UInt64(bytes[end])
+        var tail: UInt64 = 0
+        if bytes.count >= 8 {
+            // Load the last eight bytes, and shift out those that are mixed in already.
+            let start = bytes.count &- 8
+            let mixedBits: Int = 8 &* (offset &- start)
+            tail = Self.word(bytes, start) >> mixedBits
+        } else {
+            for byte in bytes.reversed() { tail = tail << 8 | UInt64(byte) }
         }
         add(tail)
         add(UInt64(bytes.count))
