@@ -16,7 +16,9 @@ struct KnownRows {
     private var entries: [Entry] = []
     private var index = PositionIndex()
     private var firstDeferred: Int32?
-    /// The position that was asked for last; a command looks its key up several times.
+    /// The position that was asked for last.
+    ///
+    /// A command looks its key up several times, and commands run in the order in which their keys were added.
     private var recent = 0
 
     var count: Int { entries.count }
@@ -33,7 +35,7 @@ struct KnownRows {
 
     @inline(__always)
     func position(of bytes: UnsafeRawBufferPointer) -> Int? {
-        entries.isEmpty ? nil : search(for: BorrowedKey(bytes))
+        entries.isEmpty ? nil : search(for: BorrowedKey(bytes)).position
     }
 
     /// Returns a key's position; a new key starts as `initial`.
@@ -41,11 +43,16 @@ struct KnownRows {
     /// SAFETY: the key's bytes must stay valid until `removeAll`.
     @discardableResult
     mutating func add(_ bytes: UnsafeRawBufferPointer, startingAs initial: KnownRow = .unread) -> Int {
-        recent = position(of: bytes) ?? entries.count
+        let key = BorrowedKey(bytes)
+        let found = search(for: key)
+        recent = found.position ?? entries.count
         guard recent == entries.count else { return recent }
-        entries.append(Entry(key: BorrowedKey(bytes), row: initial))
-        guard entries.count > Self.unindexedMax else { return recent }
-        for position in (index.isEmpty ? 0 : recent)..<entries.count { index.append(entries[position].key.hash) }
+        entries.append(Entry(key: key, row: initial))
+        if let hash = found.hash {
+            index.append(hash)
+        } else if entries.count > Self.unindexedMax {
+            for position in 0..<entries.count { index.append(entries[position].key.hash) }
+        }
         return recent
     }
 
@@ -79,9 +86,15 @@ struct KnownRows {
         (firstDeferred, recent) = (nil, 0)
     }
 
-    private func search(for key: BorrowedKey) -> Int? {
-        if entries[recent].key == key { return recent }
-        guard !index.isEmpty else { return positions.first { entries[$0].key == key } }
-        return index.position(of: key.hash) { entries[$0].key == key }
+    /// Returns a key's position, and its hash if the search has used the index.
+    private func search(for key: BorrowedKey) -> (position: Int?, hash: UInt32?) {
+        for near in recent..<min(recent + 2, entries.count) where entries[near].key == key { return (near, nil) }
+        guard !index.isEmpty else {
+            let found = positions.first { entries[$0].key == key }
+            return (found, nil)
+        }
+        let hash = key.hash
+        let found = index.position(of: hash) { entries[$0].key == key }
+        return (found, hash)
     }
 }
