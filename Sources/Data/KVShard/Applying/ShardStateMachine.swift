@@ -185,7 +185,12 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         }
         var position = 0
         while position < commands.count, !collections.needsWorker {
-            let series = requests[position].operation == .collectionWrite ? try series(from: position) : []
+            guard requests[position].operation == .collectionWrite else {
+                try prepare(requests[position], commands[position], wantsReply: wantsReplies)
+                position += 1
+                continue
+            }
+            let series = try self.series(from: position)
             let next = position + max(1, series.count)
             let isStaged = series.count > 1 ? try stage(series, from: position, wantsReplies: wantsReplies) : false
             if !isStaged {
@@ -410,6 +415,13 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
 
     /// Evaluates one write and stages its change.
     func stage(_ request: Request, _ row: KnownRow, isTracked: Bool) -> StagedReply {
+        // A plain SET needs no decision, and nothing needs to be reported or tracked afterwards.
+        let isBlind = row.state == .absent && !isTracked && !demand.contains(.changes)
+        if isBlind, case .put(let value, .none, .none) = request.body {
+            var reply = StagedReply(outcome: .done)
+            _ = put(request.key, .set(value, .empty, expiresAt: 0), by: .put, &reply)
+            return reply
+        }
         let time = staged.loggedTime
         let isLive = isLive(row)
         var answer = StagedReply(outcome: .done)
