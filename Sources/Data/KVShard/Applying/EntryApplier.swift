@@ -55,6 +55,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     /// Whether a worker is preparing an entry that has an allowance, and may therefore exceed the built-in write
     /// limits.
     package private(set) var mayBeLarge = false
+    /// Whether any request in the last entry failed because it exceeded a size limit that an allowance can raise.
+    package private(set) var hasRefusedForSize = false
 
     /// The state machines, indexed by shard number; nil for shards that the group does not have.
     private var machines: [ShardStateMachine<Store>?]
@@ -118,9 +120,12 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             guard missing.isEmpty else { return .blocked(missing) }
             writtenCount = 0
             (expiredCount, evictedCount, hasChangedLocks, hasChangedEtcd) = (0, 0, false, false)
-            workBytes = touched.reduce(0) { $0 + $1.batch.byteCount + $1.collections.workBytes }
+            (workBytes, hasRefusedForSize) = (0, false)
             preparedIndex = entry.index
-            for machine in touched { machine.announce(to: &prefetch) }
+            for machine in touched {
+                workBytes += machine.batch.byteCount + machine.collections.workBytes
+                machine.announce(to: &prefetch)
+            }
             prefetch.run()
         }
         // Make room in every shard before writing to any. Reads continue during a write stall, and must not see a
@@ -136,18 +141,20 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             }
         }
         while writtenCount < touched.count {
+            let machine = touched[writtenCount]
             do {
-                try touched[writtenCount].commit()
+                try machine.commit()
             } catch .memtablesFull {
                 return .stalled
             } catch {
-                throw .storage(touched[writtenCount].shard, error)
+                throw .storage(machine.shard, error)
             }
-            expiredCount &+= touched[writtenCount].expiredCount
-            evictedCount &+= touched[writtenCount].evictedCount
-            if touched[writtenCount].stagedLock != nil { hasChangedLocks = true }
-            if touched[writtenCount].etcd?.commit() == true { hasChangedEtcd = true }
-            if !wantsReplies { touched[writtenCount].dropLargeArena() }
+            expiredCount &+= machine.expiredCount
+            evictedCount &+= machine.evictedCount
+            if machine.stagedLock != nil { hasChangedLocks = true }
+            if machine.etcd?.commit() == true { hasChangedEtcd = true }
+            if !machine.faults.isEmpty, machine.faults.contains(where: \.needsAllowance) { hasRefusedForSize = true }
+            if !wantsReplies { machine.dropLargeArena() }
             writtenCount += 1
         }
         writtenCount = -1
@@ -172,10 +179,6 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             )
         }
     }
-
-    /// Whether any request in the last applied entry failed because it exceeded a size limit that an allowance can
-    /// raise.
-    package var hasRefusedForSize: Bool { touched.contains { $0.faults.contains(where: \.needsAllowance) } }
 
     /// Takes the events of the entry applied last.
     package func takeEvents() -> KeyEvents {

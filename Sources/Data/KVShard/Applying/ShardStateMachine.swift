@@ -58,7 +58,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var missing: [[UInt8]] = []
     /// The keys of the missing rows for which only the row header must be fetched, not the value.
     var missingHeads: Set<[UInt8]> = []
-    var fetched = FetchedRows()
+    private(set) var fetched = FetchedRows()
+    /// Whether `fetched` may hold anything; it is large, so even checking or resetting it is costly.
+    private var hasFetched = false
     /// The changes that this node's leader executor has computed for coming entries, oldest first.
     var computed: [ComputedChanges] = []
     var collections = CollectionStage()
@@ -169,10 +171,10 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     ) throws(ApplyError) -> Preparation {
         if isReady, staged.appliedIndex == entry.index { return .ready }
         isReady = false
-        replies.removeAll(keepingCapacity: true)
+        if !replies.isEmpty { replies.removeAll(keepingCapacity: true) }
         if !faults.isEmpty { faults.removeAll() }
         guard entry.index > mark.appliedIndex else { return .skipped }
-        if let prepared = fetched.prepared { return try adopt(prepared) }
+        if hasFetched, let prepared = fetched.prepared { return try adopt(prepared) }
         begin(entry)
         if !computed.isEmpty { stageComputedChanges(in: payload) }
         defer {
@@ -228,8 +230,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         }
         batch.removeAll()
         stagedBytes = 0
-        arena.removeAll(keepingCapacity: arena.capacity <= Self.arenaBytesKept)
-        missing.removeAll()
+        if !arena.isEmpty { arena.removeAll(keepingCapacity: arena.capacity <= Self.arenaBytesKept) }
+        if !missing.isEmpty { missing.removeAll() }
         if !missingHeads.isEmpty { missingHeads.removeAll() }
         if !records.isEmpty { records.removeAll() }
         if stagedLock != nil { stagedLock = nil }
@@ -266,7 +268,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         isReady = false
         if !collections.pages.isEmpty { rememberPages() }
         if collections.hasLongRoot { longPages.hasLongRoot = true }
-        fetched = FetchedRows()
+        if exchange(&hasFetched, with: false) { fetched = FetchedRows() }
         // Free the buffer after a large command.
         if batch.byteCount > Self.arenaBytesKept { batch = WriteBatch() }
     }
@@ -284,6 +286,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     func deliver(_ rows: FetchedRows) {
         fetched.rows.merge(rows.rows) { _, new in new }
         fetched.prepared = rows.prepared
+        hasFetched = true
     }
 
     /// Visits the replies to the last prepared entry, in command order.
