@@ -97,7 +97,7 @@ final class LogThread: @unchecked Sendable {
     /// Queues several operations so that they share one write and one sync.
     ///
     /// This may be called from any thread. The queue is unbounded, so the caller must limit how much it submits.
-    func submit(_ work: [Work]) {
+    func submit(_ work: some Collection<Work>) {
         let mustWake = queue.withLock { queue in
             queue.work.append(contentsOf: work)
             let mustWake = !queue.isScheduled

@@ -241,7 +241,7 @@ package final class NodeLog: @unchecked Sendable {
             }
             queuedBytes += piece.size
         }
-        thread?.submit(work.map { .append($0) })
+        thread?.submit(work.lazy.map(LogThread.Work.append))
     }
 
     /// Discards a group's entries after a snapshot was installed, and restarts its log after `truncation`.
@@ -361,14 +361,8 @@ package final class NodeLog: @unchecked Sendable {
         for done in batch.done {
             switch done {
             case .append(let work, let runs):
-                // Remove the index while it changes. Otherwise each new seek point would copy all earlier ones.
-                var index = groups.removeValue(forKey: work.group) ?? GroupLogIndex()
-                if let hardState = work.hardState { index.set(hardState) }
-                for run in runs {
-                    let replaced = index.append(first: run.first, last: run.last, terms: run.terms, at: run.location)
-                    segments.note(work.group, last: run.last, in: run.location.number, replacing: replaced)
-                }
-                groups[work.group] = index
+                // Change the index in place. In a copy, each new seek point would copy all earlier ones.
+                note(work, runs, in: &groups[work.group, default: GroupLogIndex()])
             case .reset(let group, let truncation, _):
                 var index = groups[group] ?? GroupLogIndex()
                 index.begin(after: truncation)
@@ -379,6 +373,14 @@ package final class NodeLog: @unchecked Sendable {
                 released[group] = nil
                 segments.forget(group)
             }
+        }
+    }
+
+    private func note(_ work: NodeLogWork, _ runs: [LogThread.Batch.Run], in index: inout GroupLogIndex) {
+        if let hardState = work.hardState { index.set(hardState) }
+        for run in runs {
+            let replaced = index.append(first: run.first, last: run.last, terms: run.terms, at: run.location)
+            segments.note(work.group, last: run.last, in: run.location.number, replacing: replaced)
         }
     }
 
