@@ -175,27 +175,25 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
 
     /// Encodes the messages into as few frames as possible, and sends them as one buffer.
     private func send(_ messages: [PeerMessage], _ link: PeerLink, _ outgoing: PeerConnection) -> Bool {
-        let sizes = messages.map(\.wireBytesMax)
-        guard sizes.allSatisfy({ $0 <= settings.frameBytesMax }) else {
+        var (total, largest) = (0, 0)
+        for message in messages {
+            let size = message.wireBytesMax
+            (total, largest) = (total + size, max(largest, size))
+        }
+        guard largest <= settings.frameBytesMax else {
             // Senders should stay below the frame limit. Drop only the oversized messages.
             logger.error(
-                "a message of \(sizes.max() ?? 0) bytes to node \(link.node) was dropped because it exceeds the frame size limit"
+                "a message of \(largest) bytes to node \(link.node) was dropped because it exceeds the frame size limit"
             )
             let others = messages.filter { $0.wireBytesMax <= settings.frameBytesMax }
             return !others.isEmpty && send(others, link, outgoing)
         }
-        let total = sizes.reduce(0, +)
         // An empty queue accepts any size; otherwise a batch larger than the limit could never be sent.
         guard link.queuedBytes == 0 || link.queuedBytes + total <= settings.queueBytesMax else { return false }
         var buffer = ByteBufferAllocator().buffer(capacity: total)
         var start = 0
         while start < messages.count {
-            var end = start
-            var frameBytes = 0
-            while end < messages.count, frameBytes + sizes[end] <= settings.frameBytesMax {
-                frameBytes += sizes[end]
-                end += 1
-            }
+            let end = total <= settings.frameBytesMax ? messages.count : endOfFrame(in: messages, from: start)
             do {
                 try Self.encode(messages[start..<end], into: &buffer)
             } catch {
@@ -207,6 +205,16 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         guard outgoing.send(buffer) else { return false }
         link.sentBytes += UInt64(buffer.readableBytes)
         return true
+    }
+
+    /// The position of the first message that does not fit into a frame which begins with `messages[start]`.
+    private func endOfFrame(in messages: [PeerMessage], from start: Int) -> Int {
+        var frameBytes = 0
+        for position in start..<messages.count {
+            frameBytes += messages[position].wireBytesMax
+            if frameBytes > settings.frameBytesMax { return position }
+        }
+        return messages.count
     }
 
     private static func encode(
