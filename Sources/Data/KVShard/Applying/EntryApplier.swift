@@ -52,6 +52,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     package private(set) var hasChangedLocks = false
     /// Whether the last entry changed an etcd keyspace.
     package private(set) var hasChangedEtcd = false
+    /// Whether any shard holds an etcd keyspace, or has held one since this applier was created.
+    package private(set) var mayHoldEtcd: Bool
     /// Whether a worker is preparing an entry that has an allowance, and may therefore exceed the built-in write
     /// limits.
     package private(set) var mayBeLarge = false
@@ -80,6 +82,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             self.machines[number] = machine
         }
         loggedTime = machines.map(\.mark.loggedTime).max() ?? 0
+        mayHoldEtcd = machines.contains { $0.mark.flags.contains(.holdsEtcd) }
     }
 
     package subscript(shard: ShardID) -> ShardStateMachine<Store>? {
@@ -99,6 +102,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         for machine in touched { machine.commands.removeAll(keepingCapacity: true) }
         touched.removeAll()
         machines[number] = machine
+        if machine.mark.flags.contains(.holdsEtcd) { mayHoldEtcd = true }
         advanceTime(to: machine.mark.loggedTime)
     }
 
@@ -152,7 +156,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             expiredCount &+= machine.expiredCount
             evictedCount &+= machine.evictedCount
             if machine.stagedLock != nil { hasChangedLocks = true }
-            if machine.etcd?.commit() == true { hasChangedEtcd = true }
+            if machine.etcd?.commit() == true { (hasChangedEtcd, mayHoldEtcd) = (true, true) }
             if !machine.faults.isEmpty, machine.faults.contains(where: \.needsAllowance) { hasRefusedForSize = true }
             if !wantsReplies { machine.dropLargeArena() }
             writtenCount += 1

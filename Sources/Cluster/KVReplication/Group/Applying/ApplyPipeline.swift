@@ -47,6 +47,7 @@ struct ApplyPipeline {
     /// The bytes of entries that `GroupLoops` has already applied in this turn.
     var bytesInRounds = 0
     var brake = ApplyBrake()
+    var deferral = ApplyDeferral()
 
     // MARK: Entries
 
@@ -56,10 +57,16 @@ struct ApplyPipeline {
     var isPaused: Bool { isBlocked || isInstalling }
 
     mutating func append(_ entries: [Entry]) {
-        for entry in entries { queue.append(entry) }
+        for entry in entries {
+            queue.append(entry)
+            deferral.add(entry)
+        }
     }
 
-    mutating func removeFirst() { queue.removeFirst() }
+    mutating func removeFirst() {
+        queue.removeFirst()
+        if queue.isEmpty { deferral.endRun() }
+    }
 
     /// Stores the callers that wait for the next entry, so that they can be answered once the entry is applied.
     ///
@@ -124,6 +131,7 @@ struct ApplyPipeline {
     /// Drops the queued entries and unblocks the pipeline; called after a snapshot has replaced the state.
     mutating func discardEntries() {
         queue.removeAll()
+        deferral.endRun()
         isBlocked = false
         wait += 1
         retries = 0

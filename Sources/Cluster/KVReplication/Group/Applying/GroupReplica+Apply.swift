@@ -10,7 +10,8 @@ extension GroupReplica {
     /// Applies committed entries and serves the reads that waited for them; called after `endTurn`.
     package func apply() {
         guard stopReason == nil else { return }
-        applyCommitted(bytesMax: settings.applyBytesMax - exchange(&pipeline.bytesInRounds, with: 0))
+        let bytesLeft = settings.applyBytesMax - exchange(&pipeline.bytesInRounds, with: 0)
+        if !defersApplying { applyCommitted(bytesMax: bytesLeft) }
         if core.role == .leader, splitPause.lasts(in: core.term) { resumeAfterSplit() }
         if locks.hasNews { followLocks() }
         serveReads()
@@ -20,6 +21,16 @@ extension GroupReplica {
         eviction?.advance()
         // The core may now hand over the next page of entries, or leave a joint configuration.
         if core.peek({ $0.hasEffects }) { askForTurn() }
+    }
+
+    /// Whether this follower leaves its committed entries for a later turn, because nothing waits for them.
+    var defersApplying: Bool {
+        guard core.role == .follower, settings.followersApplyInRuns, pipeline.deferral.mayWait else { return false }
+        // If the whole log is committed, the writes may have ended, and the run would not grow.
+        guard core.log.commit < core.log.lastIndex else { return false }
+        guard reads.count == 0, barriers.count == 0, proposals.waiters.isEmpty else { return false }
+        // Readers of changes and etcd watches do not wait at the replica, so assume that there are some.
+        return !host.reportsHistory && (machine as? ShardGroupMachine)?.mayHoldEtcd == false
     }
 
     /// Applies entries in order.

@@ -119,6 +119,7 @@ package final class ShardGroupMachine: GroupStateMachine {
     var workBytes: Int { applier.workBytes }
     var hasChangedLocks: Bool { applier.hasChangedLocks }
     var hasChangedEtcd: Bool { applier.hasChangedEtcd }
+    var mayHoldEtcd: Bool { applier.mayHoldEtcd }
 
     package func machine(of shard: ShardID) -> ShardStateMachine<Tablet>? { applier[shard] }
 
