@@ -139,6 +139,7 @@ package final class GroupReplica: @unchecked Sendable {
         if core.role == .leader, mayBeReplaced { expireHeldRequests(at: now) }
         if proposals.hasLateUnproposed(at: now) { proposals.expireUnproposed(at: now, with: unproposedError) }
         proposals.expireLogged(at: now, cause: diskProblem)
+        pipeline.deferral.tick(count)
         followerReads.tick(at: now)
         reads.expire(at: now)
         executor.expire(at: now)

@@ -62,6 +62,7 @@ extension GroupReplica {
         }
         if let quarantineError { return origin.fail(quarantineError) }
         if mayBeReplaced { return origin.fail(mayBeReplacedError) }
+        pipeline.deferral.noteStaleRead()
         serve(request, origin: origin, now: nil)
     }
 
