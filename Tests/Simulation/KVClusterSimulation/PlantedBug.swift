@@ -193,6 +193,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
 
     /// Enables the bug, and the faults needed to expose it.
     package func plant(in options: inout SimulationOptions) {
+        // The recorded seeds need the course that a run has if followers apply each entry immediately.
+        options.appliesInRuns = false
         switch self {
         case .acknowledgeBeforeSync: options.bugs.insert(.acknowledgeBeforeSync)
         case .appliedAheadOfOwnLog: options.bugs.insert(.appliedAheadOfOwnLog)

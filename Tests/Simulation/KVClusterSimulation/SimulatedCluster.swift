@@ -136,6 +136,7 @@ final class SimulatedCluster: @unchecked Sendable {
         if let wait = options.leaderWaitNanoseconds { settings.leaderWaitNanoseconds = wait }
         settings.group.leases = options.leases
         settings.group.followerReads = options.readsAtFollowers
+        settings.group.followersApplyInRuns = options.appliesInRuns
         settings.tablet.memtableBytes = 8 * 1024
         if let bytes = options.tableBytes { settings.tablet.tableBytes = bytes }
         settings.blockCacheBytes = options.usesLoops ? 0 : 256 * 1024

@@ -194,6 +194,8 @@ package struct SimulationOptions: Sendable {
     package var callsRoll = true
     /// Whether followers serve linearizable reads; off for the seeds that were recorded without that.
     package var readsAtFollowers = true
+    /// Whether followers apply entries in runs; off for the seeds that were recorded without that.
+    package var appliesInRuns = true
 
     /// Prints what the nodes log.
     package var logsEvents = false
@@ -208,6 +210,7 @@ package struct SimulationOptions: Sendable {
         comparesClocks = false
         callsRoll = false
         readsAtFollowers = false
+        appliesInRuns = false
     }
 }
 
