@@ -58,7 +58,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var missing: [[UInt8]] = []
     /// The keys of the missing rows for which only the row header must be fetched, not the value.
     var missingHeads: Set<[UInt8]> = []
-    var fetched = FetchedRows()
+    private(set) var fetched = FetchedRows()
+    /// Whether `fetched` may hold anything; it is large, so even checking or resetting it is costly.
+    private var hasFetched = false
     /// The changes that this node's leader executor has computed for coming entries, oldest first.
     var computed: [ComputedChanges] = []
     var collections = CollectionStage()
@@ -169,10 +171,10 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     ) throws(ApplyError) -> Preparation {
         if isReady, staged.appliedIndex == entry.index { return .ready }
         isReady = false
-        replies.removeAll(keepingCapacity: true)
+        if !replies.isEmpty { replies.removeAll(keepingCapacity: true) }
         if !faults.isEmpty { faults.removeAll() }
         guard entry.index > mark.appliedIndex else { return .skipped }
-        if let prepared = fetched.prepared { return try adopt(prepared) }
+        if hasFetched, let prepared = fetched.prepared { return try adopt(prepared) }
         begin(entry)
         if !computed.isEmpty { stageComputedChanges(in: payload) }
         defer {
@@ -185,7 +187,12 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         }
         var position = 0
         while position < commands.count, !collections.needsWorker {
-            let series = requests[position].operation == .collectionWrite ? try series(from: position) : []
+            guard requests[position].operation == .collectionWrite else {
+                try prepare(requests[position], commands[position], wantsReply: wantsReplies)
+                position += 1
+                continue
+            }
+            let series = try self.series(from: position)
             let next = position + max(1, series.count)
             let isStaged = series.count > 1 ? try stage(series, from: position, wantsReplies: wantsReplies) : false
             if !isStaged {
@@ -223,8 +230,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         }
         batch.removeAll()
         stagedBytes = 0
-        arena.removeAll(keepingCapacity: arena.capacity <= Self.arenaBytesKept)
-        missing.removeAll()
+        if !arena.isEmpty { arena.removeAll(keepingCapacity: arena.capacity <= Self.arenaBytesKept) }
+        if !missing.isEmpty { missing.removeAll() }
         if !missingHeads.isEmpty { missingHeads.removeAll() }
         if !records.isEmpty { records.removeAll() }
         if stagedLock != nil { stagedLock = nil }
@@ -261,7 +268,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         isReady = false
         if !collections.pages.isEmpty { rememberPages() }
         if collections.hasLongRoot { longPages.hasLongRoot = true }
-        fetched = FetchedRows()
+        if exchange(&hasFetched, with: false) { fetched = FetchedRows() }
         // Free the buffer after a large command.
         if batch.byteCount > Self.arenaBytesKept { batch = WriteBatch() }
     }
@@ -279,6 +286,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     func deliver(_ rows: FetchedRows) {
         fetched.rows.merge(rows.rows) { _, new in new }
         fetched.prepared = rows.prepared
+        hasFetched = true
     }
 
     /// Visits the replies to the last prepared entry, in command order.
@@ -410,6 +418,13 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
 
     /// Evaluates one write and stages its change.
     func stage(_ request: Request, _ row: KnownRow, isTracked: Bool) -> StagedReply {
+        // A plain SET needs no decision, and nothing needs to be reported or tracked afterwards.
+        let isBlind = row.state == .absent && !isTracked && !demand.contains(.changes)
+        if isBlind, case .put(let value, .none, .none) = request.body {
+            var reply = StagedReply(outcome: .done)
+            _ = put(request.key, .set(value, .empty, expiresAt: 0), by: .put, &reply)
+            return reply
+        }
         let time = staged.loggedTime
         let isLive = isLive(row)
         var answer = StagedReply(outcome: .done)

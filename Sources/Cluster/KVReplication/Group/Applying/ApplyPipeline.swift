@@ -41,12 +41,13 @@ struct ApplyPipeline {
     /// Whether a snapshot is being installed.
     private(set) var isInstalling = false
     /// The callers that wait for the oldest entry; nil until applying that entry has begun.
-    private(set) var origins: [Origin]?
+    private(set) var origins: OriginList?
     /// The requests, one for each element of `origins` and in the same order.
     private(set) var items: [RequestBatch.Item] = []
     /// The bytes of entries that `GroupLoops` has already applied in this turn.
     var bytesInRounds = 0
     var brake = ApplyBrake()
+    var deferral = ApplyDeferral()
 
     // MARK: Entries
 
@@ -56,16 +57,22 @@ struct ApplyPipeline {
     var isPaused: Bool { isBlocked || isInstalling }
 
     mutating func append(_ entries: [Entry]) {
-        for entry in entries { queue.append(entry) }
+        for entry in entries {
+            queue.append(entry)
+            deferral.add(entry)
+        }
     }
 
-    mutating func removeFirst() { queue.removeFirst() }
+    mutating func removeFirst() {
+        queue.removeFirst()
+        if queue.isEmpty { deferral.endRun() }
+    }
 
     /// Stores the callers that wait for the next entry, so that they can be answered once the entry is applied.
     ///
     /// `waiter` is nil if none of the entry's callers is on this node.
     mutating func beginCommands(for waiter: Proposals.Waiter?) {
-        origins = waiter?.origins ?? []
+        origins = waiter?.origins ?? OriginList()
         items = waiter?.items ?? []
     }
 
@@ -76,7 +83,7 @@ struct ApplyPipeline {
 
     /// Removes and returns the callers that wait for the oldest entry; used when this replica will not apply that
     /// entry.
-    mutating func takeOrigins() -> [Origin]? { origins.take() }
+    mutating func takeOrigins() -> OriginList? { origins.take() }
 
     // MARK: Waits and failures
 
@@ -124,6 +131,7 @@ struct ApplyPipeline {
     /// Drops the queued entries and unblocks the pipeline; called after a snapshot has replaced the state.
     mutating func discardEntries() {
         queue.removeAll()
+        deferral.endRun()
         isBlocked = false
         wait += 1
         retries = 0

@@ -10,7 +10,8 @@ extension GroupReplica {
     /// Applies committed entries and serves the reads that waited for them; called after `endTurn`.
     package func apply() {
         guard stopReason == nil else { return }
-        applyCommitted(bytesMax: settings.applyBytesMax - exchange(&pipeline.bytesInRounds, with: 0))
+        let bytesLeft = settings.applyBytesMax - exchange(&pipeline.bytesInRounds, with: 0)
+        if !defersApplying { applyCommitted(bytesMax: bytesLeft) }
         if core.role == .leader, splitPause.lasts(in: core.term) { resumeAfterSplit() }
         if locks.hasNews { followLocks() }
         serveReads()
@@ -20,6 +21,16 @@ extension GroupReplica {
         eviction?.advance()
         // The core may now hand over the next page of entries, or leave a joint configuration.
         if core.peek({ $0.hasEffects }) { askForTurn() }
+    }
+
+    /// Whether this follower leaves its committed entries for a later turn, because nothing waits for them.
+    var defersApplying: Bool {
+        guard core.role == .follower, settings.followersApplyInRuns, pipeline.deferral.mayWait else { return false }
+        // If the whole log is committed, the writes may have ended, and the run would not grow.
+        guard core.log.commit < core.log.lastIndex else { return false }
+        guard reads.count == 0, barriers.count == 0, proposals.waiters.isEmpty else { return false }
+        // Readers of changes and etcd watches do not wait at the replica, so assume that there are some.
+        return !host.reportsHistory && (machine as? ShardGroupMachine)?.mayHoldEtcd == false
     }
 
     /// Applies entries in order.
@@ -86,12 +97,12 @@ extension GroupReplica {
     }
 
     /// Returns the callers that wait for `entry`; a retry of the entry gets the same callers.
-    func beginCommands(_ entry: Entry) -> [Origin] {
+    func beginCommands(_ entry: Entry) -> OriginList {
         if pipeline.origins == nil {
             let waiter = proposals.takeWaiter(at: entry.index, term: entry.term)
             pipeline.beginCommands(for: waiter)
         }
-        return pipeline.origins ?? []
+        return pipeline.origins ?? OriginList()
     }
 
     /// The kinds of key events to record while the next entry is applied; only a leader records any.
@@ -165,7 +176,7 @@ extension GroupReplica {
     }
 
     /// Passes requests back to the node to be routed again; they had no effect, because their shard is moving.
-    private func returnMoving(_ positions: Set<Int>, _ entry: Entry, _ origins: [Origin]) {
+    private func returnMoving(_ positions: Set<Int>, _ entry: Entry, _ origins: OriginList) {
         entry.payload.withUnsafeBytes { payload in
             var reader = EntryReader(payload)
             // The entry was applied, so decoding cannot fail.

@@ -64,6 +64,7 @@ extension GroupReplica {
         }
         if let quarantineError { return origin.fail(quarantineError) }
         if mayBeReplaced { return origin.fail(mayBeReplacedError) }
+        pipeline.deferral.noteStaleRead()
         serve(request, origin: origin, now: nil)
     }
 
