@@ -15,6 +15,8 @@ final class HeavyWrites {
     private var held: [ObjectIdentifier: Deque<RequestBatch>] = [:]
     private var recent = RecentLongWrites()
 
+    var isEmpty: Bool { held.isEmpty }
+
     /// Whether `takes` could return true for any part of a batch.
     func mayTake(_ batch: RequestBatch, at router: Router) -> Bool {
         var scale = WriteScale()

@@ -36,7 +36,7 @@ final class TurnRouter: @unchecked Sendable {
     // MARK: Writes
 
     private func routeWrites(of turn: TurnBatch) {
-        let passesGates = router.passesGates(turn.requests)
+        var passesGates = router.passesGates(turn.requests)
         var (routing, own) = (BatchRouting(router), RequestBatch())
         turn.requests.withContents { items, bytes in
             for sender in turn.senders where sender.writes {
@@ -45,8 +45,9 @@ final class TurnRouter: @unchecked Sendable {
                 } else {
                     turn.copyRequests(at: sender.positions, to: &own)
                     router.route(own, to: sender.sink)
-                    // These writes may have been parked, which changes the route of the next ones.
+                    // These writes may have been parked or may wait for memory, which changes the route of the next ones.
                     routing = BatchRouting(router)
+                    if router.memory?.writes.isEmpty == false { passesGates = false }
                 }
             }
         }
