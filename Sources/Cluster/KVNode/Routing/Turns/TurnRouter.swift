@@ -106,14 +106,21 @@ final class TurnRouter: @unchecked Sendable {
     /// The views of all groups go together, so that a pipeline is usually answered in its own order.
     func endTurn() {
         guard !published.isEmpty else { return }
+        let limits = ViewReader.Limits(
+            turnBytesMax: router.settings.group.readBytesMax,
+            budget: router.replyBudget,
+            plantedBugs: router.settings.plantedBugs
+        )
+        // A slow round can release the reads of many turns, which together must not stall the home scheduler.
+        var homeCost = 0
         for reads in exchange(&published, with: []) {
-            let limits = ViewReader.Limits(
-                turnBytesMax: router.settings.group.readBytesMax,
-                budget: router.replyBudget,
-                plantedBugs: router.settings.plantedBugs
-            )
             let reader = ViewReader(reads, reads.takeViews(), limits, self)
-            if reads.loop.isCurrent { reader.run() } else { reads.loop.execute(reader.run) }
+            if reads.loop.isCurrent, homeCost < limits.turnBytesMax {
+                reader.run()
+                homeCost += reader.cost
+            } else {
+                reads.loop.execute(reader.run)
+            }
         }
     }
 

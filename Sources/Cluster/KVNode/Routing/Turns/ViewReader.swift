@@ -43,8 +43,8 @@ final class ViewReader: @unchecked Sendable {
     /// The position up to which keys have been prefetched.
     private var prefetchedEnd = 0
     private var prefetch = ReadPrefetch()
-    /// The work of the present job, in bytes of replies.
-    private var cost = 0
+    /// The work of the latest job, in bytes of replies.
+    private(set) var cost = 0
     private var answeredCount: UInt64 = 0
     private var returned: [(batch: RequestBatch, sink: any ReplySink)] = []
 
