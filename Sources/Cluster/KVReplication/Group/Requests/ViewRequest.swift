@@ -6,6 +6,7 @@ package import KVShard
 /// The proof that a replica has applied every write that was acknowledged before some reads arrived.
 package struct PassedBarrier: Sendable {
     package let group: GroupID
+    /// The index of the published shards; a read that is handed back must not see less, even on a rebuilt replica.
     let index: LogIndex
     /// The time that the leader gave to a follower; nil at a leader.
     let leaderTime: UInt64?
@@ -81,7 +82,7 @@ extension GroupReplica {
     /// Answers the view requests of a batch whose index is applied, and removes them from the batch.
     func passViewRequests(of batch: inout PendingReads.Batch) {
         guard !batch.viewRequests.isEmpty else { return }
-        let barrier = PassedBarrier(group: id, index: batch.index, leaderTime: batch.leaderTime)
+        let barrier = PassedBarrier(group: id, index: core.log.applied, leaderTime: batch.leaderTime)
         let publisher = ShardPublisher(
             shards: millisecondsAhead == 0 ? machine as? ShardGroupMachine : nil,
             wallTime: batch.leaderTime ?? logTime,
