@@ -30,9 +30,13 @@ package struct TurnBatch: Sendable {
         if writes { hasWrites = true } else { hasReads = true }
     }
 
+    /// Empties the batch, and keeps its capacity unless this turn has used little of it.
+    ///
+    /// A waiting read holds its turn's buffers, so each turn with reads allocates the kept capacity again.
     package mutating func removeAll() {
-        requests.removeAll(keepingAtMost: 256 << 10)
-        senders.removeAll(keepingCapacity: true)
+        let bytesMax = min(256 << 10, max(16 << 10, 16 * requests.bytes.count))
+        requests.removeAll(keepingAtMost: bytesMax)
+        senders.removeAll(keepingCapacity: senders.capacity <= bytesMax / 64)
         (hasReads, hasWrites) = (false, false)
     }
 
