@@ -60,13 +60,13 @@ final class DirectReads: @unchecked Sendable {
         }
     }
 
-    /// Passes each connection's reads of the wanted groups to `body`.
+    /// Passes each connection's reads of some groups to `body`.
     ///
-    /// `isWanted` gets an index into the plan's groups, or nil for a read that no view can answer.
-    func forEachBatch(where isWanted: (Int?) -> Bool, _ body: (RequestBatch, any ReplySink) -> Void) {
+    /// `groups` holds indexes into the plan's groups; nil stands for the reads that no view can answer.
+    func forEachBatch(ofGroups groups: [Int?], _ body: (RequestBatch, any ReplySink) -> Void) {
         var batch = RequestBatch()
         for sender in turn.senders where !sender.writes {
-            turn.copyRequests(at: sender.positions, to: &batch) { isWanted(plan.group(ofRequest: $0)) }
+            turn.copyRequests(at: sender.positions, to: &batch) { groups.contains(plan.group(ofRequest: $0)) }
             if !batch.items.isEmpty { body(batch, sender.sink) }
         }
     }

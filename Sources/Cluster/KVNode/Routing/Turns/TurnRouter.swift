@@ -59,10 +59,10 @@ final class TurnRouter: @unchecked Sendable {
     private func beginReads(of turn: TurnBatch, on loop: any ConnectionLoop) {
         let plan = planner.plan(turn, by: router.cluster.slots.map)
         let reads = DirectReads(turn, plan, loop, deadline: router.newDeadline)
-        var refused: [Int] = []
+        var refused: [Int?] = []
         for number in plan.groups.indices where !requestView(for: reads, ofGroup: number) { refused.append(number) }
         guard plan.hasRoutedReads || !refused.isEmpty else { return }
-        reads.forEachBatch(where: { $0.map(refused.contains) ?? true }) { router.route($0, to: $1) }
+        reads.forEachBatch(ofGroups: refused + [nil]) { router.route($0, to: $1) }
     }
 
     private func requestView(for reads: DirectReads, ofGroup number: Int) -> Bool {
@@ -92,10 +92,10 @@ final class TurnRouter: @unchecked Sendable {
             // Route in a later job, because the replica is in the middle of a change.
             router.home.execute { [router] in
                 let wait = EarlierWait(deadline: reads.deadline)
-                reads.forEachBatch(where: { $0 == number }) { router.routeReads($0, to: $1, after: wait) }
+                reads.forEachBatch(ofGroups: [number]) { router.routeReads($0, to: $1, after: wait) }
             }
         case .failed(let error):
-            reads.forEachBatch(where: { $0 == number }) { batch, sink in
+            reads.forEachBatch(ofGroups: [number]) { batch, sink in
                 for item in batch.items { sink.complete(item.tag, .failed(error)) }
             }
         }
