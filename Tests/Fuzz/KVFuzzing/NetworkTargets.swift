@@ -95,22 +95,13 @@ enum NetworkTargets {
                     continue
                 case .command(let size):
                     require(size > 0 && start + size <= end, "a command of \(size) bytes in \(end - start)")
-                    let bytes = stream[start..<(start + size)]
-                    parsed.commands.append(
-                        parser.ranges.map { range in
-                            let from = bytes.startIndex + Int(range.offset)
-                            return Array(bytes[from..<(from + Int(range.count))])
-                        }
-                    )
+                    parsed.commands.append(words(of: parser, in: stream[start..<(start + size)]))
                     start += size
                     parser.reset()
                     continue
                 case .inlineCommand(let size):
                     require(size > 0 && start + size <= end, "a command of \(size) bytes in \(end - start)")
-                    let inline = parser.inlineBytes
-                    parsed.commands.append(
-                        parser.ranges.map { Array(inline[Int($0.offset)..<Int($0.offset + $0.count)]) }
-                    )
+                    parsed.commands.append(words(of: parser, in: parser.inlineBytes[...]))
                     start += size
                     parser.reset()
                     continue
@@ -119,6 +110,14 @@ enum NetworkTargets {
             }
         }
         return parsed
+    }
+
+    /// Copies the arguments with bounds checks, which `Arguments` leaves out.
+    private static func words(of parser: RequestParser, in command: ArraySlice<UInt8>) -> [[UInt8]] {
+        let ranges = command.withUnsafeBytes { bytes in parser.withArguments(in: bytes) { Array($0.ranges) } } ?? []
+        return ranges.map {
+            Array(command[(command.startIndex + $0.offset)..<(command.startIndex + $0.offset + $0.count)])
+        }
     }
 
     // MARK: Peers

@@ -36,9 +36,9 @@ struct RequestParser {
     let commandBytesMax: Int
     let inlineBytesMax: Int
 
+    private var rangeCount = 0
     /// The positions of the arguments, relative to the command's start.
-    var ranges: ArraySlice<ArgumentRange> { storedRanges[..<rangeCount] }
-    private(set) var rangeCount = 0
+    ///
     /// The array is longer than `rangeCount`, because emptying it for each command would cost as much as parsing.
     private var storedRanges: [ArgumentRange] = []
     /// The arguments of an inline command, unquoted.
