@@ -1,5 +1,6 @@
 import KVBase
 import KVFakeService
+import KVRequests
 import KVTelemetry
 import Logging
 import NIOCore
@@ -20,11 +21,23 @@ import Testing
         service.run(programsWith: shared.makeScriptRunner(loop))
     }
 
-    /// Opens a session, and sends it inline commands that are separated by semicolons.
-    private func send(_ commands: String) throws -> (session: RedisSession, replies: ReplyCollector) {
+    private func open() throws -> (session: RedisSession, replies: ReplyCollector) {
         let session = try #require(shared.admit(on: loop, remoteAddress: "test:1", localAddress: "test:2"))
         let replies = ReplyCollector(session, outputBytesMax: 1 << 20)
         session.open(on: replies)
+        return (session, replies)
+    }
+
+    /// Sends one burst, without ending the loop's turn.
+    private func burst(_ arguments: String..., to session: RedisSession) {
+        let bulks = arguments.map { "$\($0.utf8.count)\r\n\($0)\r\n" }
+        session.receive(ByteBuffer(string: "*\(arguments.count)\r\n" + bulks.joined()))
+        session.endBurst()
+    }
+
+    /// Opens a session, and sends it inline commands that are separated by semicolons.
+    private func send(_ commands: String) throws -> (session: RedisSession, replies: ReplyCollector) {
+        let (session, replies) = try open()
         for command in commands.split(separator: ";") { session.receive(ByteBuffer(string: command + "\r\n")) }
         session.endBurst()
         loop.run()
@@ -63,6 +76,62 @@ import Testing
         service.release(reversed: true)
         loop.run()
         #expect(words(replies) == ":1 +PONG :2")
+    }
+
+    @Test func `keeps the parts of each reply while its queue grows`() throws {
+        service.hold()
+        let (session, replies) = try send((1...40).map { "MGET " + String(repeating: "k ", count: $0) + ";" }.joined())
+        defer { session.closeNow() }
+        service.release(reversed: true)
+        loop.run()
+        let expected = (1...40).map { "*\($0)" + String(repeating: " $-1", count: $0) }
+        #expect(words(replies) == expected.joined(separator: " "))
+    }
+
+    @Test func `submits its requests when the loop's turn ends, even if it has closed`() throws {
+        let (first, second) = (try open(), try open())
+        defer { second.session.closeNow() }
+        burst("INCR", "n", to: first.session)
+        burst("INCR", "n", to: second.session)
+        first.session.closeNow()
+        #expect(service.counts.requests == 0)
+        loop.run()
+        #expect(words(second.replies) == ":2")
+    }
+
+    /// A batch of 64 KiB is submitted by itself, and a turn of 256 KiB is submitted early.
+    @Test(arguments: [[1, 70_000, 2], [60_000, 60_001, 60_002, 60_003, 60_004, 5]])
+    func `keeps the order of writes that leave before the turn ends`(lengths: [Int]) throws {
+        let (session, replies) = try open()
+        defer { session.closeNow() }
+        for length in lengths { burst("APPEND", "k", String(repeating: "x", count: length), to: session) }
+        #expect(service.counts.requests == lengths.count - 1)
+        loop.run()
+        let totals = lengths.indices.map { ":\(lengths[...$0].reduce(0, +))" }
+        #expect(words(replies) == totals.joined(separator: " "))
+    }
+
+    @Test func `gets its own replies from the mailbox that it shares with other sessions`() throws {
+        let (first, second) = (try open(), try open())
+        defer { for one in [first, second] { one.session.closeNow() } }
+        service.hold()
+        for one in [first, second] {
+            one.session.receive(ByteBuffer(string: "GET a\r\nGET b\r\n"))
+            one.session.endBurst()
+        }
+        loop.run()
+        func post(_ value: String, _ sequence: UInt64, to session: RedisSession) {
+            Array(value.utf8).withUnsafeBytes {
+                session.loop.post(Reply(.found, value: $0), sequence << 20, to: session)
+            }
+        }
+        post("one", 0, to: first.session)
+        second.session.loop.post(.failed(ServiceError(.badRequest, "wrong")), 1 << 20, to: second.session)
+        post("", 1, to: first.session)
+        post("two", 0, to: second.session)
+        loop.run()
+        #expect(words(first.replies) == "$3 one $0")
+        #expect(words(second.replies) == "$3 two -ERR wrong")
     }
 
     @Test(arguments: [
