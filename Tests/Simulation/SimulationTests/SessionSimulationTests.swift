@@ -11,8 +11,10 @@ struct SessionSimulationTests {
         return options
     }
 
-    @Test func `a sequential model explains what pipelining clients are told`() throws {
-        let totals = try Seeds.run(1...4, Self.options)
+    @Test func `a sequential model explains what pipelining clients are told, also by direct reads`() throws {
+        let totals = try Seeds.run(1..<5, Self.options) {
+            !$0.missingOfSessions.contains { $0.hasPrefix("direct reads") }
+        }
         #expect(totals.ok >= 400)
         #expect(totals.undecided < totals.runs)
     }

@@ -143,6 +143,10 @@ final class SessionWorkload: @unchecked Sendable {
             stage.count(.diskRead, times: Int(measurements.storage.cacheMisses))
             stage.count(.acrossGroups, times: Int(measurements.transactions.jobs))
         }
+        for reads in stage.cluster.live.compactMap({ $0.node?.directReads }) {
+            stage.count(stage.plan.hasOwnLoop ? .directReadOnLoop : .directReadAtHome, times: Int(reads.answered))
+            stage.count(stage.plan.hasOwnLoop ? .handedBackOnLoop : .handedBackAtHome, times: Int(reads.returned))
+        }
         totals.sessions = stage.counts
     }
 
