@@ -85,7 +85,7 @@ final class ProxyServer: @unchecked Sendable {
 
     private func serve(_ batch: borrowing RequestBatch, for proxy: IncomingProxy) {
         let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
-        let (items, isPlaced, map) = (batch.items, cluster.routesByPlacement, cluster.shardMap)
+        let (items, isPlaced, slots) = (batch.items, cluster.routesByPlacement, cluster.slots)
         let first = router.takeArrivals(items.count)
         let leading = groups[proxy.group].flatMap { $0.isLeader && !lifecycle.isStopping ? $0 : nil }
         let isCalm =
@@ -96,7 +96,7 @@ final class ProxyServer: @unchecked Sendable {
                 let origin = Origin(sink: proxy, tag: item.tag, deadline: deadline, arrival: arrival)
                 let start = Int(item.offset)
                 let view = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
-                let (request, owner) = map.address(view, item)
+                let (request, owner) = slots.address(view, item)
                 let group = owner == proxy.group ? leading : nil
                 if isPlaced, group == nil || !isCalm || item.consistency == .stale {
                     router.route(view, item: item, origin: origin)

@@ -50,7 +50,7 @@ extension Router {
 
     /// The route that a client's new read would take.
     func route(ofRead bytes: UnsafeRawBufferPointer, _ item: RequestBatch.Item, at group: GroupReplica) -> Route {
-        let (request, id) = cluster.slots.map.address(bytes, item)
+        let (request, id) = cluster.slots.address(bytes, item)
         return Route.decide(facts(for: request, sink: nil, isRetry: false, id, group))
     }
 

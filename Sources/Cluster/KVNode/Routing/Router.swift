@@ -188,7 +188,7 @@ final class Router: @unchecked Sendable {
 
     /// Routes one request; the caller must then call `turnEnd.ask()`.
     func route(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, isRetry: Bool = false) {
-        let (request, owner) = cluster.slots.map.address(bytes, item)
+        let (request, owner) = cluster.slots.address(bytes, item)
         route(request, to: owner, groups[owner], origin: origin, isRetry: isRetry)
     }
 
@@ -547,14 +547,5 @@ final class Router: @unchecked Sendable {
     func noteNewLeaders(of changed: [GroupID]) {
         if cluster.routesByPlacement { sendForwarded() }
         for group in changed { proxies.leaderChanged(of: group, to: leaders.leader(of: group)) }
-    }
-}
-
-extension ShardMap {
-    /// Addresses a request to its shard, and returns it with the group that owns the shard.
-    @inline(__always)
-    func address(_ bytes: UnsafeRawBufferPointer, _ item: RequestBatch.Item) -> (RoutedRequest, GroupID) {
-        let (shard, group, epoch) = locate(item.slot)
-        return (RoutedRequest(bytes: bytes, item: item, shard: shard, epoch: epoch), group)
     }
 }

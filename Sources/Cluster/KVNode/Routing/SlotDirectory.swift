@@ -1,4 +1,7 @@
+import KVBase
 import KVController
+import KVReplication
+import KVRequests
 
 /// A `ShardMap` behind one reference, for the lookups of each request.
 ///
@@ -7,4 +10,15 @@ final class SlotDirectory {
     let map: ShardMap
 
     init(_ map: ShardMap) { self.map = map }
+
+    /// Addresses a request to its shard, and returns it with the group that owns the shard.
+    @inline(__always)
+    func address(_ bytes: UnsafeRawBufferPointer, _ item: RequestBatch.Item) -> (RoutedRequest, GroupID) {
+        let (shard, group, epoch) = locate(item.slot)
+        return (RoutedRequest(bytes: bytes, item: item, shard: shard, epoch: epoch), group)
+    }
+
+    /// If this were inlined, the caller would copy the map.
+    @inline(never)
+    private func locate(_ slot: Slot) -> (shard: ShardID, group: GroupID, epoch: Epoch) { map.locate(slot) }
 }

@@ -8,6 +8,7 @@ package import KVStorage
 /// Later entries do not change it, even if they move, split or empty the shard.
 package final class PublishedShard: Sendable {
     private let rows: TabletView
+    private let accesses: AccessTable
     private let shard: ShardID
     private let revision: UInt64
     private let plantedBugs: PlantedBugs
@@ -26,6 +27,7 @@ package final class PublishedShard: Sendable {
             lockedSlots = nil
         }
         (rows, shard, revision) = (machine.store.view, machine.shard, machine.mark.revision)
+        accesses = machine.store.options.shared.accesses
         (plantedBugs, clocks) = (machine.plantedBugs, (loggedTime, wallTime))
     }
 
@@ -39,7 +41,7 @@ package final class PublishedShard: Sendable {
     ///
     /// That is the case for a locked slot, a key that is due to expire, a collection in pages, a block that is not in
     /// memory, and any damage.
-    @inline(__always)
+    @inline(never)
     package func read(
         _ request: UnsafeRawBufferPointer,
         _ item: RequestBatch.Item,
@@ -53,12 +55,13 @@ package final class PublishedShard: Sendable {
                 body(Reply(.absent))
                 return true
             }
-            rows.tablet.noteRead(of: key)
+            accesses.noteRead(of: key)
             return row.answer(wantsValue: item.operation == .get, clocks, body)
         }
     }
 
     /// Reads a collection, or runs a read-only transaction.
+    @inline(never)
     private func readCompound(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) -> Bool {
         guard let request = try? Request(bytes, from: .logged) else { return false }
         guard case .collection(let collection) = request.body else { return readWithEngine(bytes, body) }
@@ -68,7 +71,7 @@ package final class PublishedShard: Sendable {
             isAnswered = PackedRead(collection)?.answer(from: row, at: max(clocks.wall, clocks.logged), body) == true
             return !row.kind.isSpread
         }
-        if isAnswered { rows.tablet.noteRead(of: request.key) }
+        if isAnswered { accesses.noteRead(of: request.key) }
         return isAnswered || isInRow && readWithEngine(bytes, body)
     }
 

@@ -36,8 +36,7 @@ struct Authorization: SessionPart {
 
     @inline(__always)
     private var role: Role {
-        guard let control = shared.authenticator?.control, control.isChecking else { return .free }
-        let generation = control.generation
+        guard session.control?.isChecking == true, let generation = session.control?.generation else { return .free }
         if session.authorizationState.generation != generation { renew(generation) }
         return session.authorizationState.role
     }

@@ -30,7 +30,7 @@ struct Databases: CommandHandlers {
     /// Runs the handler of a command in the selected database.
     @inline(__always)
     func invoke(_ index: Int, _ arguments: Arguments) throws(RESPError) {
-        try invoke(shared.table.handlers[index].direct, index, arguments)
+        try invoke(session.table.handlers[index].direct, index, arguments)
     }
 
     @inline(__always)

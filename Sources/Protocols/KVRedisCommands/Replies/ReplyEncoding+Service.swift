@@ -19,10 +19,7 @@ extension Reply {
 extension ByteBuffer {
     /// Writes the service's reply in the form that the command answers with.
     mutating func write(_ reply: borrowing Reply, as shape: ReplyShape, isRESP3: Bool, now: @Sendable () -> UInt64) {
-        if reply.outcome == .failed {
-            let isCollection = shape == .references && reply.error?.code == .wrongType
-            return isCollection ? writeNumber(1) : writeError(reply.errorLine)
-        }
+        guard reply.outcome != .failed else { return writeFailure(reply, as: shape) }
         if reply.outcome == .result {
             let hasMore = reply.integer != 0
             return writeResult(reply.value ?? .empty, hasMore: hasMore, as: shape, isRESP3: isRESP3, now: now)
@@ -67,6 +64,12 @@ extension ByteBuffer {
             .converted, .custom:
             writeError("ERR internal: a reply of the wrong kind")
         }
+    }
+
+    @inline(never)
+    private mutating func writeFailure(_ reply: borrowing Reply, as shape: ReplyShape) {
+        let isCollection = shape == .references && reply.error?.code == .wrongType
+        if isCollection { writeNumber(1) } else { writeError(reply.errorLine) }
     }
 
     /// Writes a reply whose shape needs parameters from `detail`.

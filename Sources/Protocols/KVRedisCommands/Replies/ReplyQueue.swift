@@ -171,11 +171,9 @@ struct ReplyQueue: SessionPart {
     /// Takes a reply on the session's event loop.
     func receive(_ tag: UInt64, _ reply: borrowing Reply) {
         let sequence = tag >> 20
-        guard !session.isClosed, state.pending.contains(sequence) else { return state.charges?.noteDropped(tag) ?? () }
+        guard !session.isClosed, state.pending.contains(sequence) else { return drop(tag) }
+        if reply.outcome == .failed, rewordsFailure(tag, reply) { return }
         let slot = state.pending[sequence]
-        if reply.outcome == .failed, let reworded = noteFailure(reply.error, sequence) {
-            return receive(tag, .failed(reworded))
-        }
         session.pipeline.countAnswered(slot.access)
         if slot.hasAggregate { return aggregate(tag, reply) }
         if slot.source != nil {
@@ -201,12 +199,17 @@ struct ReplyQueue: SessionPart {
         checkOutput()
     }
 
-    /// Counts a failure, unless it returns the error that the client must get instead.
     @inline(never)
-    private func noteFailure(_ error: ServiceError?, _ sequence: UInt64) -> ServiceError? {
-        if let moved = moved(error) { return moved }
-        if let error, error.code == .unknownOutcome, state.pending.changesNothing(sequence) {
-            return error.withoutEffect
+    private func drop(_ tag: UInt64) { state.charges?.noteDropped(tag) }
+
+    /// Answers with another error if the client must get one; otherwise counts the failure and returns false.
+    @inline(never)
+    private func rewordsFailure(_ tag: UInt64, _ reply: borrowing Reply) -> Bool {
+        let (error, sequence) = (reply.error, tag >> 20)
+        let hadNoEffect = error?.code == .unknownOutcome && state.pending.changesNothing(sequence)
+        if let reworded = moved(error) ?? (hadNoEffect ? error?.withoutEffect : nil) {
+            receive(tag, .failed(reworded))
+            return true
         }
         shared.reject(error)
         if error?.code == .overloaded, session.pipeline.sendsMuch { session.reader.rest() }
@@ -214,7 +217,7 @@ struct ReplyQueue: SessionPart {
         if error?.code == .permissionDenied {
             session.auditor.noteDenial(.key, of: Int(state.pending[sequence].command))
         }
-        return nil
+        return false
     }
 
     /// Takes a reply for a command that has an `Aggregate`.

@@ -36,6 +36,10 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     let info: ClientInfo
     /// The service, restricted to this client's permissions.
     let service: ClientSession
+    // Every command uses these three. The compiler retains an object that is two references away, but not one.
+    let table: CommandTable
+    let control: AccessControl?
+    let usage: ClientUsage
 
     var isRESP3 = false
     var consistency = Consistency.linearizable
@@ -80,12 +84,13 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         self.shared = shared
         self.loop = loop
         self.info = info
+        (table, control, usage) = (shared.table, shared.authenticator?.control, info.usage)
         // A sentinel's commands are not checked against ACL selectors, so having selectors must not count as permission
         // for an administrative command.
         let checksCommands = shared.settings.sentinel == nil
         service = ClientSession(
             shared.service,
-            shared.authenticator?.control,
+            control,
             checksCommands: checksCommands,
             connection: info
         )

@@ -46,10 +46,9 @@ struct ClientStatistics: SessionPart {
         // A command's latency is measured when the output is flushed. Schedule a flush explicitly, in case the commands
         // produce no output.
         if session.replies.isEmpty || session.dispatcher.replyMode != .on { session.markDirty() }
-        let usage = info.usage
-        usage.command.store(session.dispatcher.current.command, ordering: .relaxed)
-        usage.burstAt.store(session.dispatcher.current.startedAt, ordering: .relaxed)
-        usage.outputCapacity.store(session.replies.outputCapacity, ordering: .relaxed)
+        session.usage.command.store(session.dispatcher.current.command, ordering: .relaxed)
+        session.usage.burstAt.store(session.dispatcher.current.startedAt, ordering: .relaxed)
+        session.usage.outputCapacity.store(session.replies.outputCapacity, ordering: .relaxed)
         if state.isLoaded || session.reader.inputBytes > 0 || session.transaction.isOpen
             || session.transaction.watchedCount > 0
         {

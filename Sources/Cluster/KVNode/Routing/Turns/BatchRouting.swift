@@ -37,7 +37,7 @@ struct BatchRouting {
     ) {
         var arrival = router.takeArrivals(items.count)
         for item in items {
-            let (request, owner) = slots.map.address(item.request(in: bytes), item)
+            let (request, owner) = slots.address(item.request(in: bytes), item)
             let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: arrival)
             arrival &+= 1
             if owner != id { (id, group, submitsWrites) = (owner, router.groups[owner], false) }

@@ -48,25 +48,25 @@ final class DirectReads: @unchecked Sendable {
 
     func takeViews() -> Views { exchange(&views, with: Views()) }
 
-    /// Adds a group's reads to the load of their slots, and returns their cost.
-    func count(ofGroup group: Int, in load: inout SlotLoad) -> Int {
+    /// Adds the reads of the wanted groups to the load of their slots, and returns the cost for each group.
+    func count(groups isWanted: [Bool], in load: inout SlotLoad) -> [Int] {
+        var costs = Array(repeating: 0, count: isWanted.count)
         turn.requests.withContents { items, _ in
-            var cost = 0
-            for position in plan.groups[group].firstPosition..<items.count
-            where plan.group(ofRequest: position) == group {
-                cost &+= load.count(items[position])
+            for position in items.indices {
+                guard let group = plan.group(ofRequest: position), isWanted[group] else { continue }
+                costs[group] &+= load.count(items[position])
             }
-            return cost
         }
+        return costs
     }
 
     /// Passes each connection's reads of some groups to `body`.
     ///
-    /// `groups` holds indexes into the plan's groups; nil stands for the reads that no view can answer.
-    func forEachBatch(ofGroups groups: [Int?], _ body: (RequestBatch, any ReplySink) -> Void) {
+    /// `isWanted` gets an index into the plan's groups, or nil for a read that no view can answer.
+    func forEachBatch(ofGroups isWanted: (Int?) -> Bool, _ body: (RequestBatch, any ReplySink) -> Void) {
         var batch = RequestBatch()
         for sender in turn.senders where !sender.writes {
-            turn.copyRequests(at: sender.positions, to: &batch) { groups.contains(plan.group(ofRequest: $0)) }
+            turn.copyRequests(at: sender.positions, to: &batch) { isWanted(plan.group(ofRequest: $0)) }
             if !batch.items.isEmpty { body(batch, sender.sink) }
         }
     }

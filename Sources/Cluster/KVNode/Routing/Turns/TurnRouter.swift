@@ -59,10 +59,12 @@ final class TurnRouter: @unchecked Sendable {
     private func beginReads(of turn: TurnBatch, on loop: any ConnectionLoop) {
         let plan = planner.plan(turn, by: router.cluster.slots.map)
         let reads = DirectReads(turn, plan, loop, deadline: router.newDeadline)
-        var refused: [Int?] = []
-        for number in plan.groups.indices where !requestView(for: reads, ofGroup: number) { refused.append(number) }
-        guard plan.hasRoutedReads || !refused.isEmpty else { return }
-        reads.forEachBatch(ofGroups: refused + [nil]) { router.route($0, to: $1) }
+        let isAccepted = plan.groups.indices.map { requestView(for: reads, ofGroup: $0) }
+        for (group, cost) in zip(plan.groups, reads.count(groups: isAccepted, in: &router.slotLoad)) {
+            if let replica = router.groups[group.id], replica.isLeader { replica.servedCost &+= cost }
+        }
+        guard plan.hasRoutedReads || isAccepted.contains(false) else { return }
+        reads.forEachBatch(ofGroups: { $0.map { !isAccepted[$0] } ?? true }) { router.route($0, to: $1) }
     }
 
     private func requestView(for reads: DirectReads, ofGroup number: Int) -> Bool {
@@ -77,10 +79,7 @@ final class TurnRouter: @unchecked Sendable {
             deadline: reads.deadline,
             sample: (reads.turn.requests, first, router.cluster.slots.map.shard(of: first.slot))
         ) { [weak self] in self?.take($0, for: reads, ofGroup: number) }
-        guard group.submit(request, mayUseLease: needed.mayUseLease) else { return false }
-        let cost = reads.count(ofGroup: number, in: &router.slotLoad)
-        if route == .submit { group.servedCost &+= cost }
-        return true
+        return group.submit(request, mayUseLease: needed.mayUseLease)
     }
 
     private func take(_ outcome: ViewRequest.Outcome, for reads: DirectReads, ofGroup number: Int) {
@@ -92,10 +91,10 @@ final class TurnRouter: @unchecked Sendable {
             // Route in a later job, because the replica is in the middle of a change.
             router.home.execute { [router] in
                 let wait = EarlierWait(deadline: reads.deadline)
-                reads.forEachBatch(ofGroups: [number]) { router.routeReads($0, to: $1, after: wait) }
+                reads.forEachBatch(ofGroups: { $0 == number }) { router.routeReads($0, to: $1, after: wait) }
             }
         case .failed(let error):
-            reads.forEachBatch(ofGroups: [number]) { batch, sink in
+            reads.forEachBatch(ofGroups: { $0 == number }) { batch, sink in
                 for item in batch.items { sink.complete(item.tag, .failed(error)) }
             }
         }

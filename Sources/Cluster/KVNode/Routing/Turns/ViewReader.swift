@@ -55,7 +55,10 @@ final class ViewReader: @unchecked Sendable {
     @Sendable func run() {
         cost = 0
         reads.turn.requests.withContents { items, bytes in
-            while sender < reads.turn.senders.count, serve(reads.turn.senders[sender], items, bytes) { sender += 1 }
+            for next in reads.turn.senders[sender...] {
+                if !next.writes, !serve(upTo: next.positions.upperBound, items, bytes, to: next.sink) { break }
+                (sender, position) = (sender + 1, next.positions.upperBound)
+            }
         }
         router.counters.answered.add(exchange(&answeredCount, with: 0), ordering: .relaxed)
         if !returned.isEmpty {
@@ -73,24 +76,23 @@ final class ViewReader: @unchecked Sendable {
 
     private func isDue(_ position: Int) -> Bool { if case .notNow = access(at: position) { false } else { true } }
 
-    /// Returns false if the job's time is up before the sender's last read.
-    private func serve(_ sender: TurnBatch.Sender, _ items: Items, _ bytes: UnsafeRawBufferPointer) -> Bool {
-        let end = sender.positions.upperBound
-        while position < end, !sender.writes {
+    /// Returns false if the job's time is up before the last read of the sink's batch.
+    @inline(never)
+    private func serve(upTo end: Int, _ items: Items, _ bytes: UnsafeRawBufferPointer, to sink: any ReplySink) -> Bool {
+        while position < end {
             guard cost < limits.turnBytesMax else { return false }
             if position >= prefetchedEnd { prefetchKeys(items, bytes) }
             var next = position + 1
             while next < end, items[next].joinsPrevious { next += 1 }
             let isServed =
                 next == position + 1
-                ? serve(items[position], bytes, to: sender.sink) : serve(position..<next, items, bytes, to: sender.sink)
+                ? serve(items[position], bytes, to: sink) : serve(position..<next, items, bytes, to: sink)
             if !isServed {
                 if !limits.plantedBugs.contains(.viewOvertakesRoutedRead) { next = end }
-                handBack(position..<next, to: sender.sink)
+                handBack(position..<next, to: sink)
             }
             position = next
         }
-        position = end
         return true
     }
 

@@ -45,8 +45,8 @@ struct Dispatcher: SessionPart {
     }
 
     private func dispatch(_ arguments: Arguments) -> Bool {
-        guard let index = shared.table.find(arguments[0]) else { return refuseUnknown(arguments) }
-        let entry = shared.table.entries[index]
+        guard let index = session.table.find(arguments[0]) else { return refuseUnknown(arguments) }
+        let entry = session.table.entries[index]
         let turn = session.pipeline.turn(of: index, entry, arguments)
         if turn == .later { return false }
         if session.authorization.refuses(index, entry, arguments) { return true }

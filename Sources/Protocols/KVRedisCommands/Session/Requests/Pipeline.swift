@@ -122,8 +122,14 @@ struct Pipeline: SessionPart {
         state.submitted.writes += state.batched.writes
         state.batched = (0, 0)
         state.sendsMuch = state.batch.bytes.count > RedisSession.keptBytesMax
-        service.submit(state.batch, to: session) { loop.submit($0, from: session) }
-        state.batch.removeAll(keepingAtMost: RedisSession.keptBytesMax)
+        submitAndEmpty(&state.batch)
+    }
+
+    /// The batch is `inout`, so that the compiler need not retain its arrays.
+    @inline(never)
+    private func submitAndEmpty(_ batch: inout RequestBatch) {
+        service.submit(batch, to: session) { loop.submit($0, from: session) }
+        batch.removeAll(keepingAtMost: RedisSession.keptBytesMax)
     }
 
     // MARK: Lone commands
