@@ -419,6 +419,8 @@ final class PeerConnection: ByteStreamOwner, @unchecked Sendable {
         // The final frame is best effort: the connection closes whether or not it arrives.
         write(envelope, withMagic: withMagic, payload: payload)
         guard let stream else { return }
+        // A silent caller could stall TLS's handshake, and so keep a socket that no longer counts toward any limit.
+        if role == .accepting, !hasHeard { return stream.close() }
         let isStopping = envelope.goodbye.isStopping
         closeTimer?.cancel()
         closeTimer = ConnectionTimer(on: stream.eventLoop, in: settings.closeTimeout.timeAmount) {

@@ -8,6 +8,8 @@ package final class FakeStream: ByteStream {
     package var remoteAddress: SocketAddress?
     package var onSend: (ByteBuffer) -> Void = { _ in }
     package var onClose: () -> Void = {}
+    /// Whether only `close` closes the stream, as during a TLS handshake.
+    package var isHandshaking = false
     package var isWritable = true { didSet { owner?.streamQueueChanged() } }
     package private(set) var owner: (any ByteStreamOwner)?
 
@@ -25,8 +27,8 @@ package final class FakeStream: ByteStream {
     package func open(for owner: (any ByteStreamOwner)?) { self.owner = owner }
     package func send(_ bytes: ByteBuffer) { onSend(bytes) }
     package func setReading(_ isReading: Bool) {}
-    package func closeOutput() { close() }
-    package func closeWhenSent() { close() }
+    package func closeOutput() { closeWhenSent() }
+    package func closeWhenSent() { if !isHandshaking { close() } }
 
     package func close() {
         let (last, notify) = (owner, onClose)

@@ -153,6 +153,15 @@ struct PeerConnectionTests {
         #expect(!ends.inChannel.isActive && !ends.outChannel.isActive)
     }
 
+    @Test func `a caller that stalls the TLS handshake loses its socket at the connect timeout`() {
+        let (loop, owner) = (EmbeddedEventLoop(), Owner(2))
+        let socket = FakeStream(on: loop)
+        socket.isHandshaking = true
+        PeerConnection(.accepting, purpose: .stream, owner: owner, settings: PeerSettings()).open(on: socket) { $0 }
+        loop.advanceTime(by: .seconds(1))
+        #expect(owner.closures.count == 1 && socket.owner == nil)
+    }
+
     @Test func `pings are answered, and silence ends the connection on both sides as nobody's death`() throws {
         let ends = try Ends()
         try ends.shakeHands()
