@@ -7,10 +7,10 @@ import Testing
 
 extension Loopback {
     /// Returns open connections; without `hasRing`, the loop behaves as if the kernel forbade io_uring.
-    fileprivate func connect(_ count: Int, hasRing: Bool) async throws -> [Connection] {
+    fileprivate func connect(_ count: Int, _ security: Security = .plain, hasRing: Bool) async throws -> [Connection] {
         _ = try await SocketSet.of(loop) { hasRing ? RingHandle() : nil }.get()
         var connections: [Connection] = []
-        for _ in 0..<count { connections.append(try await connect(.plain)) }
+        for _ in 0..<count { connections.append(try await connect(security)) }
         return connections
     }
 }
@@ -87,10 +87,10 @@ extension Loopback {
         }
     }
 
-    @Test(arguments: rings)
-    func `later writes and closes do not overtake the output of a batch`(hasRing: Bool) async throws {
+    @Test(arguments: rings, Security.available)
+    func `later writes and closes do not overtake a batch`(hasRing: Bool, security: Security) async throws {
         try await Loopback.run { loopback in
-            let all = try await loopback.connect(5, hasRing: hasRing)
+            let all = try await loopback.connect(5, security, hasRing: hasRing)
             let long = String(repeating: "c", count: 10_000)
             SendBatch.run(connections: 5) {
                 for one in all { one.stream.send(ByteBuffer(string: "a")) }
