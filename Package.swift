@@ -542,7 +542,7 @@ let tree: [[Module]] = [
                 "KVAdminModel", "KVBackup", "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment",
                 "KVInspection", "KVNode", "KVRaft", "KVReplication", "KVRequests", "KVRestore", "KVService",
                 "KVShard", "KVSimulation", "KVStorage", "KVTestSupport", "KVTransport",
-                "KVArchive", "KVFakeObjectStore", "KVObjectStore", "Logging",
+                "KVArchive", "KVEtcd", "KVFakeObjectStore", "KVObjectStore", "Logging",
             ]
         ),
         Module("kvsim", .executable, ["KVBase", "KVClusterSimulation", "KVNode", "KVRaft", "ArgumentParser"])

@@ -1,8 +1,11 @@
 import KVBase
 import KVClusterSimulation
+import KVController
+import KVEtcd
 import KVNode
 import KVReplication
 import KVRequests
+import KVService
 import Testing
 
 @Suite struct `a follower that applies entries in runs` {
@@ -61,6 +64,22 @@ import Testing
         let stage = try Stage()
         let longest = try stage.write { _ = try stage.placed.get("k", at: stage.follower, .stale) }
         #expect(longest == 0)
+    }
+
+    @Test func `lets no entry wait once the change stream is on`() throws {
+        let stage = try Stage()
+        try stage.placed.order { $0.keepChanges(.standard, completion: $1) }
+        try stage.placed.run(for: .seconds(1))
+        #expect(try stage.write() == 0)
+    }
+
+    @Test func `lets no entry wait once its group holds an etcd keyspace`() throws {
+        let stage = try Stage()
+        let shard = try #require(stage.placed.state.shardMap).shard(of: Slot(key: Array("k".utf8)))
+        let (keyspace, put) = (Int(shard.rawValue), EtcdCommand.step(.put(EtcdPut([1], [2]))))
+        _ = try stage.placed.ask(stage.leader) { $0.etcdKeyspace(keyspace).run(put, completion: $1) }.get()
+        try stage.placed.run(for: .seconds(1))
+        #expect(try stage.write() == 0)
     }
 
     @Test func `applies what is committed although it hears no more of its leader`() throws {
