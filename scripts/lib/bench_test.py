@@ -124,6 +124,10 @@ class CommandTest(Case):
     def test_without_a_section_the_overview_runs(self):
         self.assertEqual(list(self.plans("")), ["redis", "equal", "etcd", "spread", "large", "ycsb"])
 
+    def test_the_section_cluster_compares_sets_and_gets_with_tls(self):
+        self.assertEqual({name: plan.only for name, plan in self.plans("cluster --only equal-tls").items()},
+                         {"equal-tls": ["many-sets", "piped-sets", "many-gets", "piped-gets"]})
+
     def test_a_section_does_not_overwrite_the_report(self):
         outputs = [command.parse(words)[0].output for words in ([], ["types"])]
         self.assertEqual(outputs, [ROOT / "build/bench.html", None])

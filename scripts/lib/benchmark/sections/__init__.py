@@ -20,7 +20,7 @@ from benchmark.sections import (
 
 OVERVIEW = overview.MEASUREMENTS
 SECTIONS = {
-    "cluster": [*cluster.MEASUREMENTS, equal_work.EQUAL_WORK],
+    "cluster": [*cluster.MEASUREMENTS, equal_work.EQUAL_WORK, equal_work.EQUAL_WORK_WITH_TLS],
     "types": collection_types.MEASUREMENTS + messaging.MEASUREMENTS,
     "changes": changes.MEASUREMENTS,
     "eviction": eviction.MEASUREMENTS,
