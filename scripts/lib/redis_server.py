@@ -57,10 +57,13 @@ class Client:
     A bulk string is bytes. An aggregate is a list that starts with its type's character. Any other reply is its line as text.
     """
 
-    def __init__(self, port, protocol=2, timeout=60):
+    def __init__(self, port, protocol=2, timeout=60, tls=None):
+        """`tls` is an `ssl.SSLContext`, or None for a plain connection."""
         self.port = port
         try:
             self.socket = socket.create_connection(("127.0.0.1", port), timeout)
+            if tls:
+                self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
         except OSError as error:
             raise ClusterError(f"cannot connect to port {port}: {error}; is the server running?") from None
         self.stream = self.socket.makefile("rb")
