@@ -43,6 +43,10 @@ def refused(call, action):
     try:
         action()
     except grpc.RpcError as error:
+        if error.code() == grpc.StatusCode.DEADLINE_EXCEEDED:
+            # The client and the node both watch the deadline, and either may report it first.
+            print(f">>> {call}\n{error.code().name}")
+            return
         print(f">>> {call}\n{error.code().name}: {re.sub('version [0-9]+', 'version …', error.details())}")
         status = rpc_status.from_call(error)
         for detail in status.details if status else []:
