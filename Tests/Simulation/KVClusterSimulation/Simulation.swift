@@ -96,7 +96,8 @@ final class SimulationRun: @unchecked Sendable {
             try settle(cluster, faults)
         }
         if options.faults.contains(.bitFlip) {
-            // Reading all data exposes any damage, which triggers a rebuild.
+            // Reading all data exposes any damage, which triggers a rebuild. A node forgets the damage if it restarts.
+            cancelPowerLosses(of: cluster.hosts)
             readEverything(cluster)
             let end = world.now + 3_000_000_000
             try advance(cluster, seconds: 4, "time passes") { [world] _ in world.now >= end }
@@ -187,6 +188,10 @@ final class SimulationRun: @unchecked Sendable {
         }
     }
 
+    private func cancelPowerLosses(of hosts: [SimulatedCluster.Host]) {
+        for host in hosts { (host.disk.observer, host.disk.faults.crashAt) = (nil, nil) }
+    }
+
     private func compareReplicas(_ cluster: SimulatedCluster, except wiped: Set<NodeID>) throws {
         final class Box: @unchecked Sendable {  // SENDABLE: one thread.
             var digests: [NodeID: [TabletDigest]] = [:]
@@ -194,10 +199,9 @@ final class SimulationRun: @unchecked Sendable {
         }
         let box = Box()
         let hosts = cluster.hosts.filter { !wiped.contains($0.id) }
+        // A power loss would swallow the reply.
+        cancelPowerLosses(of: hosts)
         for host in hosts {
-            // Cancel any pending power loss, which would swallow the reply.
-            host.disk.observer = nil
-            host.disk.faults.crashAt = nil
             host.node?.digest { result in
                 switch result {
                 case .success(let digests): box.digests[host.id] = digests
