@@ -8,8 +8,9 @@ import KVRequests
 /// Reading the map itself from a variable of a class would retain each of its arrays.
 final class SlotDirectory {
     let map: ShardMap
+    let shardCount: Int
 
-    init(_ map: ShardMap) { self.map = map }
+    init(_ map: ShardMap) { (self.map, shardCount) = (map, map.shardCount) }
 
     /// Addresses a request to its shard, and returns it with the group that owns the shard.
     @inline(__always)
@@ -20,5 +21,5 @@ final class SlotDirectory {
 
     /// If this were inlined, the caller would copy the map.
     @inline(never)
-    private func locate(_ slot: Slot) -> (shard: ShardID, group: GroupID, epoch: Epoch) { map.locate(slot) }
+    func locate(_ slot: Slot) -> (shard: ShardID, group: GroupID, epoch: Epoch) { map.locate(slot) }
 }

@@ -11,7 +11,6 @@ package final class PublishedShard: Sendable {
     private let accesses: AccessTable
     private let shard: ShardID
     private let revision: UInt64
-    private let plantedBugs: PlantedBugs
     /// The slots that a transaction across groups holds; nil if the shard is not locked.
     private let lockedSlots: Set<Slot>?
     private let clocks: (logged: UInt64, wall: UInt64)
@@ -28,7 +27,7 @@ package final class PublishedShard: Sendable {
         }
         (rows, shard, revision) = (machine.store.view, machine.shard, machine.mark.revision)
         accesses = machine.store.options.shared.accesses
-        (plantedBugs, clocks) = (machine.plantedBugs, (loggedTime, wallTime))
+        clocks = (loggedTime, wallTime)
     }
 
     /// Registers the key of a coming read; keep this object until `prefetch` has run.
@@ -41,7 +40,7 @@ package final class PublishedShard: Sendable {
     ///
     /// That is the case for a locked slot, a key that is due to expire, a collection in pages, a block that is not in
     /// memory, and any damage.
-    @inline(never)
+    @inline(__always)
     package func read(
         _ request: UnsafeRawBufferPointer,
         _ item: RequestBatch.Item,
@@ -77,7 +76,7 @@ package final class PublishedShard: Sendable {
 
     @inline(never)
     private func readWithEngine(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) -> Bool {
-        var reader = ShardReader(shard: shard, store: rows.tablet, revision: revision, plantedBugs: plantedBugs)
+        var reader = ShardReader(shard: shard, store: rows.tablet, revision: revision)
         reader.moment = rows.snapshot
         guard let request = try? Request(bytes) else { return false }
         return (try? reader.read(request, loggedTime: clocks.logged, wallTime: clocks.wall, memoryOnly: true, body))

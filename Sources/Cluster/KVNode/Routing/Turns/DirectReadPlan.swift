@@ -1,5 +1,4 @@
 import KVBase
-import KVController
 import KVRequests
 
 /// The groups and shards that the reads of one `TurnBatch` need.
@@ -38,11 +37,11 @@ struct DirectReadPlanner {
     /// For each shard's number, its index in the plan; all -1 between two plans.
     private var indexOfShard: [Int32] = []
 
-    mutating func plan(_ turn: TurnBatch, by map: ShardMap) -> DirectReadPlan {
-        if indexOfShard.count < map.shardCount { indexOfShard = Array(repeating: -1, count: map.shardCount) }
+    mutating func plan(_ turn: TurnBatch, by slots: SlotDirectory) -> DirectReadPlan {
+        if indexOfShard.count < slots.shardCount { indexOfShard = Array(repeating: -1, count: slots.shardCount) }
         var plan = DirectReadPlan()
         plan.shardOfRequest = Array(repeating: -1, count: turn.requests.items.count)
-        plan.shards.reserveCapacity(min(map.shardCount, turn.requests.items.count))
+        plan.shards.reserveCapacity(min(slots.shardCount, turn.requests.items.count))
         turn.requests.withContents { items, _ in
             for sender in turn.senders.indices where !turn.senders[sender].writes {
                 let positions = turn.senders[sender].positions
@@ -51,7 +50,7 @@ struct DirectReadPlanner {
                     plan.hasRoutedReads = true
                     continue
                 }
-                for position in positions { add(items[position], at: position, by: map, to: &plan) }
+                for position in positions { add(items[position], at: position, by: slots, to: &plan) }
             }
         }
         for shard in plan.shards { indexOfShard[Int(shard.id.rawValue)] = -1 }
@@ -62,18 +61,17 @@ struct DirectReadPlanner {
     private mutating func add(
         _ item: RequestBatch.Item,
         at position: Int,
-        by map: ShardMap,
+        by slots: SlotDirectory,
         to plan: inout DirectReadPlan
     ) {
-        let shard = map.shard(of: item.slot)
+        let (shard, owner, epoch) = slots.locate(item.slot)
         var index = indexOfShard[Int(shard.rawValue)]
         if index < 0 {
-            let owner = map.owner(of: shard)
-            let group = plan.groups.firstIndex { $0.id == owner.group } ?? plan.groups.count
-            if group == plan.groups.count { plan.groups.append(.init(id: owner.group, firstPosition: position)) }
+            let group = plan.groups.firstIndex { $0.id == owner } ?? plan.groups.count
+            if group == plan.groups.count { plan.groups.append(.init(id: owner, firstPosition: position)) }
             index = Int32(plan.shards.count)
             indexOfShard[Int(shard.rawValue)] = index
-            plan.shards.append(.init(id: shard, epoch: owner.epoch, group: group))
+            plan.shards.append(.init(id: shard, epoch: epoch, group: group))
         }
         plan.shardOfRequest[position] = index
         let group = plan.shards[Int(index)].group

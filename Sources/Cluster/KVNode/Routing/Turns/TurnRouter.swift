@@ -1,5 +1,4 @@
 import KVBase
-import KVController
 import KVEnvironment
 import KVReplication
 import KVRequests
@@ -57,7 +56,7 @@ final class TurnRouter: @unchecked Sendable {
 
     /// Asks the local replicas for views, and routes the reads that cannot have one.
     private func beginReads(of turn: TurnBatch, on loop: any ConnectionLoop) {
-        let plan = planner.plan(turn, by: router.cluster.slots.map)
+        let plan = planner.plan(turn, by: router.cluster.slots)
         let reads = DirectReads(turn, plan, loop, deadline: router.newDeadline)
         let isAccepted = plan.groups.indices.map { requestView(for: reads, ofGroup: $0) }
         for (group, cost) in zip(plan.groups, reads.count(groups: isAccepted, in: &router.slotLoad)) {
@@ -77,7 +76,7 @@ final class TurnRouter: @unchecked Sendable {
         let request = ViewRequest(
             readCount: needed.readCount,
             deadline: reads.deadline,
-            sample: (reads.turn.requests, first, router.cluster.slots.map.shard(of: first.slot))
+            sample: (reads.turn.requests, first, router.cluster.slots.locate(first.slot).shard)
         ) { [weak self] in self?.take($0, for: reads, ofGroup: number) }
         return group.submit(request, mayUseLease: needed.mayUseLease)
     }
@@ -108,7 +107,7 @@ final class TurnRouter: @unchecked Sendable {
         let limits = ViewReader.Limits(
             turnBytesMax: router.settings.group.readBytesMax,
             budget: router.replyBudget,
-            plantedBugs: router.settings.plantedBugs
+            overtakesRoutedReads: router.settings.plantedBugs.contains(.viewOvertakesRoutedRead)
         )
         // A slow round can release the reads of many turns, which together must not stall the home scheduler.
         var homeCost = 0

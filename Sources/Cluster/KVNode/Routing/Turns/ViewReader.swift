@@ -25,7 +25,8 @@ final class ViewReader: @unchecked Sendable {
         /// After replies of this size, the loop's other work gets a turn.
         let turnBytesMax: Int
         let budget: ReplyBudget?
-        let plantedBugs: PlantedBugs
+        /// For a planted bug; `PlantedBugs` itself would need a slower, aligned allocation.
+        let overtakesRoutedReads: Bool
     }
 
     private typealias Items = UnsafeBufferPointer<RequestBatch.Item>
@@ -88,7 +89,7 @@ final class ViewReader: @unchecked Sendable {
                 next == position + 1
                 ? serve(items[position], bytes, to: sink) : serve(position..<next, items, bytes, to: sink)
             if !isServed {
-                if !limits.plantedBugs.contains(.viewOvertakesRoutedRead) { next = end }
+                if !limits.overtakesRoutedReads { next = end }
                 handBack(position..<next, to: sink)
             }
             position = next
