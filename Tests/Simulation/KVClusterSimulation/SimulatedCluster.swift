@@ -141,6 +141,8 @@ final class SimulatedCluster: @unchecked Sendable {
         if let bytes = options.tableBytes { settings.tablet.tableBytes = bytes }
         settings.blockCacheBytes = options.usesLoops ? 0 : 256 * 1024
         settings.loopWorkMin = 1
+        // Simulated turns are small, so only one node keeps the threshold of kvnode.
+        if !options.sessions || settings.node != NodeID(3) { settings.directReadsMin = 1 }
         if options.usesLoops { (settings.sleepingGroupsMin, settings.group.ticksBeforeSleep) = (1, 5) }
         settings.group.asksQuickestForReads = options.usesLoops
         (settings.etcdLimits.fragmentBytes, settings.etcdLimits.unreadBytesMax) = (200, 512)

@@ -52,6 +52,10 @@ package struct NodeSettings: Sendable {
     package var logBytesInMemory = Int.max
     /// A group's event loop is woken only if at least this many bytes of entries are waiting.
     package var loopWorkMin = GroupLoops.usualWorkMin
+    /// A turn of the home scheduler's own connections gets views only if it has this many requests.
+    ///
+    /// Publishing shards costs about as much as routing this many reads.
+    package var directReadsMin = 5
     /// Idle groups sleep only if at least this many groups own shards; the heartbeats of fewer groups cost little.
     package var sleepingGroupsMin = 16
     /// The size limits that the protocol servers enforce.

@@ -28,7 +28,10 @@ final class TurnRouter: @unchecked Sendable {
 
     private func route(_ turn: TurnBatch, from loop: any ConnectionLoop) {
         if turn.hasWrites { routeWrites(of: turn) }
-        if turn.hasReads { beginReads(of: turn, on: loop) }
+        if turn.hasReads {
+            let isWorthViews = turn.requests.items.count >= router.settings.directReadsMin || !loop.isCurrent
+            if isWorthViews { beginReads(of: turn, on: loop) } else { routeReads(of: turn) }
+        }
         router.turnEnd.ask()
     }
 
@@ -53,6 +56,15 @@ final class TurnRouter: @unchecked Sendable {
     }
 
     // MARK: Reads
+
+    private func routeReads(of turn: TurnBatch) {
+        guard turn.senders.count > 1 else { return router.route(turn.requests, to: turn.senders[0].sink) }
+        var own = RequestBatch()
+        for sender in turn.senders where !sender.writes {
+            turn.copyRequests(at: sender.positions, to: &own)
+            router.route(own, to: sender.sink)
+        }
+    }
 
     /// Asks the local replicas for views, and routes the reads that cannot have one.
     private func beginReads(of turn: TurnBatch, on loop: any ConnectionLoop) {
