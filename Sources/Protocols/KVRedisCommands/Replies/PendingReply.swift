@@ -57,6 +57,9 @@ enum ReplyShape: UInt8 {
     /// The command's handler writes the reply itself.
     case custom
 
+    /// Whether the reply depends on the present time.
+    var isTimeToLive: Bool { self == .secondsToLive || self == .millisecondsToLive }
+
     /// Whether a command with this reply shape makes a single request, so that its `Aggregate` only carries parameters.
     var isWhole: Bool {
         self == .range || self == .memory || self == .transaction || self == .errorWherePresent || self == .converted

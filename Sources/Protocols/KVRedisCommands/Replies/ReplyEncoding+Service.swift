@@ -153,7 +153,7 @@ extension ReplyShape {
     /// The `halfway` parameter is the remainder, in milliseconds, at which seconds are rounded up.
     func show(_ expiresAt: UInt64, now: @Sendable () -> UInt64, halfway: Int64 = 500) -> Int64 {
         var milliseconds = Int64(clamping: expiresAt)
-        if self == .secondsToLive || self == .millisecondsToLive {
+        if isTimeToLive {
             milliseconds = max(0, milliseconds - Int64(clamping: now()))
         }
         guard self == .secondsToLive || self == .expiryInSeconds else { return milliseconds }

@@ -182,14 +182,16 @@ struct ReplyQueue: SessionPart {
         }
         let outcome = reply.operationOutcome
         if slot.isSilent { return emit(sequence, slot, outcome) { _ in } }
+        // A closure that read the clock would retain the session.
+        let now = slot.shape.isTimeToLive ? shared.settings.now() : 0
         if sequence == state.pending.head {
             let start = state.output.writerIndex
-            state.output.write(reply, as: slot.shape, isRESP3: slot.isRESP3) { shared.settings.now() }
+            state.output.write(reply, as: slot.shape, isRESP3: slot.isRESP3) { now }
             if outcome != .ok { shared.errors.count(state.output, from: start) }
             state.pending.advance(&state.output)
         } else {
             let offset = state.pending.stash.writerIndex
-            state.pending.stash.write(reply, as: slot.shape, isRESP3: slot.isRESP3) { shared.settings.now() }
+            state.pending.stash.write(reply, as: slot.shape, isRESP3: slot.isRESP3) { now }
             if outcome != .ok { shared.errors.count(state.pending.stash, from: offset) }
             state.pending.stashed(sequence, from: offset)
             state.pending.compactStash()

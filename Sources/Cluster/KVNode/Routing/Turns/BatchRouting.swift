@@ -35,19 +35,37 @@ struct BatchRouting {
         in bytes: UnsafeRawBufferPointer,
         to sink: any ReplySink
     ) {
-        var arrival = router.takeArrivals(items.count)
-        for item in items {
+        var (rest, arrival) = (items[...], router.takeArrivals(items.count))
+        while !rest.isEmpty {
+            if submitsWrites, let group { submitWrites(&rest, in: bytes, to: sink, &arrival, asLeaderOf: group) }
+            guard let item = rest.popFirst() else { return }
             let (request, owner) = slots.address(item.request(in: bytes), item)
+            if owner != id { (id, group) = (owner, router.groups[owner]) }
             let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: arrival)
             arrival &+= 1
-            if owner != id { (id, group, submitsWrites) = (owner, router.groups[owner], false) }
-            if submitsWrites, item.isWrite, let group {
-                router.submit(request, origin: origin, asLeaderOf: group)
-            } else {
-                let barrier = barriers.first { $0.group == owner }
-                let route = router.route(request, to: owner, group, origin: origin, isRetry: false, after: barrier)
-                submitsWrites = item.isWrite && route == .submit && router.treatsWritesAlike
-            }
+            let barrier = barriers.first { $0.group == owner }
+            let route = router.route(request, to: owner, group, origin: origin, isRetry: false, after: barrier)
+            submitsWrites = item.isWrite && route == .submit && router.treatsWritesAlike
+        }
+    }
+
+    /// Submits the leading writes that belong to `group`, and removes them from `items`.
+    ///
+    /// The replica is borrowed for all of them. Retaining it is slow, because its callbacks refer to it weakly.
+    @inline(never)
+    private func submitWrites(
+        _ items: inout Slice<UnsafeBufferPointer<RequestBatch.Item>>,
+        in bytes: UnsafeRawBufferPointer,
+        to sink: any ReplySink,
+        _ arrival: inout UInt64,
+        asLeaderOf group: GroupReplica
+    ) {
+        while let item = items.first, item.isWrite {
+            let (request, owner) = slots.address(item.request(in: bytes), item)
+            guard owner == group.id else { return }
+            let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: arrival)
+            router.submit(request, origin: origin, asLeaderOf: group)
+            (items, arrival) = (items.dropFirst(), arrival &+ 1)
         }
     }
 }
