@@ -75,7 +75,8 @@ final class TurnRouter: @unchecked Sendable {
             if let replica = router.groups[group.id], replica.isLeader { replica.servedCost &+= cost }
         }
         guard plan.hasRoutedReads || isAccepted.contains(false) else { return }
-        reads.forEachBatch(ofGroups: { $0.map { !isAccepted[$0] } ?? true }) { router.route($0, to: $1) }
+        let hasNoView = { (number: Int?) in number.map { !isAccepted[$0] } ?? true }
+        reads.forEachBatch(ofGroups: hasNoView) { router.route($0, to: $1) }
     }
 
     private func requestView(for reads: DirectReads, ofGroup number: Int) -> Bool {
@@ -94,6 +95,7 @@ final class TurnRouter: @unchecked Sendable {
     }
 
     private func take(_ outcome: ViewRequest.Outcome, for reads: DirectReads, ofGroup number: Int) {
+        let isThisGroup: @Sendable (Int?) -> Bool = { $0 == number }
         switch outcome {
         case .passed(let barrier, let publish):
             if !reads.hasViews { published.append(reads) }
@@ -102,10 +104,10 @@ final class TurnRouter: @unchecked Sendable {
             // Route in a later job, because the replica is in the middle of a change.
             router.home.execute { [router] in
                 let wait = EarlierWait(deadline: reads.deadline)
-                reads.forEachBatch(ofGroups: { $0 == number }) { router.routeReads($0, to: $1, after: wait) }
+                reads.forEachBatch(ofGroups: isThisGroup) { router.routeReads($0, to: $1, after: wait) }
             }
         case .failed(let error):
-            reads.forEachBatch(ofGroups: { $0 == number }) { batch, sink in
+            reads.forEachBatch(ofGroups: isThisGroup) { batch, sink in
                 for item in batch.items { sink.complete(item.tag, .failed(error)) }
             }
         }
