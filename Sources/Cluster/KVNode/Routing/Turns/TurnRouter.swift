@@ -95,7 +95,7 @@ final class TurnRouter: @unchecked Sendable {
     }
 
     private func take(_ outcome: ViewRequest.Outcome, for reads: DirectReads, ofGroup number: Int) {
-        let isThisGroup: @Sendable (Int?) -> Bool = { $0 == number }
+        @Sendable func isThisGroup(_ group: Int?) -> Bool { group == number }
         switch outcome {
         case .passed(let barrier, let publish):
             if !reads.hasViews { published.append(reads) }
