@@ -66,6 +66,6 @@ final class Wire {
         return self
     }
 
-    /// What the dialing and the accepting side have received.
+    /// The text that each side has received, with the dialing side first.
     var texts: [String] { [dialer.text, acceptor.text] }
 }

@@ -67,7 +67,7 @@ struct kv_transfer {
     int socket;
     void *bytes;
     long count;
-    /// What `kv_receive` or `kv_send` would have returned.
+    /// The result that `kv_receive` or `kv_send` would have returned.
     long result;
 };
 

@@ -9,7 +9,7 @@ import NIOSSL
 ///
 /// Output waits until the handshake is complete. Queued bytes are counted after encryption.
 final class SecuredStream: ByteStream {
-    /// Who is at the other end.
+    /// The kind of program at the other end.
     enum Role {
         case client
         case acceptedPeer
@@ -26,7 +26,7 @@ final class SecuredStream: ByteStream {
         case closed
     }
 
-    /// What the owner has asked to close after the output.
+    /// The part of the connection that the owner wants closed once the output is sent.
     private enum Closing: Comparable {
         case nothing
         case output
