@@ -154,7 +154,6 @@ let tree: [[Module]] = [
     folder(
         "Sources/Cluster",
         Module("KVController", .library, ["KVBase"]),
-        Module("KVPlacement", .library, ["KVAdminModel", "KVBase", "KVController", "KVRequests", "KVService"]),
         Module("KVRaft", .library, ["KVBase", "DequeModule"]),
         Module("KVTransport", .library, ["KVBase", "KVRaft"]),
         Module(
@@ -166,20 +165,45 @@ let tree: [[Module]] = [
             ]
         ),
         Module(
+            "KVPeer",
+            .library,
+            [
+                "KVBase", "KVListening", "KVRaft", "KVReplication", "KVSockets", "KVTransport", "Logging", "NIOCore",
+                "NIOPosix", "SwiftProtobuf",
+            ]
+        )
+    ),
+    folder(
+        "Sources/Control",
+        Module("KVPlacement", .library, ["KVAdminModel", "KVBase", "KVController", "KVRequests", "KVService"]),
+        Module(
+            "KVObjectStore",
+            .library,
+            ["CCipher", "KVBase", "KVDigest", "AsyncHTTPClient", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL"]
+        ),
+        Module(
+            "KVBackup",
+            .library,
+            [
+                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVLog", "KVRaft", "KVReplication",
+                "KVRequests", "KVService", "KVShard", "KVStorage",
+            ]
+        ),
+        Module(
+            "KVArchive",
+            .library,
+            [
+                "CLibZstd", "KVAdminModel", "KVBackup", "KVBase", "KVEnvironment", "KVObjectStore", "KVRequests",
+                "KVService", "DequeModule", "Logging",
+            ]
+        ),
+        Module(
             "KVNode",
             .library,
             [
                 "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVEtcd", "KVLog", "KVPlacement", "KVRaft",
                 "KVReplication", "KVRequests", "KVService", "KVShard", "KVStorage", "KVTelemetry", "KVTransport",
                 "DequeModule", "Logging",
-            ]
-        ),
-        Module(
-            "KVPeer",
-            .library,
-            [
-                "KVBase", "KVListening", "KVRaft", "KVReplication", "KVSockets", "KVTransport", "Logging", "NIOCore",
-                "NIOPosix", "SwiftProtobuf",
             ]
         )
     ),
@@ -263,32 +287,11 @@ let tree: [[Module]] = [
             ]
         ),
         Module(
-            "KVBackup",
-            .library,
-            [
-                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVLog", "KVRaft", "KVReplication",
-                "KVRequests", "KVService", "KVShard", "KVStorage",
-            ]
-        ),
-        Module(
             "KVRestore",
             .library,
             [
                 "KVBackup", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVInspection", "KVRaft",
                 "KVRedisFormat", "KVReplication", "KVRequests", "KVShard", "KVStorage",
-            ]
-        ),
-        Module(
-            "KVObjectStore",
-            .library,
-            ["CCipher", "KVBase", "KVDigest", "AsyncHTTPClient", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL"]
-        ),
-        Module(
-            "KVArchive",
-            .library,
-            [
-                "CLibZstd", "KVAdminModel", "KVBackup", "KVBase", "KVEnvironment", "KVObjectStore", "KVRequests",
-                "KVService", "DequeModule", "Logging",
             ]
         ),
         Module("KVOfflineTool", .library, ["KVInspection", "KVPosix", "ArgumentParser"])

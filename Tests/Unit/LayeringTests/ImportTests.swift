@@ -23,7 +23,7 @@ import Testing
     }
 
     @Test func `no folder imports from a later one`() throws {
-        let layers = ["C", "Base", "Storage", "Data", "Cluster", "Protocols", "Client", "Tools"]
+        let layers = ["C", "Base", "Storage", "Data", "Cluster", "Control", "Protocols", "Client", "Tools"]
         let programs = ["kvnode", "kvctl", "sstdump", "walreplay", "kvbench"]
         let modules = try Manifest.shared.get().modules
         var ranks: [String: Int] = [:]
