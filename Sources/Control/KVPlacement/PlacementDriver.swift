@@ -55,7 +55,7 @@ package struct PlacementDriver: Sendable {
     package mutating func endRests() { memory.endRests() }
 
     mutating func decide(_ situation: Situation, limitsTransfers: Bool) -> Decision {
-        var round = Round(situation, memory, limitsTransfers: limitsTransfers)
+        var round = PlacementRound(situation, memory, limitsTransfers: limitsTransfers)
         if situation.state.placement != nil {
             round.recordFacts()
             round.cancelFailedArrivals()

@@ -33,8 +33,8 @@ package enum CollectionEngine {
     ) throws -> CommandOutcome {
         let workspace = Workspace(rows, context, slot: slot, packedElementsMax: request.packedElementsMax)
         if context.stopsAtDamage { workspace.checksLookups = !request.command.isWrite }
-        let call = try Call(request, workspace)
-        return try call.outcome { try call.dispatch() }
+        let run = try CommandRun(request, workspace)
+        return try run.outcome { try run.dispatch() }
     }
 
     /// Produces the next part of a long reply.
@@ -45,10 +45,10 @@ package enum CollectionEngine {
         on rows: any CollectionRows,
         _ context: CommandContext
     ) throws -> CommandOutcome {
-        let call = Call(.page, workspace(for: listing.key, rows, context))
-        return try call.outcome {
-            guard let row = try call.workspace.row(of: listing.key) else { throw DecodingError.inconsistent("no key") }
-            try call.emit(listing, of: StoredCollection(listing.key, row, call.workspace))
+        let run = CommandRun(.page, workspace(for: listing.key, rows, context))
+        return try run.outcome {
+            guard let row = try run.workspace.row(of: listing.key) else { throw DecodingError.inconsistent("no key") }
+            try run.emit(listing, of: StoredCollection(listing.key, row, run.workspace))
         }
     }
 
@@ -67,17 +67,17 @@ package enum CollectionEngine {
         // Do not record keyspace events here, because the caller records them for the whole command.
         context.recordsEvents = false
         let workspace = Workspace(rows, context, slot: nil, packedElementsMax: CollectionLimits.packedElementsMax)
-        let call = Call(.load, workspace)
-        return try call.outcome {
-            let collection = try StoredCollection(source, row, call.workspace)
+        let run = CommandRun(.load, workspace)
+        return try run.outcome {
+            let collection = try StoredCollection(source, row, run.workspace)
             if keepsSource {
-                let copy = call.replace(destination, collection.type)
+                let copy = run.replace(destination, collection.type)
                 copy.expiresAt = row.expiresAt
                 try collection.visitAll(copy.add)
             } else {
-                try call.workspace.set(collection.space.key(.head), to: Array(destination))
-                call.workspace.set(destination, to: row)
-                call.workspace.set(source, to: nil)
+                try run.workspace.set(collection.space.key(.head), to: Array(destination))
+                run.workspace.set(destination, to: row)
+                run.workspace.set(source, to: nil)
             }
         }
     }
@@ -97,7 +97,7 @@ package enum CollectionEngine {
             var context = context
             context.recordsEvents = false
             let workspace = Workspace(rows, context, slot: nil, packedElementsMax: CollectionLimits.packedElementsMax)
-            return try Call(.load, workspace).outcome {
+            return try CommandRun(.load, workspace).outcome {
                 try StoredCollection(source, row, workspace).copyPages(of: row, to: destination)
             }
         }

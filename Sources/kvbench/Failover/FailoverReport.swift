@@ -1,6 +1,6 @@
 /// The results of a failover run.
 struct FailoverReport: Codable, BenchmarkReport {
-    struct Round: Codable {
+    struct Trial: Codable {
         var round: Int
         /// The longest outage; nil if service did not resume in time.
         var gapMilliseconds: Double?
@@ -8,7 +8,7 @@ struct FailoverReport: Codable, BenchmarkReport {
         var failedRequests: Int
     }
 
-    var rounds: [Round]
+    var rounds: [Trial]
     var medianMilliseconds: Double?
     var worstMilliseconds: Double?
     var writes: Int
@@ -25,7 +25,7 @@ struct FailoverReport: Codable, BenchmarkReport {
     var unread: Int
     var failures: [String: UInt64]
 
-    init(_ rounds: [Round], _ probes: ProbeSource, _ check: CheckSource) {
+    init(_ rounds: [Trial], _ probes: ProbeSource, _ check: CheckSource) {
         self.rounds = rounds
         let gaps = rounds.compactMap(\.gapMilliseconds).sorted()
         if !gaps.isEmpty, gaps.count == rounds.count {

@@ -52,7 +52,7 @@ struct FailoverRun {
         let loop: RequestLoop<ProbeSource>
     }
 
-    private func round(_ number: Int, _ probes: ProbeSource) throws -> FailoverReport.Round {
+    private func round(_ number: Int, _ probes: ProbeSource) throws -> FailoverReport.Trial {
         let start = try settle(probes, number)
         let before = probes.eventCount
         let code = try shell(command, round: number)
@@ -68,7 +68,7 @@ struct FailoverRun {
         let failed = probes.events(from: before).count { !$0.succeeded }
         if let restore { _ = try shell(restore, round: number) }
         let gap = isBack ? GapMeasurement.longest(events) : nil
-        let result = FailoverReport.Round(
+        let result = FailoverReport.Trial(
             round: number,
             gapMilliseconds: gap.map { Double($0) / 1e6 },
             commandExit: code,

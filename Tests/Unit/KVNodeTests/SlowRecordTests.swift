@@ -26,7 +26,7 @@ private func served(key: UInt8, nanoseconds: UInt64 = 8_000_000) -> ServedReques
 }
 
 @Test func `a protocol server completes the leader's record of the same key and time, and no other`() {
-    var log = KVReplication.SlowLog(thresholdNanoseconds: 1)
+    var log = SlowRequestLog(thresholdNanoseconds: 1)
     log.add(leaderRecord(key: 1))
     for (key, user, now): (UInt8, String, UInt64) in [(2, "other", 102), (1, "later", 200), (1, "same", 102)] {
         log.add(ServedRequest(.resp, "set", key: KeyStart([key]), user: user, nanoseconds: 8_000_000), at: now)
@@ -36,7 +36,7 @@ private func served(key: UInt8, nanoseconds: UInt64 = 8_000_000) -> ServedReques
 }
 
 @Test func `each of the leader's records is completed once, and never after it has left the slow log`() {
-    var log = KVReplication.SlowLog(thresholdNanoseconds: 1, capacity: 3)
+    var log = SlowRequestLog(thresholdNanoseconds: 1, capacity: 3)
     for key: UInt8 in [1, 2, 2, 3] { log.add(leaderRecord(key: key)) }
     log.addOmitted(10)
     for key: UInt8 in [2, 2, 1] { log.add(served(key: key), at: 102) }

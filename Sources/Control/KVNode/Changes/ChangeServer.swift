@@ -129,7 +129,7 @@ final class ChangeServer: @unchecked Sendable {
         changeFeed.rounds = changeFeed.rounds.filter { owned[$0.key] == $0.value.shards }
         for (group, shards) in owned.ordered(by: { $0.key < $1.key }) where changeFeed.rounds[group] == nil {
             let id = changeReader.makeID()
-            changeFeed.rounds[group] = ChangeFeed.Round(id: id, shards: shards)
+            changeFeed.rounds[group] = ChangeFeed.FetchRound(id: id, shards: shards)
             var read = nextRead(of: shards, round: id, now: now)
             read.shardCount = changeFeed.ranges.countAfterSplits
             ChangeFetch.run(read, at: changeReader) { [self, read] result in

@@ -90,10 +90,10 @@ extension Node: KeyValueService {
         statusReporter.status(completion: completion)
     }
 
-    package func noteSlow(_ request: ServedRequest) { slowLog.noteSlow(request) }
+    package func noteSlow(_ request: ServedRequest) { slowRequestReporter.noteSlow(request) }
 
     package func slowRequests(completion: @escaping @Sendable ([SlowRequestRecord]) -> Void) {
-        slowLog.slowRequests(completion: completion)
+        slowRequestReporter.slowRequests(completion: completion)
     }
 
     package var requestLimits: RequestLimits { settings.limits }

@@ -89,7 +89,7 @@ extension Node {
         snapshots.tick(now: now)
         if span.isDue(every: 20) {
             clockKeeper.compareClocks()
-            slowLog.logSlowRequests()
+            slowRequestReporter.logSlowRequests()
             messageRelay.maintain()
             backups.expireBackups()
             replicaKeeper.continueDeletions()

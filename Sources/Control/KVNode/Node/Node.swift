@@ -100,7 +100,7 @@ package final class Node: @unchecked Sendable {
     let alarms: Alarms
     let keyUsage: KeyUsage
     let statusReporter: StatusReporter
-    let slowLog: SlowLog
+    let slowRequestReporter: SlowRequestReporter
     let metrics: MetricsCollector
     let overview: Overview
     let timeline: TimelineKeeper
@@ -337,7 +337,7 @@ package final class Node: @unchecked Sendable {
             readinessWatch,
             alarms
         )
-        slowLog = SlowLog(context, host, health)
+        slowRequestReporter = SlowRequestReporter(context, host, health)
         metrics = MetricsCollector(
             context,
             host,

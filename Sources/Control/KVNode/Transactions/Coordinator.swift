@@ -13,7 +13,7 @@ final class Coordinator {
         case idle
         /// Waiting for shard 0 to assign a new generation.
         case beginning
-        case running(Round)
+        case running(TransactionRound)
     }
 
     /// How many request timeouts a job's passes may take; all other jobs and its slots' requests wait meanwhile.
@@ -168,7 +168,8 @@ final class Coordinator {
         let jobs = queue.takeRound(for: work) { $0.deadline > now && canRun($0) }
         guard !jobs.isEmpty else { return }
         id.counter += 1
-        let round = Round(id, jobs, work, cluster.shardMap.ranges, host, calls, canRun: canRun) { [weak self] in
+        let round = TransactionRound(id, jobs, work, cluster.shardMap.ranges, host, calls, canRun: canRun) {
+            [weak self] in
             self?.ended($0, $1)
         }
         (lastRound, phase, lastSignOfLife) = (id, .running(round), now)
@@ -192,7 +193,7 @@ final class Coordinator {
         }
     }
 
-    private func ended(_ round: Round, _ ending: Round.Ending) {
+    private func ended(_ round: TransactionRound, _ ending: TransactionRound.Ending) {
         phase = .idle
         context.turnEnd.ask()
         counters.passes += UInt64(round.passCount)

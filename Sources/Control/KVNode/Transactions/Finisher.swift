@@ -50,7 +50,7 @@ final class Finisher {
         return shards.map { cluster.shardMap.owner(of: $0).group }.filter(silentGroups.contains).min()
     }
 
-    func commit(_ round: Round, _ result: RoundWork.PassResult) {
+    func commit(_ round: TransactionRound, _ result: RoundWork.PassResult) {
         let answers = Answers()
         answers.waiting = Array(zip(round.jobs.map(\.origin), result.outcomes))
         for share in result.shares {
@@ -64,7 +64,7 @@ final class Finisher {
     }
 
     /// Unlocks the shards of a round that cannot commit any more.
-    func abort(_ round: Round, silent: [ShardID] = []) {
+    func abort(_ round: TransactionRound, silent: [ShardID] = []) {
         silentShards.formUnion(silent)
         for shard in round.work.participants.filter(\.wasAsked).map(\.shard) {
             finish(round.id, nil, in: shard) { [self] in if silent.contains(shard) { silentShards.remove(shard) } }

@@ -16,7 +16,7 @@ final class HotKeyFinder: @unchecked Sendable {
     /// One question to all nodes.
     ///
     /// SENDABLE: touched on the home scheduler only.
-    private final class Round: @unchecked Sendable {
+    private final class Search: @unchecked Sendable {
         var answers: [NodeID: Result<[UInt8], ServiceError>] = [:]
         var isOpen = true
     }
@@ -55,7 +55,7 @@ final class HotKeyFinder: @unchecked Sendable {
             return completion(.failure(ServiceError(.overloaded, text)))
         }
         roundCount += 1
-        let (round, nodes) = (Round(), Set(cluster.members.keys).union([context.settings.node]).ordered())
+        let (round, nodes) = (Search(), Set(cluster.members.keys).union([context.settings.node]).ordered())
         let end: @Sendable () -> Void = { [self] in
             guard exchange(&round.isOpen, with: false) else { return }
             roundCount -= 1

@@ -47,7 +47,7 @@ private struct BitField {
     }
 }
 
-extension Call {
+extension CommandRun {
     /// Runs BITFIELD or BITFIELD_RO.
     func useBitFields() throws {
         let fields = try bitFields()

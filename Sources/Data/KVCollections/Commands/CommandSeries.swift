@@ -34,22 +34,22 @@ package struct CommandSeries {
     ) throws {
         guard let first = requests.first else { return nil }
         let workspace = Workspace(rows, context, slot: slot, packedElementsMax: first.packedElementsMax)
-        let call = try Call(first, workspace)
+        let run = try CommandRun(first, workspace)
         var (steps, isWhole) = ([Step](), false)
         steps.reserveCapacity(requests.count)
-        let outcome = try call.outcome {
-            guard let collection = try call.edit(call.arguments[0], type) else { return }
+        let outcome = try run.outcome {
+            guard let collection = try run.edit(run.arguments[0], type) else { return }
             let id = collection.space.id
             for request in requests {
-                let start = call.result.count
+                let start = run.result.count
                 collection.isChanged = false
-                try call.turn(to: request)
-                try call.dispatch()
+                try run.turn(to: request)
+                try run.dispatch()
                 guard collection.space.id == id, collection.count > 0 else {
                     collection.isChanged = false
                     return
                 }
-                steps.append(Step(reply: start..<call.result.count, isChange: collection.isChanged))
+                steps.append(Step(reply: start..<run.result.count, isChange: collection.isChanged))
             }
             (collection.isChanged, isWhole) = (steps.contains(where: \.isChange), true)
         }

@@ -39,7 +39,7 @@ private struct CommonSubsequence {
     }
 }
 
-extension Call {
+extension CommandRun {
     /// LCS.
     func longestCommonSubsequence() throws {
         let strings = try arguments.prefix(2).map { key -> [UInt8] in

@@ -21,13 +21,13 @@ struct FieldOptions {
     /// True if all fields must exist (FXX), and false if none may exist (FNX).
     private(set) var mustExist: Bool?
 
-    init(_ call: Call) throws {
-        let isSet = call.command == .hsetex
+    init(_ run: CommandRun) throws {
+        let isSet = run.command == .hsetex
         let plainOption: StaticString = isSet ? "KEEPTTL" : "PERSIST"
         var (fields, expiry): (Slice<CallArguments>?, ExpiryChange?) = (nil, nil)
         var (mustExist, index): (Bool?, Int) = (nil, 1)
-        while index < call.arguments.count {
-            let word = call.arguments[index]
+        while index < run.arguments.count {
+            let word = run.arguments[index]
             let unit = Self.units.first { word.matches($0.word) }
             if expiry != nil, unit != nil || word.matches(plainOption) {
                 throw ServiceError.refused(
@@ -37,12 +37,12 @@ struct FieldOptions {
             index += 1
             if word.matches("FIELDS") {
                 guard fields == nil else { throw ServiceError.refused("FIELDS keyword specified multiple times") }
-                let found = try Self.fields(of: call, countAt: index, width: isSet ? 2 : 1)
+                let found = try Self.fields(of: run, countAt: index, width: isSet ? 2 : 1)
                 (fields, index) = (found, found.endIndex)
             } else if let unit {
-                guard index < call.arguments.count else { throw ServiceError.refused("missing expire time") }
+                guard index < run.arguments.count else { throw ServiceError.refused("missing expire time") }
                 expiry = .set(
-                    try call.fieldExpiry(at: index, millisecondsPerUnit: unit.milliseconds, isAbsolute: unit.isAbsolute)
+                    try run.fieldExpiry(at: index, millisecondsPerUnit: unit.milliseconds, isAbsolute: unit.isAbsolute)
                 )
                 index += 1
             } else if word.matches(plainOption) {
@@ -60,13 +60,13 @@ struct FieldOptions {
         (self.fields, self.expiry, self.mustExist) = (fields, expiry ?? (isSet ? .remove : .keep), mustExist)
     }
 
-    private static func fields(of call: Call, countAt index: Int, width: Int) throws -> Slice<CallArguments> {
-        guard index < call.arguments.count else { throw ServiceError.wrongArity(call.command) }
-        guard let count = call.arguments[index].integer.flatMap(Int32.init(exactly:)), count > 0 else {
+    private static func fields(of run: CommandRun, countAt index: Int, width: Int) throws -> Slice<CallArguments> {
+        guard index < run.arguments.count else { throw ServiceError.wrongArity(run.command) }
+        guard let count = run.arguments[index].integer.flatMap(Int32.init(exactly:)), count > 0 else {
             throw ServiceError.refused("invalid number of fields")
         }
         let end = index + 1 + Int(count) * width
-        guard end <= call.arguments.count else { throw ServiceError.refused("wrong number of arguments") }
-        return call.arguments[index + 1..<end]
+        guard end <= run.arguments.count else { throw ServiceError.refused("wrong number of arguments") }
+        return run.arguments[index + 1..<end]
     }
 }

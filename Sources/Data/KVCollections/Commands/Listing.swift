@@ -25,7 +25,7 @@ package struct Listing: Sendable {
 
 // Commands that work alike on hashes, sets and sorted sets.
 
-extension Call {
+extension CommandRun {
     func reply(_ element: Element, _ columns: Listing.Columns) throws {
         guard columns != .entries else { return try reply(entry: StreamEntry(record: element.member)) }
         if columns == .scores { reply(.pair) }

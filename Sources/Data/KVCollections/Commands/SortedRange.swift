@@ -77,7 +77,7 @@ extension Bytes {
     }
 }
 
-extension Call {
+extension CommandRun {
     /// ZCOUNT and ZLEXCOUNT.
     func countRange(_ kind: SortedRange.Kind) throws {
         let range = try SortedRange(kind, arguments[1], arguments[2])
@@ -129,20 +129,20 @@ private struct RangeOptions {
     var offset = 0
     var count = -1
 
-    init(_ call: Call, from start: Int, kind: SortedRange.Kind?, isReversed: Bool?) throws {
+    init(_ run: CommandRun, from start: Int, kind: SortedRange.Kind?, isReversed: Bool?) throws {
         self.kind = kind
         self.isReversed = isReversed
         var index = start
-        while index < call.arguments.count {
-            if !call.command.storesInFirstKey, call.isOption(index, "WITHSCORES") {
+        while index < run.arguments.count {
+            if !run.command.storesInFirstKey, run.isOption(index, "WITHSCORES") {
                 withScores = true
-            } else if call.isOption(index, "LIMIT", values: 2) {
-                (offset, count) = (try call.integer(index + 1), try call.integer(index + 2))
+            } else if run.isOption(index, "LIMIT", values: 2) {
+                (offset, count) = (try run.integer(index + 1), try run.integer(index + 2))
                 index += 2
-            } else if self.isReversed == nil, call.isOption(index, "REV") {
+            } else if self.isReversed == nil, run.isOption(index, "REV") {
                 self.isReversed = true
             } else if self.kind == nil {
-                self.kind = try call.choice(index, "BYSCORE", or: "BYLEX") ? .byScore : .byMember
+                self.kind = try run.choice(index, "BYSCORE", or: "BYLEX") ? .byScore : .byMember
             } else {
                 throw ServiceError.syntax
             }

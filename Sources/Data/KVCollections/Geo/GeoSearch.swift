@@ -14,7 +14,7 @@ struct GeoSearch {
     private(set) var destination: Bytes?
     private(set) var storesDistance = false
 
-    private let call: Call
+    private let run: CommandRun
     private let set: StoredCollection?
     private let isGeosearch: Bool
     private var center: GeoPoint?
@@ -27,23 +27,23 @@ struct GeoSearch {
     private var isByBox = false
 
     /// Reads the call's arguments; `set` is the source, if it exists.
-    init(_ call: Call, in set: StoredCollection?) throws {
-        self.call = call
+    init(_ run: CommandRun, in set: StoredCollection?) throws {
+        self.run = run
         self.set = set
-        isGeosearch = call.command == .geosearch || call.command == .geosearchstore
+        isGeosearch = run.command == .geosearch || run.command == .geosearchstore
         // The options follow the command's required arguments.
-        var index = isGeosearch ? 1 : -call.command.arity - 1
-        switch call.command {
+        var index = isGeosearch ? 1 : -run.command.arity - 1
+        switch run.command {
         case .geosearch: break
-        case .geosearchstore: (destination, index) = (call.arguments[0], 2)
+        case .geosearchstore: (destination, index) = (run.arguments[0], 2)
         case .georadius, .georadiusRO:
-            center = try call.point(1)
+            center = try run.point(1)
             try readRadius(3)
         default:
             try readMember(1)
             if set != nil { try readRadius(2) }
         }
-        while index < call.arguments.count { index += try 1 + (readAreaOption(index) ?? readOption(index)) }
+        while index < run.arguments.count { index += try 1 + (readAreaOption(index) ?? readOption(index)) }
         try check()
         if count != nil, order == nil, !takesAny { order = .nearestFirst }
     }
@@ -59,25 +59,25 @@ struct GeoSearch {
 
     /// Parses the option at `index`, and returns how many values follow it.
     private mutating func readOption(_ index: Int) throws -> Int {
-        if call.isOption(index, "COUNT", values: 1) {
-            guard try call.integer(index + 1) > 0 else { throw ServiceError.refused("COUNT must be > 0") }
-            count = try call.integer(index + 1)
+        if run.isOption(index, "COUNT", values: 1) {
+            guard try run.integer(index + 1) > 0 else { throw ServiceError.refused("COUNT must be > 0") }
+            count = try run.integer(index + 1)
             return 1
         }
-        if call.command.keyLayout == .radius,
-            call.isOption(index, "STORE", values: 1) || call.isOption(index, "STOREDIST", values: 1)
+        if run.command.keyLayout == .radius,
+            run.isOption(index, "STORE", values: 1) || run.isOption(index, "STOREDIST", values: 1)
         {
-            (destination, storesDistance) = (call.arguments[index + 1], call.isOption(index, "STOREDIST"))
+            (destination, storesDistance) = (run.arguments[index + 1], run.isOption(index, "STOREDIST"))
             return 1
         }
-        switch call.arguments[index] {
+        switch run.arguments[index] {
         case let word where word.matches("WITHDIST"): withDistance = true
         case let word where word.matches("WITHHASH"): withHash = true
         case let word where word.matches("WITHCOORD"): withCoordinates = true
         case let word where word.matches("ANY"): takesAny = true
         case let word where word.matches("ASC"): order = .nearestFirst
         case let word where word.matches("DESC"): order = .farthestFirst
-        case let word where word.matches("STOREDIST") && call.command == .geosearchstore: storesDistance = true
+        case let word where word.matches("STOREDIST") && run.command == .geosearchstore: storesDistance = true
         default: throw ServiceError.syntax
         }
         return 0
@@ -86,30 +86,30 @@ struct GeoSearch {
     /// Parses an option that describes the search area, and returns how many values follow it; nil for other options.
     private mutating func readAreaOption(_ index: Int) throws -> Int? {
         guard isGeosearch else { return nil }
-        if !isFromPoint, call.isOption(index, "FROMMEMBER", values: 1) {
+        if !isFromPoint, run.isOption(index, "FROMMEMBER", values: 1) {
             isFromMember = true
             try readMember(index + 1)
             return 1
         }
-        if !isFromMember, call.isOption(index, "FROMLONLAT", values: 2) {
-            (isFromPoint, center) = (true, try call.point(index + 1))
+        if !isFromMember, run.isOption(index, "FROMLONLAT", values: 2) {
+            (isFromPoint, center) = (true, try run.point(index + 1))
             return 2
         }
-        if !isByBox, call.isOption(index, "BYRADIUS", values: 2) {
+        if !isByBox, run.isOption(index, "BYRADIUS", values: 2) {
             isByRadius = true
             try readRadius(index + 1)
             return 2
         }
-        guard !isByRadius, call.isOption(index, "BYBOX", values: 3) else { return nil }
+        guard !isByRadius, run.isOption(index, "BYBOX", values: 3) else { return nil }
         let (width, height) = (try length(index + 1, "width"), try length(index + 2, "height"))
         guard width >= 0, height >= 0 else { throw ServiceError.refused("height or width cannot be negative") }
-        (isByBox, shape, metersPerUnit) = (true, .box(width: width, height: height), try call.metersPerUnit(index + 3))
+        (isByBox, shape, metersPerUnit) = (true, .box(width: width, height: height), try run.metersPerUnit(index + 3))
         return 3
     }
 
     private mutating func readMember(_ index: Int) throws {
         guard let set else { return }
-        guard let score = try set.score(of: call.arguments[index]) else {
+        guard let score = try set.score(of: run.arguments[index]) else {
             throw ServiceError.refused("could not decode requested zset member")
         }
         center = GeoPoint(score: score)
@@ -118,16 +118,16 @@ struct GeoSearch {
     private mutating func readRadius(_ index: Int) throws {
         let radius = try length(index, "radius")
         guard radius >= 0 else { throw ServiceError.refused("radius cannot be negative") }
-        (shape, metersPerUnit) = (.circle(radius: radius), try call.metersPerUnit(index + 1))
+        (shape, metersPerUnit) = (.circle(radius: radius), try run.metersPerUnit(index + 1))
     }
 
     private func length(_ index: Int, _ name: String) throws -> Double {
-        guard let length = call.arguments[index].score else { throw ServiceError.refused("need numeric \(name)") }
+        guard let length = run.arguments[index].score else { throw ServiceError.refused("need numeric \(name)") }
         return length
     }
 
     private func check() throws(ServiceError) {
-        var name: String { call.command.name.uppercased() }
+        var name: String { run.command.name.uppercased() }
         if destination != nil, detailCount > 0 {
             let subject = isGeosearch ? name : "STORE option in GEORADIUS"
             throw .refused("\(subject) is not compatible with WITHDIST, WITHHASH and WITHCOORD options")

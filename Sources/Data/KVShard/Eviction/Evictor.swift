@@ -7,7 +7,7 @@ package import KVStorage
 ///
 /// SENDABLE: the leader runs one round at a time, and does not touch the evictor meanwhile.
 package final class Evictor: @unchecked Sendable {
-    package struct Round: Sendable {
+    package struct EvictionRound: Sendable {
         package var rules: EvictionRules
         /// Snapshots of the served shards in ascending order, taken right after the last of `changes` was applied.
         package var shards: [PinnedShard<Tablet>]
@@ -57,7 +57,7 @@ package final class Evictor: @unchecked Sendable {
     }
 
     @export(interface)
-    package func run(_ round: Round) -> Outcome {
+    package func run(_ round: EvictionRound) -> Outcome {
         follow(round.shards)
         follow(round.rules)
         note(round.changes, round.rules)
@@ -127,7 +127,7 @@ package final class Evictor: @unchecked Sendable {
     private func measure(
         _ id: EvictionScope,
         _ scope: Scope,
-        _ round: Round,
+        _ round: EvictionRound,
         _ budget: inout WorkBudget,
         _ outcome: inout Outcome
     ) -> [ShardSize] {
@@ -147,7 +147,7 @@ package final class Evictor: @unchecked Sendable {
         from id: EvictionScope,
         _ scope: inout Scope,
         own: ScopeSize,
-        _ round: Round,
+        _ round: EvictionRound,
         _ outcome: inout Outcome
     ) {
         // Until all shards are measured, the samples could lack the very keys that should go first.

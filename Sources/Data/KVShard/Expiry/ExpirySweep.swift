@@ -7,7 +7,7 @@ package import KVStorage
 /// until applied. A leader never loses entries of its own term, so each row needs to be found only once.
 package struct ExpirySweep {
     /// One bounded step of the search for expired rows, which runs on a worker.
-    package struct Round: Sendable {
+    package struct SweepRound: Sendable {
         /// The budget in row lookups; the forward search and the backward search each get this much.
         package static let workMax = 8_192
 
@@ -101,8 +101,10 @@ package struct ExpirySweep {
     }
 
     /// Starts a sweep of the shards that contain expiring data; returns nil if there are no such shards.
-    package mutating func beginRound(over shards: [ShardStateMachine<Tablet>.Seed], looksAhead: Bool = false) -> Round?
-    {
+    package mutating func beginRound(
+        over shards: [ShardStateMachine<Tablet>.Seed],
+        looksAhead: Bool = false
+    ) -> SweepRound? {
         let (known, purged) = (exchange(&sweepers, with: [:]), exchange(&self.purged, with: []))
         (isRoundDue, lastRoundTime) = (false, time)
         guard !shards.isEmpty else {
@@ -117,10 +119,10 @@ package struct ExpirySweep {
             if let old = known[seed.shard], old.tablet === seed.store, old.epoch == seed.mark.epoch { return old }
             return Sweeper(seed.store, shard: seed.shard, epoch: seed.mark.epoch, time: time)
         }
-        return Round(sweepers: sweepers, time: time, purged: purged, isClearAhead: looksAhead)
+        return SweepRound(sweepers: sweepers, time: time, purged: purged, isClearAhead: looksAhead)
     }
 
-    package mutating func endRound(_ round: Round, number: Int) {
+    package mutating func endRound(_ round: SweepRound, number: Int) {
         guard number == roundNumber else { return }
         (isRunning, lastRoundTime) = (false, time)
         isClearAhead = round.isClearAhead

@@ -37,14 +37,14 @@ struct EntryClockTests {
     }
 
     @Test func `the slow log keeps the newest and counts all`() {
-        var log = SlowLog(thresholdNanoseconds: 10, capacity: 2)
+        var log = SlowRequestLog(thresholdNanoseconds: 10, capacity: 2)
         #expect(log.isSlow(10) && !log.isSlow(9))
         for index in 1...3 { log.add(request(index: LogIndex(index))) }
         #expect(log.total == 3)
         #expect(log.newestFirst.map(\.index) == [3, 2])
         #expect(log.after(2).map(\.id) == [3])
         #expect(log.after(3).isEmpty)
-        #expect(!SlowLog(thresholdNanoseconds: 0).isSlow(UInt64.max))
+        #expect(!SlowRequestLog(thresholdNanoseconds: 0).isSlow(UInt64.max))
     }
 
     @Test func `a slow request's key is shortened and shown as text`() {

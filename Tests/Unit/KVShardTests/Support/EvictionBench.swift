@@ -39,7 +39,7 @@ final class EvictionBench {
     func round() -> Evictor.Outcome {
         nanoseconds += 10_000_000
         tablet.options.shared.accesses.advance(toNanoseconds: nanoseconds)
-        var round = Evictor.Round(rules, applying.applier.shards.map { $0.pin() }, changes.take())
+        var round = Evictor.EvictionRound(rules, applying.applier.shards.map { $0.pin() }, changes.take())
         round.workMax = workMax
         for (scope, rule) in rules.measured {
             round.quotas[scope] = EvictionQuota(own: ScopeSize(), total: ScopeSize(), rule)

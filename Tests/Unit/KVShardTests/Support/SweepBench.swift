@@ -42,7 +42,7 @@ struct SweepBench {
 
     mutating func round(at time: UInt64, workMax: Int = 1_000) throws -> Found {
         let first = sweeper ?? Sweeper(tablet, shard: ShardID(0), epoch: Epoch(1), time: time)
-        var round = ExpirySweep.Round(sweepers: [first], time: time)
+        var round = ExpirySweep.SweepRound(sweepers: [first], time: time)
         round.run(workMax: workMax)
         sweeper = round.sweepers[0]
         let payload = round.removals.batches.flatMap(\.entry.payload)

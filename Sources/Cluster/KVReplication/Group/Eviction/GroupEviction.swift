@@ -112,7 +112,7 @@ package final class GroupEviction: @unchecked Sendable {
     private func beginRound(mayEvict: Bool) {
         (isRunning, isRoundDue) = (true, isRoundDue && !mayEvict)
         let served = shards.pin().filter { shards.serves($0.shard, $0.mark.epoch) }
-        var round = Evictor.Round(rules, served, changes.take())
+        var round = Evictor.EvictionRound(rules, served, changes.take())
         // In this round, the evictor forgets the databases that the rules no longer measure, so stop tracking their
         // changes.
         changes.databases = rules.measuredDatabases

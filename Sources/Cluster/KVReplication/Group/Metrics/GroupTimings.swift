@@ -29,14 +29,14 @@ package struct GroupTimings: Sendable {
     package var readsPerRound = Distribution.count
     /// The time in the lock queue, for the requests that had to wait there.
     package var lockWaits = Distribution.latency
-    package var slow: SlowLog
+    package var slow: SlowRequestLog
 
     /// Whether requests are timed at all.
     let isTiming: Bool
 
     /// Creates empty statistics; if `isTiming` is false, no request is timed.
     package init(slowNanoseconds: UInt64, isTiming: Bool = true) {
-        slow = SlowLog(thresholdNanoseconds: slowNanoseconds)
+        slow = SlowRequestLog(thresholdNanoseconds: slowNanoseconds)
         self.isTiming = isTiming
     }
 

@@ -1,0 +1,159 @@
+import KVBase
+import KVRequests
+
+// Commands on whole values of any type. `CollectionLoad` and `CollectionPage` describe their arguments and results.
+
+extension CommandRun {
+    func load() throws {
+        if workspace.context.logsRows, arguments[1].elementsEqual(CollectionRepair.repairWord) {
+            return try repairTable()
+        }
+        let (key, values) = (arguments[0], arguments.dropFirst(5))
+        guard let type = ValueType(name: arguments[1].text), (type == .stream) == (command == .xload),
+            let mode = CollectionLoad.Mode(rawValue: arguments[2].text),
+            values.count.isMultiple(of: type.valuesPerElement), type != .string || values.count == 1
+        else { throw ServiceError.syntax }
+        let row = try workspace.row(of: key)
+        let expiresAt = try expiry(at: 3, keeping: row?.expiresAt ?? 0)
+        guard mode != .create || row == nil else { return reply(.null) }
+        if expiresAt != 0, expiresAt <= workspace.context.time {
+            if row != nil { workspace.set(key, to: nil) }
+            return reply(0)
+        }
+        guard type != .string else {
+            let bytes = (mode == .extend ? try string(key)?.bytes ?? [] : []) + values[values.startIndex]
+            try setString(key, to: bytes, expiresAt: expiresAt)
+            return reply(1)
+        }
+        let collection = mode == .extend ? try editOrCreate(key, type) : replace(key, type)
+        if collection.expiresAt != expiresAt { (collection.expiresAt, collection.isChanged) = (expiresAt, true) }
+        guard type != .stream else {
+            let stream = try StoredStream(collection)
+            try stream.load(values)
+            return reply(try stream.itemCount())
+        }
+        for index in stride(from: values.startIndex, to: values.endIndex, by: type.valuesPerElement) {
+            let element = try loadedElement(type, at: index)
+            if element.expiresAt != 0, element.expiresAt <= workspace.context.time {
+                try collection.remove(element.member)
+            } else {
+                try collection.add(element)
+            }
+        }
+        reply(collection.count)
+    }
+
+    /// Parses the two arguments of `Expiry.words`, and returns the key's expiry time; 0 means never.
+    func expiry(at index: Int, keeping present: UInt64) throws -> UInt64 {
+        let milliseconds = try integer(index + 1, atLeast: 0, "the expiry must be between 0 and 2^63 milliseconds")
+        let moment: UInt64
+        switch arguments[index].text {
+        case "none": return 0
+        case "keep": return present
+        case "in": moment = workspace.context.time + UInt64(milliseconds)
+        case "at": moment = max(1, UInt64(milliseconds) + millisecondsAhead)
+        default: throw ServiceError.syntax
+        }
+        guard moment <= StoredValue.expiryMax else { throw Decision.Failure.expiryTooFar.error }
+        return moment
+    }
+
+    private func loadedElement(_ type: ValueType, at index: Int) throws -> Element {
+        var element = Element(member: arguments[index])
+        if type == .sortedSet { element.score = try score(index + 1) }
+        guard type == .hash else { return element }
+        element.value = arguments[index + 1]
+        guard let moment = arguments[index + 2].integer, (0...Self.fieldExpiryMax).contains(Int(moment)) else {
+            throw ServiceError.refused("the expiry of a field must be between 0 and 2^46 milliseconds")
+        }
+        if moment > 0 { element.expiresAt = UInt64(moment) + millisecondsAhead }
+        return element
+    }
+
+    func setString(_ key: Bytes, to bytes: [UInt8], expiresAt: UInt64) throws {
+        guard bytes.count <= Limits.valueBytesMax else { throw ServiceError.stringTooLong }
+        try workspace.spend(bytes.count)
+        workspace.set(key, to: KeyRow(kind: .string, expiresAt: expiresAt, bytes: bytes))
+    }
+
+    func page() throws {
+        if workspace.context.stopsAtDamage, arguments[1].elementsEqual(CollectionRepair.checkWord) {
+            return try checkTable()
+        }
+        guard var cursor = arguments[1].withUnsafeBytes(scanCursor) else {
+            throw ServiceError.refused("invalid cursor")
+        }
+        let wanted = try integer(2, atLeast: 0, ServiceError.mustBePositive)
+        guard let row = try workspace.row(of: arguments[0]) else { return reply(.null) }
+        guard row.kind.type != .string else {
+            for token in [ResultToken.array(3), .integer(1), .integer(0), .array(1)] { reply(token) }
+            return try reply(row.bytes[...])
+        }
+        let collection = try StoredCollection(arguments[0], row, workspace)
+        let type = collection.type
+        var (count, total) = (0, collection.count)
+        func emit(_ element: Element) throws {
+            try reply(element, type.hasValues ? .membersAndValues : .members)
+            if type == .hash { reply(.moment(milliseconds: element.expiresAt)) }
+            if type == .sortedSet { reply(.score(element.score)) }
+            count += 1
+        }
+        var hasRoom: Bool { wanted == 0 || (count < wanted && result.count < CollectionPage.bytesMax) }
+        try replyWithHeader {
+            if type == .list {
+                let first = min(Int(clamping: cursor), collection.count)
+                try collection.visit(first..<collection.count) { element in
+                    try emit(element)
+                    return hasRoom
+                }
+                cursor = first + count < collection.count ? UInt64(first + count) : 0
+            } else if type == .stream {
+                let stream = try StoredStream(collection)
+                total = try stream.itemCount()
+                cursor = try stream.visitItems(from: cursor) { item in
+                    let (member, value) = item.encoded
+                    try emit(Element(member: member[...], value: value[...]))
+                    return hasRoom
+                }
+            } else {
+                let isFirst = cursor == 0
+                repeat { cursor = try collection.scan(from: cursor, emit) } while cursor != 0 && hasRoom
+                if isFirst, cursor == 0, count != total { try workspace.noteDamage() }
+            }
+            let numbers = [Int64(total), Int64(cursor)].map(ResultToken.integer)
+            return [.array(3)] + numbers + [.array(count * type.valuesPerElement)]
+        }
+    }
+
+    /// OBJECT ENCODING.
+    func describeEncoding() throws {
+        guard let row = try workspace.row(of: arguments[0]) else { return reply(.null) }
+        let name =
+            switch (row.kind.type, row.kind.isSpread) {
+            case (.string, _): row.bytes.withUnsafeBytes(StoredValue.encodingName(ofString:))
+            case (.stream, _): "stream"
+            case (.list, true): "quicklist"
+            case (.sortedSet, true): "skiplist"
+            case (_, true): "hashtable"
+            case (.set, false) where try StoredCollection(arguments[0], row, workspace).packedNumbers() != nil: "intset"
+            case (_, false): row.kind.firstFieldExpiry == 0 ? "listpack" : "listpackex"
+            }
+        try reply(Bytes(text: name))
+    }
+
+    /// MEMORY USAGE.
+    ///
+    /// The estimate is the size of the key's row. For a spread collection, it adds the element count times the mean
+    /// size of a few sampled elements.
+    func estimateSize() throws {
+        guard let row = try workspace.row(of: arguments[0]) else { return reply(.null) }
+        var size = arguments[0].count + row.bytes.count + 64
+        if row.kind.isSpread {
+            let collection = try StoredCollection(arguments[0], row, workspace)
+            let samples = try (0..<8).map { _ in try collection.draw(&draws) }
+            let mean = samples.reduce(0) { $0 + $1.member.count + $1.value.count + 4 } / samples.count
+            size &+= collection.count &* (collection.type == .sortedSet ? 2 * (mean + 8) : mean)
+        }
+        reply(size)
+    }
+}
