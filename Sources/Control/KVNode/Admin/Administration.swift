@@ -20,15 +20,7 @@ final class Administration: @unchecked Sendable {
     /// This is long enough for an election and a few moves, and shorter than kvctl's timeout.
     private static let shardMovesNanosecondsMax: UInt64 = 3_000_000_000
 
-    private let settings: NodeSettings
-    private let home: any Scheduler
-    private let clock: any Clock
-    private let log: Logger
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let controllerClient: ControllerClient
+    private let core: NodeCore
     private let reports: Reports
     private let quorumCheck: QuorumCheck
     private let memberList: MemberList
@@ -37,26 +29,13 @@ final class Administration: @unchecked Sendable {
     var onStopRequested: (@Sendable () -> Void)?
 
     init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ controllerClient: ControllerClient,
+        _ core: NodeCore,
         _ reports: Reports,
         _ quorumCheck: QuorumCheck,
         _ memberList: MemberList,
         _ placementRunner: PlacementRunner
     ) {
-        settings = context.settings
-        home = context.home
-        clock = context.clock
-        log = context.log
-        self.controller = controller
-        self.groups = groups
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.controllerClient = controllerClient
+        self.core = core
         self.reports = reports
         self.quorumCheck = quorumCheck
         self.memberList = memberList
@@ -64,9 +43,11 @@ final class Administration: @unchecked Sendable {
     }
 
     func members(completion: @escaping @Sendable (Result<ClusterMembers, ServiceError>) -> Void) {
-        home.perform { [self] in
+        core.home.perform { [self] in
             // If this node was removed from the cluster, its member list is out of date, so return an error instead.
-            if let retirement = lifecycle.retirement, lifecycle.isRemoved { return completion(.failure(retirement)) }
+            if let retirement = core.lifecycle.retirement, core.lifecycle.isRemoved {
+                return completion(.failure(retirement))
+            }
             var list = memberList.currentMembers
             if let noteOnDividing = placementRunner.noteOnDividing { list.notes.append(noteOnDividing) }
             completion(.success(list))
@@ -77,15 +58,16 @@ final class Administration: @unchecked Sendable {
         _ change: MemberChange,
         completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
     ) {
-        home.perform { [self] in
+        core.home.perform { [self] in
             guard case .replace(let node, let new, _, isKnownLost: false) = change, new == node, memberList.isAway(node)
             else {
                 return checkAndCarryOut(change, completion)
             }
             // The new host may have just started, so wait for its next join request. Only the leader records join
             // requests, so other nodes skip the wait.
-            lifecycle.wait(until: clock.monotonicNanoseconds + Self.callNanosecondsMax) { [self] in
-                memberList.hasNewIncarnation(node) || !memberList.isAway(node) || groups[.controller]?.isLeader != true
+            core.lifecycle.wait(until: core.clock.monotonicNanoseconds + Self.callNanosecondsMax) { [self] in
+                memberList.hasNewIncarnation(node) || !memberList.isAway(node)
+                    || core.groups[.controller]?.isLeader != true
             } then: { [self] in
                 checkAndCarryOut(change, completion)
             }
@@ -96,7 +78,7 @@ final class Administration: @unchecked Sendable {
         _ change: MemberChange,
         _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
     ) {
-        guard groups[.controller]?.isLeader == true else { return callRollAndCarryOut(change, completion) }
+        guard core.groups[.controller]?.isLeader == true else { return callRollAndCarryOut(change, completion) }
         afterShardMoves(blocking: change) { [self] in
             reports.refreshReports { [self] in callRollAndCarryOut(change, completion) }
         }
@@ -111,11 +93,11 @@ final class Administration: @unchecked Sendable {
         case .promote(let id), .replace(let id, _, _, _): node = id
         case .add, .remove: return next()
         }
-        guard controller.state.refusalWhileShardsMove(on: node) != nil else { return next() }
-        let deadline = clock.monotonicNanoseconds + Self.shardMovesNanosecondsMax
+        guard core.controller.state.refusalWhileShardsMove(on: node) != nil else { return next() }
+        let deadline = core.clock.monotonicNanoseconds + Self.shardMovesNanosecondsMax
         placementRunner.pauseDriver(until: deadline + Self.shardMovesNanosecondsMax)
-        lifecycle.wait(until: deadline) { [self] in
-            controller.state.refusalWhileShardsMove(on: node) == nil || groups[.controller]?.isLeader != true
+        core.lifecycle.wait(until: deadline) { [self] in
+            core.controller.state.refusalWhileShardsMove(on: node) == nil || core.groups[.controller]?.isLeader != true
         } then: {
             next()
         }
@@ -127,11 +109,11 @@ final class Administration: @unchecked Sendable {
     ) {
         quorumCheck.callRoll { [self] silent in
             // A follower only redirects to the leader, so it need not wait for its peers to answer.
-            guard groups[.controller]?.isLeader == true else { return true }
-            return controllerClient.controllerLoss(silent: silent) == nil
+            guard core.groups[.controller]?.isLeader == true else { return true }
+            return core.controllerClient.controllerLoss(silent: silent) == nil
                 && (isAlreadyDone(change) || refusal(of: change, silent: silent) == nil)
         } then: { [self] silent in
-            controllerClient.whenControllerIsIdle { [self] in carryOut(change, silent: silent, completion) }
+            core.controllerClient.whenControllerIsIdle { [self] in carryOut(change, silent: silent, completion) }
         }
     }
 
@@ -141,7 +123,7 @@ final class Administration: @unchecked Sendable {
         _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
     ) {
         let group: GroupReplica
-        do throws(ServiceError) { group = try controllerClient.controllerForOrders(silent: silent) } catch {
+        do throws(ServiceError) { group = try core.controllerClient.controllerForOrders(silent: silent) } catch {
             return completion(.failure(error))
         }
         if isAlreadyDone(change) { return completion(.success(false)) }
@@ -155,26 +137,26 @@ final class Administration: @unchecked Sendable {
             case .replace(let old, let new, let address, _):
                 .nodeReplaced(old, by: new, addresses: ["peer": address])
             }
-        log.notice("changing the membership", metadata: ["change": "\(change)"])
-        controllerClient.order(command, group) { completion($0.map { .failure($0) } ?? .success(true)) }
+        core.log.notice("changing the membership", metadata: ["change": "\(change)"])
+        core.controllerClient.order(command, group) { completion($0.map { .failure($0) } ?? .success(true)) }
     }
 
     func stopNode(force: Bool, completion: @escaping @Sendable (ServiceError?) -> Void) {
-        home.perform { [self] in
+        core.home.perform { [self] in
             guard let onStopRequested else {
                 return completion(ServiceError(.unavailable, "this process does not support remote stop requests"))
             }
-            lifecycle.shutdown.stopRequested()
+            core.lifecycle.shutdown.stopRequested()
             // Skip the quorum check for a removed or superseded node, because such a node is not part of any majority.
-            guard !force, !lifecycle.isRemoved, !lifecycle.participation.isSuperseded else {
+            guard !force, !core.lifecycle.isRemoved, !core.lifecycle.participation.isSuperseded else {
                 completion(nil)
                 return onStopRequested()
             }
             quorumCheck.callRoll { [self] silent in
-                quorumCheck.quorumLoss(without: settings.node, isRemoval: false, silent: silent) == nil
+                quorumCheck.quorumLoss(without: core.settings.node, isRemoval: false, silent: silent) == nil
             } then: { [self] silent in
-                if let reason = quorumCheck.quorumLoss(without: settings.node, isRemoval: false, silent: silent) {
-                    lifecycle.shutdown.stopRefused()
+                if let reason = quorumCheck.quorumLoss(without: core.settings.node, isRemoval: false, silent: silent) {
+                    core.lifecycle.shutdown.stopRefused()
                     return completion(
                         ServiceError(.conflict, "\(reason); use --force (over HTTP, \"force\": true) to stop it anyway")
                     )
@@ -188,7 +170,7 @@ final class Administration: @unchecked Sendable {
     // MARK: Checks
 
     private func isAlreadyDone(_ change: MemberChange) -> Bool {
-        let nodes = controller.state.nodes
+        let nodes = core.controller.state.nodes
         func isSteady(_ id: NodeID) -> Bool {
             nodes[id].map { memberList.memberState(id, $0, memberList.replicas(of: id)) == .steady } ?? false
         }
@@ -218,7 +200,7 @@ final class Administration: @unchecked Sendable {
 
     /// Returns the error for adding a node that is already a member, or nil if the request repeats an earlier request.
     private func refusalOfKnown(_ id: NodeID, _ known: ControllerState.Node, _ isSame: Bool) -> ServiceError? {
-        if memberList.hasNewIncarnation(id), !cluster.isAwaited(id) {
+        if memberList.hasNewIncarnation(id), !core.cluster.isAwaited(id) {
             let text =
                 "node \(id) is already a member, and a host with another data directory asks to join as node \(id). If the node lost its data,"
                 + " run 'kvctl member replace \(id) \(id)'; otherwise give the host another node.id"
@@ -231,7 +213,7 @@ final class Administration: @unchecked Sendable {
     ///
     /// `silent` lists the peers that did not respond; they do not count towards a majority.
     private func refusal(of change: MemberChange, silent: Set<NodeID>) -> ServiceError? {
-        let nodes = controller.state.nodes
+        let nodes = core.controller.state.nodes
         switch change {
         case .add(let node, let address, let staysLearner):
             if let known = nodes[node], !known.isLeaving {
@@ -239,7 +221,7 @@ final class Administration: @unchecked Sendable {
                 return refusalOfKnown(node, known, isSame)
             }
             return refusal(of: address, for: node)
-                ?? (cluster.isPlaced ? nil : memberList.refusalOfConcurrentChange(besides: nil))
+                ?? (core.cluster.isPlaced ? nil : memberList.refusalOfConcurrentChange(besides: nil))
         case .promote(let node):
             guard let known = nodes[node] else { return unknown(node) }
             if known.isVoter { return nil }
@@ -255,7 +237,7 @@ final class Administration: @unchecked Sendable {
         case .remove(let node):
             guard let known = nodes[node] else { return unknown(node) }
             if known.isLeaving { return nil }
-            guard controller.state.voters.contains(where: { $0 != node }) else {
+            guard core.controller.state.voters.contains(where: { $0 != node }) else {
                 return ServiceError(
                     .conflict,
                     "node \(node) is the last voter and cannot be removed; add another voter first"
@@ -264,7 +246,7 @@ final class Administration: @unchecked Sendable {
             if let reason = quorumCheck.quorumLoss(without: node, isRemoval: true, silent: silent) {
                 return ServiceError(.conflict, reason)
             }
-            if cluster.isPlaced, let reason = placementRunner.refusalOfEmptying(node) {
+            if core.cluster.isPlaced, let reason = placementRunner.refusalOfEmptying(node) {
                 return ServiceError(.conflict, reason)
             }
             // A non-voting node may be removed even while another change is in progress.
@@ -293,7 +275,7 @@ final class Administration: @unchecked Sendable {
     }
 
     private func unknown(_ node: NodeID) -> ServiceError {
-        let ids = controller.state.nodes.keys.ordered().map(\.description).joined(separator: ", ")
+        let ids = core.controller.state.nodes.keys.ordered().map(\.description).joined(separator: ", ")
         return ServiceError(.notFound, "node \(node) is not a member; members are \(ids)")
     }
 
@@ -304,7 +286,7 @@ final class Administration: @unchecked Sendable {
         else {
             return ServiceError(.badRequest, "'\(address)' is not a valid peer address; expected host:port")
         }
-        let taken = controller.state.nodes.first {
+        let taken = core.controller.state.nodes.first {
             $0.key != node && $0.key != old && $0.value.addresses["peer"] == address
         }
         return taken.map { ServiceError(.conflict, "\(address) is the address of node \($0.key)") }

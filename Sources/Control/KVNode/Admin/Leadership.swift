@@ -12,40 +12,12 @@ final class Leadership: @unchecked Sendable {
     /// The time limit for a transfer of leadership.
     private static let handOverNanosecondsMax: UInt64 = 2_000_000_000
 
-    private let settings: NodeSettings
-    private let home: any Scheduler
-    private let clock: any Clock
-    private let log: Logger
-    private let host: GroupHost
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let leaders: LeaderDirectory
+    private let core: NodeCore
     private let reports: Reports
     private let quorumCheck: QuorumCheck
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ leaders: LeaderDirectory,
-        _ reports: Reports,
-        _ quorumCheck: QuorumCheck
-    ) {
-        settings = context.settings
-        home = context.home
-        clock = context.clock
-        log = context.log
-        self.host = host
-        self.controller = controller
-        self.groups = groups
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.leaders = leaders
+    init(_ core: NodeCore, _ reports: Reports, _ quorumCheck: QuorumCheck) {
+        self.core = core
         self.reports = reports
         self.quorumCheck = quorumCheck
     }
@@ -55,39 +27,45 @@ final class Leadership: @unchecked Sendable {
         to node: NodeID?,
         completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
     ) {
-        home.perform { [self] in
-            if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
-            if let group, groups[group] == nil, controller.state.groups[group] == nil {
+        core.home.perform { [self] in
+            if let retirement = core.lifecycle.retirement { return completion(.failure(retirement)) }
+            if let group, core.groups[group] == nil, core.controller.state.groups[group] == nil {
                 return completion(.failure(ServiceError(.notFound, "there is no group \(group)")))
             }
-            if let node, cluster.members[node] == nil {
+            if let node, core.cluster.members[node] == nil {
                 return completion(.failure(ServiceError(.notFound, "node \(node) is not a member")))
             }
             let led: @Sendable () -> [GroupReplica] = { [self] in
-                let all = groups.sorted.filter { ($0.id == group || group == nil) && $0.isLeader }
-                guard cluster.isPlaced, let node else { return all }
+                let all = core.groups.sorted.filter { ($0.id == group || group == nil) && $0.isLeader }
+                guard core.cluster.isPlaced, let node else { return all }
                 // Transfer only the groups in which the target votes. If there are none, try all groups, so that the
                 // caller gets an error that explains why.
-                let shared = all.filter { cluster.voterNodes(in: $0).contains(node) }
+                let shared = all.filter { core.cluster.voterNodes(in: $0).contains(node) }
                 return shared.isEmpty ? all : shared
             }
             if let group, led().isEmpty {
-                let text = "node \(settings.node) does not lead group \(group)"
-                return completion(.failure(ServiceError(.notLeader, text, leader: leaders.leader(of: group))))
+                let text = "node \(core.settings.node) does not lead group \(group)"
+                return completion(.failure(ServiceError(.notLeader, text, leader: core.leaders.leader(of: group))))
             }
             // Allow two election timeouts, because after each quorum check a leader treats its followers as inactive
             // until they answer again.
-            let patience = 2 * UInt64(settings.group.electionTicks) * settings.group.tickNanoseconds
+            let patience = 2 * UInt64(core.settings.group.electionTicks) * core.settings.group.tickNanoseconds
             let call = RollCall()
-            lifecycle.wait(until: clock.monotonicNanoseconds + patience) { [self] in
+            core.lifecycle.wait(until: core.clock.monotonicNanoseconds + patience) { [self] in
                 let silent = quorumCheck.poll(call)
                 return led().allSatisfy { group in
                     // Give the best successor time to answer before choosing a different node.
-                    guard let target = node ?? cluster.successor(of: group) else { return false }
-                    return target == settings.node || (cluster.couldLead(target, group) && !silent.contains(target))
+                    guard let target = node ?? core.cluster.successor(of: group) else { return false }
+                    return target == core.settings.node
+                        || (core.cluster.couldLead(target, group) && !silent.contains(target))
                 }
             } then: { [self] in
-                begin(led().filter { _ in node != settings.node }, to: node, silent: quorumCheck.poll(call), completion)
+                begin(
+                    led().filter { _ in node != core.settings.node },
+                    to: node,
+                    silent: quorumCheck.poll(call),
+                    completion
+                )
             }
         }
     }
@@ -115,17 +93,17 @@ final class Leadership: @unchecked Sendable {
         to node: NodeID?,
         silent: Set<NodeID>
     ) -> Result<NodeID, ServiceError> {
-        guard let target = node ?? group.successor(where: { cluster.couldLead($0, group) && !silent.contains($0) })
+        guard let target = node ?? group.successor(where: { core.cluster.couldLead($0, group) && !silent.contains($0) })
         else {
             let text = "group \(group.id) has no other voter that could lead it now"
             return .failure(
                 ServiceError(
                     .conflict,
-                    text + quorumCheck.shortfallText(of: cluster.voterNodes(in: group), in: group, silent: silent)
+                    text + quorumCheck.shortfallText(of: core.cluster.voterNodes(in: group), in: group, silent: silent)
                 )
             )
         }
-        guard cluster.isConnected(target) else {
+        guard core.cluster.isConnected(target) else {
             return .failure(ServiceError(.conflict, "node \(target) is not connected, so it cannot lead"))
         }
         guard !silent.contains(target) else {
@@ -141,7 +119,7 @@ final class Leadership: @unchecked Sendable {
                 "a disk of node \(target) hangs or fails, so it cannot lead group \(group.id); see its alarms and its log"
             return .failure(ServiceError(.conflict, text))
         }
-        guard cluster.couldLead(target, group) else {
+        guard core.cluster.couldLead(target, group) else {
             let text = "node \(target) cannot lead group \(group.id) before it has caught up"
             return .failure(
                 ServiceError(.conflict, text + quorumCheck.shortfallText(of: [target], in: group, silent: silent))
@@ -160,32 +138,34 @@ final class Leadership: @unchecked Sendable {
         _ asked: [(group: GroupID, target: NodeID)],
         _ completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
     ) {
-        let until = clock.monotonicNanoseconds + Self.handOverNanosecondsMax
-        lifecycle.wait(until: until) { [self] in
-            asked.allSatisfy { transfer in groups[transfer.group].map(isHandedOver) ?? true }
+        let until = core.clock.monotonicNanoseconds + Self.handOverNanosecondsMax
+        core.lifecycle.wait(until: until) { [self] in
+            asked.allSatisfy { transfer in core.groups[transfer.group].map(isHandedOver) ?? true }
         } then: { [self] in
             let done = asked.map {
-                LeadershipTransfer(group: $0.group, target: $0.target, leader: leaders.leader(of: $0.group))
+                LeadershipTransfer(group: $0.group, target: $0.target, leader: core.leaders.leader(of: $0.group))
             }
             completion(.success(done))
         }
     }
 
     func handOver(completion: @escaping @Sendable () -> Void) {
-        home.perform { [self] in
-            guard lifecycle.shutdown.advance(to: .handingOver) else { return completion() }
-            let until = clock.monotonicNanoseconds + Self.handOverNanosecondsMax
-            lifecycle.wait(until: until) { [self] in
-                for group in groups.sorted where group.isLeader && !group.isTransferring {
+        core.home.perform { [self] in
+            guard core.lifecycle.shutdown.advance(to: .handingOver) else { return completion() }
+            let until = core.clock.monotonicNanoseconds + Self.handOverNanosecondsMax
+            core.lifecycle.wait(until: until) { [self] in
+                for group in core.groups.sorted where group.isLeader && !group.isTransferring {
                     // A lagging successor would stall writes, so let it catch up first while there is time.
-                    if let target = cluster.successor(of: group) { handOver(group, to: target) }
+                    if let target = core.cluster.successor(of: group) { handOver(group, to: target) }
                 }
-                return groups.sorted.allSatisfy { isHandedOver($0) || $0.successor(where: cluster.isConnected) == nil }
+                return core.groups.sorted.allSatisfy {
+                    isHandedOver($0) || $0.successor(where: core.cluster.isConnected) == nil
+                }
             } then: { [self] in
-                if !lifecycle.isRemoved, cluster.members.count > 1,
-                    let reason = quorumCheck.quorumLoss(without: settings.node, isRemoval: false, silent: [])
+                if !core.lifecycle.isRemoved, core.cluster.members.count > 1,
+                    let reason = quorumCheck.quorumLoss(without: core.settings.node, isRemoval: false, silent: [])
                 {
-                    log.warning(
+                    core.log.warning(
                         "stopping this node leaves no majority: writes will fail until more nodes are available",
                         metadata: ["reason": "\(reason)"]
                     )
@@ -207,12 +187,12 @@ final class Leadership: @unchecked Sendable {
         let target = request.target
         let isWanted =
             request.viewIndex == 0
-            ? controller.state.voterNodes(of: request.group).contains(target)
-            : controller.appliedIndex < request.viewIndex || !cluster.reachesController
-                || groups[request.group]?.mayBeReplaced == true
-        guard isWanted, let group = groups[request.group], group.isLeader, !group.isTransferring,
-            cluster.voterNodes(in: group).contains(target), cluster.couldLead(target, group),
-            !group.isDiskFull(on: target), !host.wrongClocks.contains(target)
+            ? core.controller.state.voterNodes(of: request.group).contains(target)
+            : core.controller.appliedIndex < request.viewIndex || !core.cluster.reachesController
+                || core.groups[request.group]?.mayBeReplaced == true
+        guard isWanted, let group = core.groups[request.group], group.isLeader, !group.isTransferring,
+            core.cluster.voterNodes(in: group).contains(target), core.cluster.couldLead(target, group),
+            !group.isDiskFull(on: target), !core.host.wrongClocks.contains(target)
         else { return }
         handOver(group, to: target)
     }
@@ -221,9 +201,12 @@ final class Leadership: @unchecked Sendable {
     func handOver(_ group: GroupReplica, to node: NodeID) {
         do throws(ServiceError) {
             try group.transferLeadership(to: node)
-            log.info("handing leadership over", metadata: ["group": "\(group.id)", "to": "\(node)"])
+            core.log.info("handing leadership over", metadata: ["group": "\(group.id)", "to": "\(node)"])
         } catch {
-            log.warning("cannot transfer leadership", metadata: ["group": "\(group.id)", "reason": "\(error.message)"])
+            core.log.warning(
+                "cannot transfer leadership",
+                metadata: ["group": "\(group.id)", "reason": "\(error.message)"]
+            )
         }
     }
 }

@@ -10,45 +10,29 @@ import KVRequests
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class MemberList: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let identity: NodeIdentity
-    private let clock: any Clock
-    private let controller: ControllerStateMachine
-    private let peers: Peers
-    private let cluster: ClusterView
+    private let core: NodeCore
     private let reports: Reports
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ peers: Peers,
-        _ cluster: ClusterView,
-        _ reports: Reports
-    ) {
-        settings = context.settings
-        identity = context.identity
-        clock = context.clock
-        self.controller = controller
-        self.peers = peers
-        self.cluster = cluster
+    init(_ core: NodeCore, _ reports: Reports) {
+        self.core = core
         self.reports = reports
     }
 
     var currentMembers: ClusterMembers {
-        let state = controller.state
+        let state = core.controller.state
         guard state.cluster != nil else {
-            let first = cluster.members.ordered { $0.key < $1.key }.map { id, address in
+            let first = core.cluster.members.ordered { $0.key < $1.key }.map { id, address in
                 ClusterMembers.Member(
                     id: id,
                     incarnation: nil,
                     addresses: ["peer": address],
-                    isReachable: cluster.isReachable(id),
+                    isReachable: core.cluster.isReachable(id),
                     isVoter: true,
                     state: .steady,
                     replicas: []
                 )
             }
-            return ClusterMembers(cluster: identity.cluster, leader: cluster.controllerLeader, members: first)
+            return ClusterMembers(cluster: core.identity.cluster, leader: core.cluster.controllerLeader, members: first)
         }
         let all = state.nodes.ordered { $0.key < $1.key }.map { id, node in
             let replicas = replicas(of: id)
@@ -56,13 +40,13 @@ final class MemberList: @unchecked Sendable {
                 id: id,
                 incarnation: node.incarnation,
                 addresses: node.addresses,
-                isReachable: cluster.isReachable(id),
+                isReachable: core.cluster.isReachable(id),
                 isVoter: node.isVoter,
                 state: memberState(id, node, replicas),
                 replicas: replicas
             )
         }
-        return ClusterMembers(cluster: identity.cluster, leader: cluster.controllerLeader, members: all)
+        return ClusterMembers(cluster: core.identity.cluster, leader: core.cluster.controllerLeader, members: all)
     }
 
     func memberState(
@@ -71,21 +55,21 @@ final class MemberList: @unchecked Sendable {
         _ replicas: [ClusterMembers.Replica]
     ) -> ClusterMembers.State {
         if node.isLeaving { return .leaving }
-        if cluster.isAwaited(id) { return .awaited }
+        if core.cluster.isAwaited(id) { return .awaited }
         // A replacement is not finished until the old node has left.
         if node.replaces != nil { return .catchingUp }
         let isCatchingUp = replicas.contains { replica in
-            guard cluster.isPlaced else { return replica.role != (node.isVoter ? "voter" : "learner") }
+            guard core.cluster.isPlaced else { return replica.role != (node.isVoter ? "voter" : "learner") }
             // Ignore replicas that the placement driver is moving to this member, because such moves are not membership
             // changes.
-            let placement = controller.state.groups[replica.ids.group]?[replica.ids.replica]
+            let placement = core.controller.state.groups[replica.ids.group]?[replica.ids.replica]
             return placement?.isArriving == true && placement?.replaces == nil
         }
         return isCatchingUp ? .catchingUp : .steady
     }
 
     func replicas(of id: NodeID) -> [ClusterMembers.Replica] {
-        controller.state.groups.flatMap { group, placements in
+        core.controller.state.groups.flatMap { group, placements in
             placements.compactMap { $1.node == id ? describe($0, $1, of: group) : nil }
         }.ordered { $0.ids < $1.ids }
     }
@@ -95,13 +79,13 @@ final class MemberList: @unchecked Sendable {
         _ placement: ControllerState.Placement,
         of group: GroupID
     ) -> ClusterMembers.Replica {
-        let hosted = cluster.informedReplica(of: group)
+        let hosted = core.cluster.informedReplica(of: group)
         var (role, lag) = (role(of: replica, in: hosted?.configuration), UInt64?.none)
         if let hosted, hosted.isLeader {
             lag = hosted.progress.first { $0.replica == replica }.map {
                 hosted.lastIndex - min($0.match, hosted.lastIndex)
             }
-        } else if cluster.isPlaced {
+        } else if core.cluster.isPlaced {
             let reported = reports.report(of: group)?.replicas.first { $0.id == replica }
             lag = reported?.lag
             if !placement.isArriving, !placement.isLeaving {
@@ -124,24 +108,24 @@ final class MemberList: @unchecked Sendable {
     ///
     /// It also counts as disconnected if the connected host has the member's id but a different data directory.
     func isAway(_ id: NodeID) -> Bool {
-        guard id != settings.node else { return false }
-        return controller.state.nodes[id].map {
-            $0.incarnation == nil || cluster.connected[id]?.incarnation != $0.incarnation
+        guard id != core.settings.node else { return false }
+        return core.controller.state.nodes[id].map {
+            $0.incarnation == nil || core.cluster.connected[id]?.incarnation != $0.incarnation
         }
             ?? false
     }
 
     /// Whether a host is asking to join with this member's id, but with a different data directory than the member had.
     func hasNewIncarnation(_ id: NodeID) -> Bool {
-        let known = controller.state.nodes[id]?.incarnation
-        return peers.unknownCallers.hasOtherIncarnation(of: id, than: known, now: clock.monotonicNanoseconds)
+        let known = core.controller.state.nodes[id]?.incarnation
+        return core.peers.unknownCallers.hasOtherIncarnation(of: id, than: known, now: core.clock.monotonicNanoseconds)
     }
 
     /// Whether the given node may be holding up another member's departure, by failing to take over that member's data.
     ///
     /// If so, the operator must be allowed to remove or replace the node even though the departure is unfinished.
     private func mayBlockDeparture(_ node: NodeID, of leaving: NodeID) -> Bool {
-        cluster.isPlaced && (isAway(node) || controller.state.nodes[node]?.replaces == leaving)
+        core.cluster.isPlaced && (isAway(node) || core.controller.state.nodes[node]?.replaces == leaving)
     }
 
     /// Refuses a membership change while a shard is moving, or while a member other than `node` has an unfinished
@@ -150,9 +134,9 @@ final class MemberList: @unchecked Sendable {
     /// If placement is on, automatic moves are not a reason to refuse. Group 0 then prevents conflicts between shard
     /// moves and replica changes itself.
     func refusalOfConcurrentChange(besides node: NodeID?) -> ServiceError? {
-        let state = controller.state
+        let state = core.controller.state
         let hasSpareNode = state.voters.count > state.placement?.replicas ?? .max
-        if !cluster.isPlaced, let (shard, move) = state.currentMove {
+        if !core.cluster.isPlaced, let (shard, move) = state.currentMove {
             let text =
                 "another change is under way: shard \(shard) is moving to group \(move.target); wait until it has finished"
             return ServiceError(.conflict, text)

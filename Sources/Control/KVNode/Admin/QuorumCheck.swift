@@ -12,38 +12,20 @@ final class QuorumCheck: @unchecked Sendable {
     /// How long a check waits for peers to answer, and for a new leader to learn its followers' progress.
     private static let checkNanosecondsMax: UInt64 = 1_500_000_000
 
-    private let settings: NodeSettings
-    private let clock: any Clock
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
+    private let core: NodeCore
     private let cursors: ScanCursors
     private let reports: Reports
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ cursors: ScanCursors,
-        _ reports: Reports
-    ) {
-        settings = context.settings
-        clock = context.clock
-        self.controller = controller
-        self.groups = groups
-        self.lifecycle = lifecycle
-        self.cluster = cluster
+    init(_ core: NodeCore, _ cursors: ScanCursors, _ reports: Reports) {
+        self.core = core
         self.cursors = cursors
         self.reports = reports
     }
 
     /// Probes each connected peer that has not been probed yet, and returns the peers that have not answered.
     func poll(_ call: RollCall) -> Set<NodeID> {
-        if settings.plantedBugs.contains(.skipsRollCall) { return [] }
-        let silent = cluster.connected.keys.filter { !call.hasAnswer(from: $0) }
+        if core.settings.plantedBugs.contains(.skipsRollCall) { return [] }
+        let silent = core.cluster.connected.keys.filter { !call.hasAnswer(from: $0) }
         for node in silent.ordered() where call.beginAsking(node) {
             cursors.ask(node, forCursor: RollCall.cursor, sink: call)
         }
@@ -60,9 +42,11 @@ final class QuorumCheck: @unchecked Sendable {
         then completion: @escaping @Sendable (_ silent: Set<NodeID>) -> Void
     ) {
         let call = RollCall()
-        lifecycle.wait(until: clock.monotonicNanoseconds + Self.checkNanosecondsMax) { [self] in
+        core.lifecycle.wait(until: core.clock.monotonicNanoseconds + Self.checkNanosecondsMax) { [self] in
             let silent = poll(call)
-            return groups.sorted.allSatisfy { $0.stopReason != nil || $0.leaderNode == nil || $0.shortfalls != nil }
+            return core.groups.sorted.allSatisfy {
+                $0.stopReason != nil || $0.leaderNode == nil || $0.shortfalls != nil
+            }
                 && (silent.isEmpty || passes(silent))
         } then: { [self] in
             completion(poll(call))
@@ -73,11 +57,11 @@ final class QuorumCheck: @unchecked Sendable {
     ///
     /// Returns nil if every group would keep its majority.
     func quorumLoss(without node: NodeID, isRemoval: Bool, silent: Set<NodeID>) -> String? {
-        let state = controller.state
-        for id in cluster.isPlaced ? state.groups.keys.ordered() : groups.sorted.map(\.id) {
+        let state = core.controller.state
+        for id in core.cluster.isPlaced ? state.groups.keys.ordered() : core.groups.sorted.map(\.id) {
             let holders = state.voterNodes(of: id)
             let hasSpare =
-                cluster.isPlaced && state.voters.contains { !holders.contains($0) && cluster.isReachable($0) }
+                core.cluster.isPlaced && state.voters.contains { !holders.contains($0) && core.cluster.isReachable($0) }
             let loss: GroupQuorum.Loss = isRemoval ? (hasSpare ? .moved : .removed) : .stopped
             if let reason = quorum(of: id, silent: silent).refusal(of: loss, node) { return reason }
         }
@@ -87,14 +71,14 @@ final class QuorumCheck: @unchecked Sendable {
     /// A group's voters according to the best source: the local replica, the leader's report, or group 0.
     private func quorum(of id: GroupID, silent: Set<NodeID>) -> GroupQuorum {
         let voters: [(NodeID, ReplicaStandings.Shortfall?)] =
-            if let group = cluster.informedReplica(of: id) {
-                cluster.voterNodes(in: group).map { ($0, group.shortfall(on: $0)) }
+            if let group = core.cluster.informedReplica(of: id) {
+                core.cluster.voterNodes(in: group).map { ($0, group.shortfall(on: $0)) }
             } else if let report = reports.report(of: id) {
                 report.replicas.filter { $0.role == .voter }.map {
                     ($0.node, report.knowsStandings ? $0.shortfall : nil)
                 }
             } else {
-                (controller.state.groups[id] ?? [:]).values.filter { $0.isVoter && !$0.isArriving }.map(\.node)
+                (core.controller.state.groups[id] ?? [:]).values.filter { $0.isVoter && !$0.isArriving }.map(\.node)
                     .ordered()
                     .map { ($0, nil) }
             }
@@ -106,7 +90,7 @@ final class QuorumCheck: @unchecked Sendable {
         _ shortfall: ReplicaStandings.Shortfall?,
         silent: Set<NodeID>
     ) -> GroupQuorum.Fitness {
-        guard cluster.isReachable(id) else { return .unreachable }
+        guard core.cluster.isReachable(id) else { return .unreachable }
         if silent.contains(id) { return .lacking("does not answer") }
         guard let shortfall else { return .fit }
         return .lacking(shortfall.isSilent ? "does not answer the leader" : "lacks \(shortfall.text)")

@@ -19,33 +19,11 @@ package final class RuleChanges: @unchecked Sendable {
     /// How long the answer waits for a node that is slow to apply the change.
     private static let patienceNanoseconds: UInt64 = 1_000_000_000
 
-    private let settings: NodeSettings
-    private let home: any Scheduler
-    private let clock: any Clock
-    private let controller: ControllerStateMachine
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let calls: PeerCalls
-    private let controllerClient: ControllerClient
+    private let core: NodeCore
     private let users: UserAdministration
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls,
-        _ controllerClient: ControllerClient,
-        _ users: UserAdministration
-    ) {
-        settings = context.settings
-        home = context.home
-        clock = context.clock
-        self.controller = controller
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.calls = calls
-        self.controllerClient = controllerClient
+    init(_ core: NodeCore, _ users: UserAdministration) {
+        self.core = core
         self.users = users
     }
 
@@ -53,33 +31,35 @@ package final class RuleChanges: @unchecked Sendable {
     ///
     /// Thread-safe.
     package func submit(_ command: AccessCommand, completion: @escaping Completion) {
-        home.perform { [self] in
+        core.home.perform { [self] in
             // Check for a lockout here too, because this node's configuration may require authentication while the
             // leader's does not.
             if let refusal = users.lockOut(by: command) { return completion(.failure(refusal)) }
             // Check here that all members support the command. A leader of an older release could not decode the
             // command, so its error would not explain the problem.
             if let feature = command.requiredFeature, feature.level >= FeatureLevel.operations,
-                controller.state.featureLevel < feature.level
+                core.controller.state.featureLevel < feature.level
             {
-                do throws(ServiceError) { _ = try cluster.rise(to: UInt32(feature.level), for: feature.name) } catch {
+                do throws(ServiceError) {
+                    _ = try core.cluster.rise(to: UInt32(feature.level), for: feature.name)
+                } catch {
                     return completion(.failure(error))
                 }
             }
             send(
                 command.encoded,
-                until: clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds,
+                until: core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds,
                 completion
             )
         }
     }
 
     private func send(_ payload: [UInt8], until deadline: UInt64, _ completion: @escaping Completion) {
-        if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
+        if let retirement = core.lifecycle.retirement { return completion(.failure(retirement)) }
         // If no leader is reachable, call this node itself, which then returns an error that explains the problem.
-        let leader = cluster.controllerLeader.flatMap { calls.canCall($0) ? $0 : nil } ?? settings.node
-        let timeout = settings.group.requestTimeoutNanoseconds + 2 * Self.patienceNanoseconds
-        calls.call(leader, .userChange, payload, timeoutNanoseconds: timeout) { [self] answer in
+        let leader = core.cluster.controllerLeader.flatMap { core.calls.canCall($0) ? $0 : nil } ?? core.settings.node
+        let timeout = core.settings.group.requestTimeoutNanoseconds + 2 * Self.patienceNanoseconds
+        core.calls.call(leader, .userChange, payload, timeoutNanoseconds: timeout) { [self] answer in
             do {
                 let count = try ByteReader.decode(answer.get()) { reader throws(DecodingError) in
                     try reader.readVarint(as: Int.self)
@@ -94,9 +74,9 @@ package final class RuleChanges: @unchecked Sendable {
                     return completion(.failure(ServiceError(.unknownOutcome, text)))
                 }
                 guard [.notLeader, .noLeader, .overloaded].contains(failure.code),
-                    clock.monotonicNanoseconds < deadline, !lifecycle.isStopping
+                    core.clock.monotonicNanoseconds < deadline, !core.lifecycle.isStopping
                 else { return completion(.failure(failure)) }
-                _ = home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
+                _ = core.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
                     send(payload, until: deadline, completion)
                 }
             }
@@ -108,36 +88,36 @@ package final class RuleChanges: @unchecked Sendable {
     /// Logs a command in group 0, which this node must lead, and replies with the number of users that it removed.
     func order(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
         var command = try payload.withUnsafeBytes { try AccessCommand($0) }
-        let group = try controllerClient.controllerForOrders()
+        let group = try core.controllerClient.controllerForOrders()
         if let refusal = users.lockOut(by: command) { throw refusal }
-        var trial = controller.access
+        var trial = core.controller.access
         let outcome = trial.apply(command)
         if case .refused(let error) = outcome { throw error }
-        let removed = controller.access.users.keys.filter { trial.users[$0] == nil }
+        let removed = core.controller.access.users.keys.filter { trial.users[$0] == nil }
         var count: [UInt8] = []
         count.append(varint: UInt64(removed.count))
         guard outcome == .applied else { return reply(.success(count)) }
         // Use the older single-user command if possible, because it works at every feature level.
         if case .removeUsers = command, removed.count == 1 { command = .removeUser(removed[0]) }
-        if let feature = command.requiredFeature, controller.state.featureLevel < feature.level {
-            group.proposeControl(try cluster.rise(to: UInt32(feature.level), for: feature.name).encoded)
+        if let feature = command.requiredFeature, core.controller.state.featureLevel < feature.level {
+            group.proposeControl(try core.cluster.rise(to: UInt32(feature.level), for: feature.name).encoded)
         }
         users.change(command) { [self, count] error in
             if let error { return reply(.failure(error)) }
-            home.execute { [self] in awaitPeers { reply(.success(count)) } }
+            core.home.execute { [self] in awaitPeers { reply(.success(count)) } }
         }
     }
 
     /// Calls `completion` once every connected node has applied group 0's log as far as this node, or has timed out.
     private func awaitPeers(_ completion: @escaping @Sendable () -> Void) {
         var index: [UInt8] = []
-        index.append(varint: controller.appliedIndex)
-        let peers = cluster.connected.keys.ordered()
+        index.append(varint: core.controller.appliedIndex)
+        let peers = core.cluster.connected.keys.ordered()
         guard !peers.isEmpty else { return completion() }
         // SENDABLE: calls complete on the home scheduler.
         nonisolated(unsafe) var remaining = peers.count
         for peer in peers {
-            calls.call(peer, .usersApplied, index, timeoutNanoseconds: Self.patienceNanoseconds) { _ in
+            core.calls.call(peer, .usersApplied, index, timeoutNanoseconds: Self.patienceNanoseconds) { _ in
                 remaining -= 1
                 if remaining == 0 { completion() }
             }
@@ -147,8 +127,8 @@ package final class RuleChanges: @unchecked Sendable {
     /// Replies once this node has applied group 0's log up to the index in `payload`.
     func awaitIndex(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
         let index = try ByteReader.decode(payload) { reader throws(DecodingError) in try reader.readVarint() }
-        lifecycle.wait(until: clock.monotonicNanoseconds + Self.patienceNanoseconds) { [self] in
-            controller.appliedIndex >= index
+        core.lifecycle.wait(until: core.clock.monotonicNanoseconds + Self.patienceNanoseconds) { [self] in
+            core.controller.appliedIndex >= index
         } then: {
             reply(.success([]))
         }

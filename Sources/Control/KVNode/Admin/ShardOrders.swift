@@ -17,45 +17,23 @@ final class ShardOrders: @unchecked Sendable {
     private static let introductionsMax = 50
     private static let introductionNanoseconds: UInt64 = 100_000_000
 
-    private let home: any Scheduler
-    private let log: Logger
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let leaders: LeaderDirectory
-    private let controllerClient: ControllerClient
+    private let core: NodeCore
     private let reports: Reports
     private let memberList: MemberList
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ leaders: LeaderDirectory,
-        _ controllerClient: ControllerClient,
-        _ reports: Reports,
-        _ memberList: MemberList
-    ) {
-        home = context.home
-        log = context.log
-        self.controller = controller
-        self.groups = groups
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.leaders = leaders
-        self.controllerClient = controllerClient
+    init(_ core: NodeCore, _ reports: Reports, _ memberList: MemberList) {
+        self.core = core
         self.reports = reports
         self.memberList = memberList
     }
 
     func shards(completion: @escaping @Sendable (Result<ClusterShards, ServiceError>) -> Void) {
-        home.perform { [self] in
-            if let retirement = lifecycle.retirement, lifecycle.isRemoved { return completion(.failure(retirement)) }
+        core.home.perform { [self] in
+            if let retirement = core.lifecycle.retirement, core.lifecycle.isRemoved {
+                return completion(.failure(retirement))
+            }
             // Show a split only once group 0 has recorded it. Until then, the operator's next command could be refused.
-            let (map, state) = (controller.state.shardMap ?? cluster.shardMap, controller.state)
+            let (map, state) = (core.controller.state.shardMap ?? core.cluster.shardMap, core.controller.state)
             let shards = (0..<map.shardCount).map { number in
                 let shard = ShardID(UInt32(number))
                 let owner = map.owner(of: shard)
@@ -70,7 +48,7 @@ final class ShardOrders: @unchecked Sendable {
                 )
             }
             let known = state.cluster == nil ? [GroupID(1)] : state.dataGroups
-            var answer = ClusterShards(leader: cluster.controllerLeader, groups: known, shards: shards)
+            var answer = ClusterShards(leader: core.cluster.controllerLeader, groups: known, shards: shards)
             if state.cluster != nil { answer.nextGroup = state.nextGroup.description }
             completion(.success(answer))
         }
@@ -80,7 +58,7 @@ final class ShardOrders: @unchecked Sendable {
         _ group: GroupID?,
         completion: @escaping @Sendable (Result<GroupID, ServiceError>) -> Void
     ) {
-        home.perform { [self] in addGroup(group, patience: Self.introductionsMax, completion) }
+        core.home.perform { [self] in addGroup(group, patience: Self.introductionsMax, completion) }
     }
 
     private func addGroup(
@@ -90,20 +68,22 @@ final class ShardOrders: @unchecked Sendable {
     ) {
         // A new cluster starts serving requests shortly before group 0 has recorded the members' incarnations. During
         // that time, wait and retry instead of refusing the request.
-        let state = controller.state
+        let state = core.controller.state
         let isNew =
-            state.cluster == nil || state.nodes.contains { $0.value.incarnation == nil && !cluster.isAwaited($0.key) }
+            state.cluster == nil
+            || state.nodes.contains { $0.value.incarnation == nil && !core.cluster.isAwaited($0.key) }
         // With placement on, wait until group 0 has applied its pending commands, instead of refusing the request.
         let isBusy =
-            state.placement != nil && groups[.controller].map { $0.isLeader && $0.appliedIndex < $0.lastIndex } == true
-        guard !(isNew || isBusy) || patience == 0 || lifecycle.retirement != nil else {
-            _ = home.schedule(afterNanoseconds: Self.introductionNanoseconds) { [self] in
+            state.placement != nil
+            && core.groups[.controller].map { $0.isLeader && $0.appliedIndex < $0.lastIndex } == true
+        guard !(isNew || isBusy) || patience == 0 || core.lifecycle.retirement != nil else {
+            _ = core.home.schedule(afterNanoseconds: Self.introductionNanoseconds) { [self] in
                 addGroup(group, patience: patience - 1, completion)
             }
             return
         }
         do throws(ServiceError) {
-            let control = try controllerClient.controllerForOrders()
+            let control = try core.controllerClient.controllerForOrders()
             if let group, group != .controller, state.groups[group] != nil { return completion(.success(group)) }
             let id = state.nextGroup
             if let group, group != id {
@@ -111,15 +91,17 @@ final class ShardOrders: @unchecked Sendable {
             }
             if let reason = state.refusalOfGroup { throw ServiceError(.conflict, reason) }
             if state.placement == nil, let error = memberList.refusalOfConcurrentChange(besides: nil) { throw error }
-            if let rise = cluster.riseForDividing {
+            if let rise = core.cluster.riseForDividing {
                 control.proposeControl(rise.encoded)
             } else if state.featureLevel < Self.levelOfGroups {
                 // Raise the feature level first, so that older versions of kv stop before they reach an unknown
                 // command.
-                control.proposeControl(try cluster.rise(to: Self.levelOfGroups, for: "additional groups").encoded)
+                control.proposeControl(try core.cluster.rise(to: Self.levelOfGroups, for: "additional groups").encoded)
             }
-            log.notice("adding a group", metadata: ["group": "\(id)"])
-            controllerClient.order(.groupAdded(id), control) { completion($0.map { .failure($0) } ?? .success(id)) }
+            core.log.notice("adding a group", metadata: ["group": "\(id)"])
+            core.controllerClient.order(.groupAdded(id), control) {
+                completion($0.map { .failure($0) } ?? .success(id))
+            }
         } catch {
             completion(.failure(error))
         }
@@ -132,23 +114,23 @@ final class ShardOrders: @unchecked Sendable {
     ) {
         whenReadyForShardOrder { [self] in
             do throws(ServiceError) {
-                let control = try controllerClient.controllerForOrders()
+                let control = try core.controllerClient.controllerForOrders()
                 let moves = try plan(change)
                 guard !isDryRun, !moves.isEmpty else { return completion(.success(moves)) }
-                if case .move(let shard, let group) = change, let under = controller.state.moves[shard],
+                if case .move(let shard, let group) = change, let under = core.controller.state.moves[shard],
                     group != under.target
                 {
-                    return controllerClient.order(.moveGivenUp(shard, under.epoch), control) {
+                    return core.controllerClient.order(.moveGivenUp(shard, under.epoch), control) {
                         completion($0.map { .failure($0) } ?? .success(moves))
                     }
                 }
-                for group in Set(moves.map(\.target)) where leaders.leader(of: group) == nil {
+                for group in Set(moves.map(\.target)) where core.leaders.leader(of: group) == nil {
                     throw ServiceError(.noLeader, "group \(group) has no leader yet; try again")
                 }
                 for move in moves { try checkTimes(move) }
-                log.notice("moving shards", metadata: ["change": "\(change)", "moves": "\(moves.count)"])
+                core.log.notice("moving shards", metadata: ["change": "\(change)", "moves": "\(moves.count)"])
                 let planned = moves.map { ControllerCommand.PlannedMove($0.shard, to: $0.target) }
-                controllerClient.order(.movesPlanned(planned), control) {
+                core.controllerClient.order(.movesPlanned(planned), control) {
                     completion($0.map { .failure($0) } ?? .success(moves))
                 }
             } catch {
@@ -165,7 +147,7 @@ final class ShardOrders: @unchecked Sendable {
     ) {
         whenReadyForShardOrder(needsReports: true) { [self] in
             do throws(ServiceError) {
-                let (control, state) = (try controllerClient.controllerForOrders(), controller.state)
+                let (control, state) = (try core.controllerClient.controllerForOrders(), core.controller.state)
                 try requireKnown(shard)
                 if let cut, let done = try finishedSplit(of: shard, at: cut) { return completion(.success(done)) }
                 if let split = state.plannedSplit, split.shard == shard { return completion(.success(split)) }
@@ -175,15 +157,17 @@ final class ShardOrders: @unchecked Sendable {
                 }
                 // Require a reachable leader: a planned split cannot be cancelled, and blocks all other splits until it
                 // finishes.
-                let group = cluster.shardMap.owner(of: shard).group
-                guard leaders.reachableLeader(of: group) != nil else { throw leaders.noLeaderError(of: group) }
+                let group = core.cluster.shardMap.owner(of: shard).group
+                guard core.leaders.reachableLeader(of: group) != nil else {
+                    throw core.leaders.noLeaderError(of: group)
+                }
                 if let reason = reports.refusalOfSplit(shard) { throw ServiceError(.conflict, reason) }
                 let level = UInt32(FeatureLevel.splits)
-                let rise = state.featureLevel < level ? try cluster.rise(to: level, for: "splitting shards") : nil
+                let rise = state.featureLevel < level ? try core.cluster.rise(to: level, for: "splitting shards") : nil
                 guard !isDryRun else { return completion(.success(split)) }
                 if let rise { control.proposeControl(rise.encoded) }
-                log.notice("splitting a shard", metadata: ["shard": "\(shard)", "slot": "\(split.cut)"])
-                controllerClient.order(.splitPlanned(shard, cut: split.cut), control) {
+                core.log.notice("splitting a shard", metadata: ["shard": "\(shard)", "slot": "\(split.cut)"])
+                core.controllerClient.order(.splitPlanned(shard, cut: split.cut), control) {
                     completion($0.map { .failure($0) } ?? .success(split))
                 }
             } catch {
@@ -196,7 +180,7 @@ final class ShardOrders: @unchecked Sendable {
     ///
     /// Throws if `cut` is neither an earlier cut nor the shard's current middle slot.
     private func finishedSplit(of shard: ShardID, at cut: Int) throws(ServiceError) -> ShardSplit? {
-        let state = controller.state
+        let state = core.controller.state
         if let done = state.shardMap?.ranges.splits.first(where: { $0.shard == shard && $0.cut == cut }) { return done }
         guard let middle = state.middleSplit(of: shard), middle.cut != cut else { return nil }
         throw ServiceError(
@@ -206,7 +190,7 @@ final class ShardOrders: @unchecked Sendable {
     }
 
     private func requireKnown(_ shard: ShardID) throws(ServiceError) {
-        let count = controller.state.shardMap?.shardCount ?? 0
+        let count = core.controller.state.shardMap?.shardCount ?? 0
         guard shard.rawValue >= count else { return }
         throw ServiceError(.notFound, "there is no shard \(shard); shards are 0 to \(count - 1)")
     }
@@ -215,9 +199,9 @@ final class ShardOrders: @unchecked Sendable {
     ///
     /// With `needsReports`, the reports are refreshed even if placement is off.
     private func whenReadyForShardOrder(needsReports: Bool = false, _ body: @escaping @Sendable () -> Void) {
-        home.perform { [self] in
-            guard controller.state.placement != nil || needsReports else { return body() }
-            reports.collectReports { [self] in controllerClient.whenControllerIsIdle(body) }
+        core.home.perform { [self] in
+            guard core.controller.state.placement != nil || needsReports else { return body() }
+            reports.collectReports { [self] in core.controllerClient.whenControllerIsIdle(body) }
         }
     }
 
@@ -226,7 +210,7 @@ final class ShardOrders: @unchecked Sendable {
     /// After such a move, the later of the two times would apply to keys from both groups, so some keys would expire
     /// early.
     private func checkTimes(_ move: ShardReassignment) throws(ServiceError) {
-        func logTime(_ id: GroupID) -> UInt64? { groups[id]?.logTime ?? reports.report(of: id)?.logTime }
+        func logTime(_ id: GroupID) -> UInt64? { core.groups[id]?.logTime ?? reports.report(of: id)?.logTime }
         guard let source = logTime(move.source), let target = logTime(move.target) else { return }
         let (ahead, behind) = source > target ? (move.source, move.target) : (move.target, move.source)
         let difference = max(source, target) - min(source, target)
@@ -240,7 +224,7 @@ final class ShardOrders: @unchecked Sendable {
 
     /// The shard moves that carry out a change.
     private func plan(_ change: ParsedShardChange) throws(ServiceError) -> [ShardReassignment] {
-        let state = controller.state
+        let state = core.controller.state
         guard let map = state.shardMap else { throw ServiceError(.noLeader, "the cluster is not initialized yet") }
         func check(_ group: GroupID) throws(ServiceError) {
             guard state.dataGroups.contains(group) else {
@@ -300,7 +284,7 @@ final class ShardOrders: @unchecked Sendable {
     }
 
     private func lackOfColocation(_ group: GroupID) -> ServiceError {
-        let nodes = controller.state.nodes(of: group).map(\.description).joined(separator: ", ")
+        let nodes = core.controller.state.nodes(of: group).map(\.description).joined(separator: ", ")
         return ServiceError(
             .conflict,
             "no other group with shards is on the nodes of group \(group) (\(nodes)), and shards move only between groups"
@@ -310,12 +294,12 @@ final class ShardOrders: @unchecked Sendable {
 
     /// Returns the moves, or throws if they conflict with another change.
     private func checked(_ moves: [ShardReassignment]) throws(ServiceError) -> [ShardReassignment] {
-        guard controller.state.placement != nil else {
+        guard core.controller.state.placement != nil else {
             if let error = memberList.refusalOfConcurrentChange(besides: nil) { throw error }
             return moves
         }
         let command = ControllerCommand.movesPlanned(moves.map { .init($0.shard, to: $0.target) })
-        if let reason = controller.state.refusal(of: command) { throw ServiceError(.conflict, reason) }
+        if let reason = core.controller.state.refusal(of: command) { throw ServiceError(.conflict, reason) }
         return moves
     }
 }

@@ -8,53 +8,30 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class UserAdministration: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let home: any Scheduler
-    private let clock: any Clock
-    private let log: Logger
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let access: AccessControl
-    private let lifecycle: Lifecycle
-    private let leaders: LeaderDirectory
+    private let core: NodeCore
 
     private var bootstrap = AdministratorBootstrap()
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ access: AccessControl,
-        _ lifecycle: Lifecycle,
-        _ leaders: LeaderDirectory
-    ) {
-        settings = context.settings
-        home = context.home
-        clock = context.clock
-        log = context.log
-        self.controller = controller
-        self.groups = groups
-        self.access = access
-        self.lifecycle = lifecycle
-        self.leaders = leaders
+    init(_ core: NodeCore) {
+        self.core = core
     }
 
     func change(_ command: AccessCommand, completion: @escaping @Sendable (ServiceError?) -> Void) {
-        home.perform { [self] in
-            if let retirement = lifecycle.retirement { return completion(retirement) }
-            guard let group = groups[.controller], group.isLeader else {
-                let leader = groups[.controller]?.leaderNode
+        core.home.perform { [self] in
+            if let retirement = core.lifecycle.retirement { return completion(retirement) }
+            guard let group = core.groups[.controller], group.isLeader else {
+                let leader = core.groups[.controller]?.leaderNode
                 return completion(
                     leader.map {
                         ServiceError(.notLeader, "changes to users must be sent to the leader of group 0", leader: $0)
                     }
-                        ?? leaders.noLeaderError
+                        ?? core.leaders.noLeaderError
                 )
             }
             if let refusal = lockOut(by: command) { return completion(refusal) }
             let (action, subject) = command.summary
-            log.info("changing users", metadata: ["action": "\(action)", "subject": "\(subject)"])
-            let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
+            core.log.info("changing users", metadata: ["action": "\(action)", "subject": "\(subject)"])
+            let deadline = core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds
             group.proposeControl(
                 command.encoded,
                 origin: Origin(sink: CallbackSink { completion($0.error) }, tag: 0, deadline: deadline)
@@ -67,8 +44,8 @@ final class UserAdministration: @unchecked Sendable {
     ///
     /// Group 0 makes the same check, but it knows only the cluster-wide authentication setting.
     func lockOut(by command: AccessCommand) -> ServiceError? {
-        guard access.isRequiredByConfiguration, controller.access.hasAdministrator else { return nil }
-        var after = controller.access
+        guard core.access.isRequiredByConfiguration, core.controller.access.hasAdministrator else { return nil }
+        var after = core.controller.access
         _ = after.apply(command)
         guard !after.hasAdministrator else { return nil }
         return ServiceError(
@@ -78,27 +55,27 @@ final class UserAdministration: @unchecked Sendable {
     }
 
     func makeAdministrator(_ name: String, hash: String, isRecovery: Bool) {
-        home.perform { [self] in bootstrap.enqueue(.init(name: name, hash: hash, isRecovery: isRecovery)) }
+        core.home.perform { [self] in bootstrap.enqueue(.init(name: name, hash: hash, isRecovery: isRecovery)) }
     }
 
-    func accessChanged() { access.update(controller.access) }
+    func accessChanged() { core.access.update(core.controller.access) }
 
     /// Proposes the pending administrator if this node leads group 0.
     func makeFirstAdministrator() {
-        guard bootstrap.hasPendingAdministrator, let group = groups[.controller], group.isLeader,
-            controller.state.cluster != nil, group.hasAppliedItsTerm,
-            let pending = bootstrap.takeAdministrator(clusterHasOne: controller.access.hasAdministrator)
+        guard bootstrap.hasPendingAdministrator, let group = core.groups[.controller], group.isLeader,
+            core.controller.state.cluster != nil, group.hasAppliedItsTerm,
+            let pending = bootstrap.takeAdministrator(clusterHasOne: core.controller.access.hasAdministrator)
         else { return }
         let (name, hash, isRecovery) = (pending.name, pending.hash, pending.isRecovery)
-        change(.bootstrap(name, hash: hash, isRecovery: isRecovery)) { [log, weak self] error in
+        change(.bootstrap(name, hash: hash, isRecovery: isRecovery)) { [core, weak self] error in
             if let error {
-                log.warning(
+                core.log.warning(
                     "cannot create the administrator yet; retrying",
                     metadata: ["user": "\(name)", "error": "\(error.message)"]
                 )
                 self?.makeAdministrator(name, hash: hash, isRecovery: isRecovery)
             } else {
-                log.audit([
+                core.log.audit([
                     "action": isRecovery ? "recover" : "bootstrap", "subject": "\(name)", "user": "file",
                 ])
             }

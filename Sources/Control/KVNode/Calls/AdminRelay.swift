@@ -14,41 +14,33 @@ package final class AdminRelay: @unchecked Sendable {
     package typealias Handler = @Sendable ([UInt8], NodeID, @escaping Completion) -> Void
     private static let patienceNanoseconds: UInt64 = 1_000_000_000
 
-    private let settings: NodeSettings
-    private let home: any Scheduler
-    private let clock: any Clock
-    private let controller: ControllerStateMachine
-    private let lifecycle: Lifecycle
-    private let calls: PeerCalls
+    private let core: NodeCore
 
     private var relayHandler: Handler?
 
-    init(_ context: NodeContext, _ controller: ControllerStateMachine, _ lifecycle: Lifecycle, _ calls: PeerCalls) {
-        settings = context.settings
-        home = context.home
-        clock = context.clock
-        self.controller = controller
-        self.lifecycle = lifecycle
-        self.calls = calls
+    init(_ core: NodeCore) {
+        self.core = core
     }
 
     /// Starts to accept the requests of other nodes.
     package func serve(with handler: @escaping Handler) {
-        home.perform { [self] in relayHandler = handler }
+        core.home.perform { [self] in relayHandler = handler }
     }
 
     /// Sends a request once.
     ///
     /// The error is `unknownOutcome` if a change may have been made, and `unavailable` otherwise.
     package func send(_ request: [UInt8], to target: NodeID, isChange: Bool, completion: @escaping Completion) {
-        home.perform { [self] in
+        core.home.perform { [self] in
             // Send an empty probe first. It detects an unresponsive or outdated node while the real request can still
             // safely be sent elsewhere.
-            calls.call(target, .relay, [], timeoutNanoseconds: Self.patienceNanoseconds) { [self] probe in
+            core.calls.call(target, .relay, [], timeoutNanoseconds: Self.patienceNanoseconds) { [self] probe in
                 if case .failure(let error) = probe {
                     return completion(.failure(ServiceError(.unavailable, error.message)))
                 }
-                calls.call(target, .relay, request) { [self] answer in finish(answer, isChange: isChange, completion) }
+                core.calls.call(target, .relay, request) { [self] answer in
+                    finish(answer, isChange: isChange, completion)
+                }
             }
         }
     }
@@ -60,8 +52,8 @@ package final class AdminRelay: @unchecked Sendable {
             }
             // Wait until the change is applied here, so that the client's next request sees it (a new password, for
             // example).
-            lifecycle.wait(until: clock.monotonicNanoseconds + Self.patienceNanoseconds) { [self] in
-                !isChange || controller.appliedIndex >= index
+            core.lifecycle.wait(until: core.clock.monotonicNanoseconds + Self.patienceNanoseconds) { [self] in
+                !isChange || core.controller.appliedIndex >= index
             } then: {
                 completion(.success(response))
             }
@@ -76,15 +68,15 @@ package final class AdminRelay: @unchecked Sendable {
     /// Call this method on the home scheduler.
     func receive(_ request: [UInt8], from sender: NodeID, reply: @escaping Completion) {
         guard let handler = relayHandler else {
-            return reply(.failure(ServiceError(.unavailable, "node \(settings.node) is starting; try again")))
+            return reply(.failure(ServiceError(.unavailable, "node \(core.settings.node) is starting; try again")))
         }
         guard !request.isEmpty else { return reply(.success([])) }
         handler(request, sender) { [self] result in
-            home.perform { [self] in
+            core.home.perform { [self] in
                 reply(
                     result.map { response in
                         var answer: [UInt8] = []
-                        answer.append(varint: controller.appliedIndex)
+                        answer.append(varint: core.controller.appliedIndex)
                         answer.append(lengthPrefixed: response)
                         return answer
                     }

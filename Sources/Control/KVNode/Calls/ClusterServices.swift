@@ -10,32 +10,31 @@ import Synchronization
 final class ClusterServices: ClusterService, @unchecked Sendable {
     private typealias Answers = [NodeID: Result<[UInt8], ServiceError>]
 
-    private let context: NodeContext
-    private let cluster: ClusterView
-    private let calls: PeerCalls
+    private let core: NodeCore
     private let records: RecordKeeper
     private var handlers: [String: Handler] = [:]
 
-    init(_ context: NodeContext, _ cluster: ClusterView, _ calls: PeerCalls, _ records: RecordKeeper) {
-        (self.context, self.cluster, self.calls, self.records) = (context, cluster, calls, records)
+    init(_ core: NodeCore, _ records: RecordKeeper) {
+        self.core = core
+        self.records = records
     }
 
     func observe(record name: String, _ observer: @escaping @Sendable ([UInt8]) -> Void) {
-        context.home.perform { [self] in records.observe(name, observer) }
+        core.home.perform { [self] in records.observe(name, observer) }
     }
 
     func change(
         record name: String,
         _ edit: @escaping @Sendable ([UInt8]) throws -> [UInt8],
         completion: @escaping @Sendable (ServiceError?) -> Void
-    ) { context.home.perform { [self] in records.change(name, edit, completion) } }
+    ) { core.home.perform { [self] in records.change(name, edit, completion) } }
 
     func checkSupport(of level: UInt8, completion: @escaping @Sendable (Bool) -> Void) {
-        context.home.perform { [self] in completion(cluster.supports(level)) }
+        core.home.perform { [self] in completion(core.cluster.supports(level)) }
     }
 
     func serve(_ service: String, with handler: @escaping Handler) {
-        context.home.perform { [self] in add(service, with: handler) }
+        core.home.perform { [self] in add(service, with: handler) }
     }
 
     /// Like `serve`, but must be called on the home scheduler or while the node is being built.
@@ -45,7 +44,7 @@ final class ClusterServices: ClusterService, @unchecked Sendable {
         var payload: [UInt8] = []
         payload.append(lengthPrefixed: Array(service.utf8))
         payload.append(lengthPrefixed: question)
-        context.home.perform { [self, payload] in calls.call(node, .service, payload, completion: completion) }
+        core.home.perform { [self, payload] in core.calls.call(node, .service, payload, completion: completion) }
     }
 
     func callAll(
@@ -53,8 +52,8 @@ final class ClusterServices: ClusterService, @unchecked Sendable {
         _ question: [UInt8],
         completion: @escaping @Sendable ([NodeID: Result<[UInt8], ServiceError>]) -> Void
     ) {
-        context.home.perform { [self] in
-            let nodes = Set(cluster.members.keys).union([context.settings.node]).ordered()
+        core.home.perform { [self] in
+            let nodes = Set(core.cluster.members.keys).union([core.settings.node]).ordered()
             let answers = Mutex(Answers())
             for node in nodes {
                 call(service, on: node, question) { answer in
@@ -74,7 +73,7 @@ final class ClusterServices: ClusterService, @unchecked Sendable {
             (String(decoding: try reader.readLengthPrefixed(), as: UTF8.self), Array(try reader.readLengthPrefixed()))
         }
         guard let handler = handlers[service] else {
-            throw ServiceError(.unavailable, "node \(context.settings.node) does not serve '\(service)' yet; try again")
+            throw ServiceError(.unavailable, "node \(core.settings.node) does not serve '\(service)' yet; try again")
         }
         handler(question, sender, reply)
     }

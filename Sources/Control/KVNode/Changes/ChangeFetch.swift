@@ -34,22 +34,24 @@ final class ChangeFetch: @unchecked Sendable {
 
     /// Whether a remaining shard is missing from this node's shard map, or was split after the read was created.
     private var isOutdated: Bool {
-        let ranges = changeReader.cluster.shardMap.ranges
+        let ranges = changeReader.core.cluster.shardMap.ranges
         return read.starts.contains {
             $0.shard.rawValue >= ranges.count || read.predatesSplit(of: $0.shard, in: ranges)
         }
     }
 
     private func beginRound() {
-        guard !isOutdated else { return changeReader.home.execute { [self] in completion(.failure(.shardsChanged)) } }
-        let groups = Dictionary(grouping: read.starts) { changeReader.cluster.shardMap.owner(of: $0.shard).group }
+        guard !isOutdated else {
+            return changeReader.core.home.execute { [self] in completion(.failure(.shardsChanged)) }
+        }
+        let groups = Dictionary(grouping: read.starts) { changeReader.core.cluster.shardMap.owner(of: $0.shard).group }
         openAnswers = groups.count
         for (group, starts) in groups.ordered(by: { $0.key < $1.key }) {
             var part = read
             (part.starts, part.bytesMax) = (starts, max(1, read.bytesMax / groups.count))
             let (source, shards) = (changeReader.chooseSource(of: group), part.shards)
             ask(source, group, part) { [self] result in
-                changeReader.home.execute { [self] in note(result, for: shards, of: group, from: source) }
+                changeReader.core.home.execute { [self] in note(result, for: shards, of: group, from: source) }
             }
         }
     }
@@ -60,17 +62,19 @@ final class ChangeFetch: @unchecked Sendable {
         _ part: ChangeRead,
         _ reply: @escaping ChangeReader.ChangesReply
     ) {
-        if let retirement = changeReader.lifecycle.retirement { return reply(.failure(retirement)) }
-        guard let source else { return reply(.failure(changeReader.leaders.noLeaderError(of: group))) }
-        guard source != changeReader.settings.node else { return changeReader.readChanges(part, reply) }
+        if let retirement = changeReader.core.lifecycle.retirement { return reply(.failure(retirement)) }
+        guard let source else { return reply(.failure(changeReader.core.leaders.noLeaderError(of: group))) }
+        guard source != changeReader.core.settings.node else { return changeReader.readChanges(part, reply) }
         let patience =
-            changeReader.settings.leaderWaitNanoseconds + part.holdMilliseconds * 1_000_000 + Self.answerNanosecondsMax
-        changeReader.calls.call(source, .changes, part.encoded, timeoutNanoseconds: patience) { [changeReader] result in
+            changeReader.core.settings.leaderWaitNanoseconds + part.holdMilliseconds * 1_000_000
+            + Self.answerNanosecondsMax
+        changeReader.core.calls.call(source, .changes, part.encoded, timeoutNanoseconds: patience) {
+            [changeReader] result in
             // `badRequest` means that the peer is too old to support the change stream, so the stream must be off.
             if case .failure(let error) = result {
                 return reply(.failure(error.code == .badRequest ? .changesOff : error))
             }
-            changeReader.environment.scanners.submit {
+            changeReader.core.environment.scanners.submit {
                 guard let parts = try? [ShardChanges](decoding: result.get()) else {
                     return reply(.failure(ServiceError(.internalError, "node \(source) sent invalid changes")))
                 }
@@ -101,14 +105,14 @@ final class ChangeFetch: @unchecked Sendable {
         read.starts.removeAll { found[$0.shard] != nil }
         guard let shard = read.starts.first?.shard else { return completion(.success(found)) }
         guard !isOutdated else { return completion(.failure(.shardsChanged)) }
-        let now = changeReader.clock.monotonicNanoseconds
-        let deadline = deadline ?? now + changeReader.settings.shardWaitNanoseconds
+        let now = changeReader.core.clock.monotonicNanoseconds
+        let deadline = deadline ?? now + changeReader.core.settings.shardWaitNanoseconds
         self.deadline = deadline
-        guard now < deadline, failure?.code != .changesOff, changeReader.lifecycle.retirement == nil else {
-            return completion(.failure(changeReader.lifecycle.retirement ?? failure ?? .shardIsMoving(shard)))
+        guard now < deadline, failure?.code != .changesOff, changeReader.core.lifecycle.retirement == nil else {
+            return completion(.failure(changeReader.core.lifecycle.retirement ?? failure ?? .shardIsMoving(shard)))
         }
         // Retries must not wait for new changes, because that would delay the results already found.
         read.holdMilliseconds = 0
-        _ = changeReader.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in beginRound() }
+        _ = changeReader.core.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in beginRound() }
     }
 }

@@ -23,16 +23,7 @@ final class ChangeReader: @unchecked Sendable {
         let resume: () -> Void
     }
 
-    let settings: NodeSettings
-    let environment: NodeEnvironment
-    let home: any Scheduler
-    let clock: any Clock
-    let lifecycle: Lifecycle
-    let cluster: ClusterView
-    let calls: PeerCalls
-    let leaders: LeaderDirectory
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
+    let core: NodeCore
 
     /// The long-polling reads that are waiting for changes.
     ///
@@ -41,32 +32,17 @@ final class ChangeReader: @unchecked Sendable {
     private var changeSources = ChangeSources()
     private var lastID: UInt64 = 0
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls,
-        _ leaders: LeaderDirectory
-    ) {
-        settings = context.settings
-        environment = context.environment
-        home = context.home
-        clock = context.clock
-        self.controller = controller
-        self.groups = groups
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.calls = calls
-        self.leaders = leaders
+    init(_ core: NodeCore) {
+        self.core = core
     }
 
     func readChanges(_ read: ChangeRead, _ reply: @escaping ChangesReply) {
-        if let retirement = lifecycle.retirement { return reply(.failure(retirement)) }
-        let known = read.shards.filter { $0.rawValue < cluster.shardMap.shardCount }
-        let owners = Set(known.map { cluster.shardMap.owner(of: $0).group }).ordered().compactMap { groups[$0] }.filter(
-            cluster.mayRead
+        if let retirement = core.lifecycle.retirement { return reply(.failure(retirement)) }
+        let known = read.shards.filter { $0.rawValue < core.cluster.shardMap.shardCount }
+        let owners = Set(known.map { core.cluster.shardMap.owner(of: $0).group }).ordered().compactMap {
+            core.groups[$0]
+        }.filter(
+            core.cluster.mayRead
         )
         // A lagging replica could wrongly report that the position is invalid or the stream is off, so let it catch up
         // first. The replica may also not have applied a split that the caller already knows.
@@ -75,7 +51,7 @@ final class ChangeReader: @unchecked Sendable {
             shards.contains { !$0.history.isOn || $0.history.revision < $0.start.reached }
             || (read.shardCount != nil && shards.count < known.count)
         guard read.isLinearizable || isBehind else { return holdWhileQuiet(read, at: owners, reply) }
-        ParallelBarriers.wait(for: owners, nanoseconds: settings.leaderWaitNanoseconds, on: home) {
+        ParallelBarriers.wait(for: owners, nanoseconds: core.settings.leaderWaitNanoseconds, on: core.home) {
             [self] passed, failure in
             if let failure, passed.isEmpty { reply(.failure(failure)) } else { holdWhileQuiet(read, at: passed, reply) }
         }
@@ -97,9 +73,9 @@ final class ChangeReader: @unchecked Sendable {
     /// A frozen tablet is left out, because the shard's new group may have later changes.
     private func served(_ read: ChangeRead, by replicas: [GroupReplica]) -> [ServedShard] {
         read.starts.compactMap { start in
-            guard start.shard.rawValue < cluster.shardMap.shardCount,
-                let group = replicas.first(where: { $0.id == cluster.shardMap.owner(of: start.shard).group }),
-                cluster.mayRead(group),
+            guard start.shard.rawValue < core.cluster.shardMap.shardCount,
+                let group = replicas.first(where: { $0.id == core.cluster.shardMap.owner(of: start.shard).group }),
+                core.cluster.mayRead(group),
                 let history = group.history(of: start.shard), !history.isFrozen, hasSlots(meantBy: read, history)
             else { return nil }
             return ServedShard(start: start, group: group, history: history)
@@ -111,11 +87,11 @@ final class ChangeReader: @unchecked Sendable {
     /// If the tablet has fewer slots, the caller's position would skip the changes of the split's upper half. If it has
     /// more slots, the caller would get those changes twice.
     private func hasSlots(meantBy read: ChangeRead, _ history: ShardHistory) -> Bool {
-        if settings.plantedBugs.contains(.readsHistoryByOldRange) { return true }
-        let ranges = cluster.shardMap.ranges
+        if core.settings.plantedBugs.contains(.readsHistoryByOldRange) { return true }
+        let ranges = core.cluster.shardMap.ranges
         if let count = read.shardCount, count > ranges.count {
             // The caller may have seen the planned split before group 0 has recorded it.
-            guard let planned = controller.state.plannedSplit, count == Int(planned.upper.rawValue) + 1,
+            guard let planned = core.controller.state.plannedSplit, count == Int(planned.upper.rawValue) + 1,
                 planned.shard != history.shard
             else { return false }
         }
@@ -126,11 +102,11 @@ final class ChangeReader: @unchecked Sendable {
     ///
     /// Reports nil if group 0 does not answer.
     func readShardCountMax(_ completion: @escaping @Sendable (Int?) -> Void) {
-        guard let control = groups[.controller] else { return completion(nil) }
-        ParallelBarriers.wait(for: [control], nanoseconds: settings.leaderWaitNanoseconds, on: home) {
+        guard let control = core.groups[.controller] else { return completion(nil) }
+        ParallelBarriers.wait(for: [control], nanoseconds: core.settings.leaderWaitNanoseconds, on: core.home) {
             [self] passed, _ in
-            guard !passed.isEmpty, let map = controller.state.shardMap else { return completion(nil) }
-            completion(map.shardCount + (controller.state.plannedSplit == nil ? 0 : 1))
+            guard !passed.isEmpty, let map = core.controller.state.shardMap else { return completion(nil) }
+            completion(map.shardCount + (core.controller.state.plannedSplit == nil ? 0 : 1))
         }
     }
 
@@ -141,7 +117,7 @@ final class ChangeReader: @unchecked Sendable {
             return readHistories(read, from: replicas, reply)
         }
         let id = makeID()
-        let timer = home.schedule(afterNanoseconds: read.holdMilliseconds * 1_000_000) { [weak self] in
+        let timer = core.home.schedule(afterNanoseconds: read.holdMilliseconds * 1_000_000) { [weak self] in
             self?.resumeHeldRead(id)
         }
         heldReads[id] = HeldRead(group: replicas[0].id, timer: timer) { [weak self] in
@@ -153,7 +129,9 @@ final class ChangeReader: @unchecked Sendable {
         let all = served(read, by: replicas)
         // Omit shards that have not started recording changes yet. The caller will ask for them again.
         let shards = all.filter(\.history.isOn)
-        guard shards.count == all.count || controller.state.retention.isOn else { return reply(.failure(.changesOff)) }
+        guard shards.count == all.count || core.controller.state.retention.isOn else {
+            return reply(.failure(.changesOff))
+        }
         let ends = shards.map {
             ShardChanges(
                 shard: $0.start.shard,
@@ -169,11 +147,11 @@ final class ChangeReader: @unchecked Sendable {
             return HistoryJob(
                 index: index,
                 pinned: pinned,
-                slots: ClosedRange(cluster.shardMap.slots(of: shard.start.shard))
+                slots: ClosedRange(core.cluster.shardMap.slots(of: shard.start.shard))
             )
         }
         guard !jobs.isEmpty else { return reply(.success(ends)) }
-        environment.scanners.submit {
+        core.environment.scanners.submit {
             var (parts, budget) = (ends, HistoryBudget(events: 0, bytes: read.bytesMax))
             do {
                 for job in jobs { try job.run(read, into: &parts[job.index], budget: &budget) }
@@ -188,15 +166,17 @@ final class ChangeReader: @unchecked Sendable {
     ///
     /// Another replica may reach the leader even if this node does not.
     func chooseSource(of group: GroupID) -> NodeID? {
-        let own = groups[group].map(cluster.mayRead) == true ? [settings.node] : []
-        let leader = leaders.reachableLeader(of: group).map { [$0] } ?? []
-        let others = cluster.routesByPlacement ? cluster.holders.others(of: group) : cluster.connected.keys.ordered()
-        let candidates = own + (leader + others).filter(calls.canCall)
-        return changeSources.choose(from: candidates, for: group, now: clock.monotonicNanoseconds)
+        let own = core.groups[group].map(core.cluster.mayRead) == true ? [core.settings.node] : []
+        let leader = core.leaders.reachableLeader(of: group).map { [$0] } ?? []
+        let others =
+            core.cluster.routesByPlacement
+            ? core.cluster.holders.others(of: group) : core.cluster.connected.keys.ordered()
+        let candidates = own + (leader + others).filter(core.calls.canCall)
+        return changeSources.choose(from: candidates, for: group, now: core.clock.monotonicNanoseconds)
     }
 
     func noteSource(_ source: NodeID, of group: GroupID, hasFailed: Bool) {
-        changeSources.note(source, of: group, hasFailed: hasFailed, now: clock.monotonicNanoseconds)
+        changeSources.note(source, of: group, hasFailed: hasFailed, now: core.clock.monotonicNanoseconds)
     }
 
     func resumeHeldReads() { for id in heldReads.keys.ordered() { resumeHeldRead(id) } }

@@ -20,33 +20,17 @@ final class ChangeServer: @unchecked Sendable {
     /// The pause between two reads of a group, so that a busy group's changes are fetched in batches.
     private static let roundPauseNanoseconds: UInt64 = 1_000_000
 
-    let identity: NodeIdentity
-    let home: any Scheduler
-    let clock: any Clock
+    let core: NodeCore
     let memory: MemoryGate?
-    let cluster: ClusterView
     let changeReader: ChangeReader
-    private let settings: NodeSettings
-    private let lifecycle: Lifecycle
 
     private let changeFeed: ChangeFeed
 
-    init(
-        _ context: NodeContext,
-        _ memory: MemoryGate?,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ changeReader: ChangeReader
-    ) {
-        settings = context.settings
-        identity = context.identity
-        home = context.home
-        clock = context.clock
+    init(_ core: NodeCore, _ memory: MemoryGate?, _ changeReader: ChangeReader) {
+        self.core = core
         self.memory = memory
-        self.lifecycle = lifecycle
-        self.cluster = cluster
         self.changeReader = changeReader
-        changeFeed = ChangeFeed(cluster.shardMap.ranges)
+        changeFeed = ChangeFeed(core.cluster.shardMap.ranges)
     }
 
     // MARK: Queries
@@ -55,7 +39,7 @@ final class ChangeServer: @unchecked Sendable {
     func changes(_ query: ChangeQuery, completion: @escaping ChangeService.ChangeCompletion) -> ChangeWait {
         let open = OpenChangeQuery(query, at: self, feed: changeFeed, completion)
         // Never run the query inline, because this may be called from the completion handler of another query.
-        home.execute { [self] in
+        core.home.execute { [self] in
             followSplits()
             do throws(ServiceError) { try checkChangeQuery(query) } catch {
                 return completion(.failure(ChangeFailure(error)))
@@ -64,18 +48,18 @@ final class ChangeServer: @unchecked Sendable {
             changeFeed.queries[id] = open
             open.begin(id: id)
         }
-        return ChangeWait { [home, weak open] in home.execute { [open] in open?.endWait(byCaller: true) } }
+        return ChangeWait { [home = core.home, weak open] in home.execute { [open] in open?.endWait(byCaller: true) } }
     }
 
     private func checkChangeQuery(_ query: ChangeQuery) throws(ServiceError) {
-        if let retirement = lifecycle.retirement { throw retirement }
+        if let retirement = core.lifecycle.retirement { throw retirement }
         try query.check()
         if case .after(let position) = query.start {
-            try position.check(isOf: identity.cluster, initialShardCount: changeFeed.ranges.initialCount)
+            try position.check(isOf: core.identity.cluster, initialShardCount: changeFeed.ranges.initialCount)
         }
         guard changeFeed.queries.count < ChangeLimits.queriesMax else {
             let text =
-                "node \(settings.node) already serves \(ChangeLimits.queriesMax) watches; use another node, or fewer watches"
+                "node \(core.settings.node) already serves \(ChangeLimits.queriesMax) watches; use another node, or fewer watches"
             throw ServiceError(.overloaded, text)
         }
     }
@@ -103,8 +87,8 @@ final class ChangeServer: @unchecked Sendable {
     ///
     /// A query that is reading updates itself when its read ends.
     func followSplits() {
-        guard changeFeed.ranges.count != cluster.shardMap.shardCount else { return }
-        let (before, ranges) = (changeFeed.ranges, cluster.shardMap.ranges)
+        guard changeFeed.ranges.count != core.cluster.shardMap.shardCount else { return }
+        let (before, ranges) = (changeFeed.ranges, core.cluster.shardMap.ranges)
         changeFeed.ranges = ranges
         // The map is replaced when a joining node first hears from group 0, or when group 0 is recovered.
         guard ranges.initialCount == before.initialCount, ranges.splits.starts(with: before.splits) else {
@@ -121,11 +105,11 @@ final class ChangeServer: @unchecked Sendable {
     /// Starts polling each group that is not being polled yet, or stops all polling if there were no recent queries.
     func followChanges() {
         followSplits()
-        let now = clock.monotonicNanoseconds
+        let now = core.clock.monotonicNanoseconds
         if changeFeed.queries.values.contains(where: \.mayWait) { changeFeed.wantedAt = now }
-        if let retirement = lifecycle.retirement { return endWatches(with: retirement) }
+        if let retirement = core.lifecycle.retirement { return endWatches(with: retirement) }
         guard now - changeFeed.wantedAt < Self.lingerNanoseconds else { return stopFollowing() }
-        let owned = Dictionary(grouping: cluster.allShards) { cluster.shardMap.owner(of: $0).group }
+        let owned = Dictionary(grouping: core.cluster.allShards) { core.cluster.shardMap.owner(of: $0).group }
         changeFeed.rounds = changeFeed.rounds.filter { owned[$0.key] == $0.value.shards }
         for (group, shards) in owned.ordered(by: { $0.key < $1.key }) where changeFeed.rounds[group] == nil {
             let id = changeReader.makeID()
@@ -135,7 +119,7 @@ final class ChangeServer: @unchecked Sendable {
             ChangeFetch.run(read, at: changeReader) { [self, read] result in
                 guard changeFeed.rounds[group]?.id == id else { return }
                 endRound(read, begunAt: now, result)
-                _ = home.schedule(afterNanoseconds: Self.roundPauseNanoseconds) { [weak self] in
+                _ = core.home.schedule(afterNanoseconds: Self.roundPauseNanoseconds) { [weak self] in
                     guard let self, changeFeed.rounds[group]?.id == id else { return }
                     changeFeed.rounds[group] = nil
                     followChanges()
@@ -172,7 +156,7 @@ final class ChangeServer: @unchecked Sendable {
         // those caches advance, or they would skip the new changes.
         let woken =
             parts.allSatisfy(continues) ? wakeQueries(for: parts) : changeFeed.sortedQueries.filter { $0.wake() }
-        let share = Self.tailBytesMax / cluster.shardMap.shardCount
+        let share = Self.tailBytesMax / core.cluster.shardMap.shardCount
         for part in parts {
             if continues(part) {
                 changeFeed.tails[part.shard]?.append(part.events, through: part.through, bytesMax: share)

@@ -55,7 +55,7 @@ final class OpenChangeQuery: @unchecked Sendable {
         (self.query, self.changeServer, self.completion) = (query, changeServer, completion)
         self.feed = feed
         draft = PageDraft(
-            from: ChangePosition(cluster: changeServer.identity.cluster, revisions: []),
+            from: ChangePosition(cluster: changeServer.core.identity.cluster, revisions: []),
             limit: query.limit
         )
         isTimeUp = query.waitMilliseconds == 0
@@ -66,7 +66,7 @@ final class OpenChangeQuery: @unchecked Sendable {
         (self.id, phase) = (id, .working)
         if mayWait {
             let wait = min(query.waitMilliseconds, ChangeLimits.waitMillisecondsMax)
-            timer = changeServer.home.schedule(afterNanoseconds: wait * 1_000_000) { [weak self] in
+            timer = changeServer.core.home.schedule(afterNanoseconds: wait * 1_000_000) { [weak self] in
                 // Drop the timer now that it has fired, so that it is not cancelled later. Cancelling would needlessly
                 // search all of the scheduler's timers.
                 self?.timer = nil
@@ -140,7 +140,7 @@ final class OpenChangeQuery: @unchecked Sendable {
     /// Handles a position that has more shards than this node knows.
     private func catchUpWithPosition() {
         let reader = changeServer.changeReader
-        let deadline = reader.clock.monotonicNanoseconds + reader.settings.shardWaitNanoseconds
+        let deadline = reader.core.clock.monotonicNanoseconds + reader.core.settings.shardWaitNanoseconds
         reader.readShardCountMax { [self] countMax in
             if draft.position.revisions.count > countMax ?? .max { return stop(for: .futurePosition) }
             awaitShardMap(until: deadline)
@@ -149,9 +149,9 @@ final class OpenChangeQuery: @unchecked Sendable {
 
     private func awaitShardMap(until deadline: UInt64) {
         guard phase == .working else { return }
-        if draft.position.revisions.count <= changeServer.cluster.shardMap.shardCount { return proceed() }
-        guard changeServer.clock.monotonicNanoseconds < deadline else { return stop(for: .splitIsUnknown) }
-        _ = changeServer.home.schedule(afterNanoseconds: Self.mapRetryNanoseconds) { [self] in
+        if draft.position.revisions.count <= changeServer.core.cluster.shardMap.shardCount { return proceed() }
+        guard changeServer.core.clock.monotonicNanoseconds < deadline else { return stop(for: .splitIsUnknown) }
+        _ = changeServer.core.home.schedule(afterNanoseconds: Self.mapRetryNanoseconds) { [self] in
             awaitShardMap(until: deadline)
         }
     }
@@ -176,7 +176,7 @@ final class OpenChangeQuery: @unchecked Sendable {
     }
 
     private var areTailsFresh: Bool {
-        let now = changeServer.clock.monotonicNanoseconds
+        let now = changeServer.core.clock.monotonicNanoseconds
         return shards.allSatisfy { shard in
             feed.tails[shard].map { now - $0.confirmedAt < Self.staleNanosecondsMax } ?? false
         }
@@ -233,7 +233,7 @@ final class OpenChangeQuery: @unchecked Sendable {
         let starts = feed.ranges.shards.map { ChangeRead.Start(shard: $0) }
         let read = ChangeRead(starts: starts, shardCount: feed.ranges.countAfterSplits, isLinearizable: true)
         fetch(read) { [self] found in
-            let (cluster, parts) = (changeServer.identity.cluster, starts.compactMap { found[$0.shard] })
+            let (cluster, parts) = (changeServer.core.identity.cluster, starts.compactMap { found[$0.shard] })
             var oldest = ChangePosition(cluster: cluster, revisions: parts.map(\.floor))
             var now = ChangePosition(cluster: cluster, revisions: parts.map(\.newest))
             oldest.widen(to: feed.ranges)
@@ -282,7 +282,7 @@ final class OpenChangeQuery: @unchecked Sendable {
         changeServer.memory?.lookSoon()
         timer.take()?.cancel()
         feed.queries[id] = nil
-        if mayWait { feed.wantedAt = changeServer.clock.monotonicNanoseconds }
+        if mayWait { feed.wantedAt = changeServer.core.clock.monotonicNanoseconds }
         if case .failure(let failure) = result, failure.oldest != nil { feed.counts.compacted += 1 }
         completion(result)
     }

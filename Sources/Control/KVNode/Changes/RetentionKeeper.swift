@@ -21,48 +21,14 @@ final class RetentionKeeper: @unchecked Sendable {
     /// This is also how long a request to change the retention waits for lagging replicas.
     private static let historyReportNanoseconds: UInt64 = 1_000_000_000
 
-    private let settings: NodeSettings
-    private let identity: NodeIdentity
-    private let environment: NodeEnvironment
-    private let home: any Scheduler
-    private let clock: any Clock
-    private let log: Logger
-    private let host: GroupHost
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let calls: PeerCalls
-    private let controllerClient: ControllerClient
+    private let core: NodeCore
     private let changeServer: ChangeServer
 
     /// Whether the change stream is on; any thread may read this.
     private let isKeepingChanges = Atomic(false)
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls,
-        _ controllerClient: ControllerClient,
-        _ changeServer: ChangeServer
-    ) {
-        settings = context.settings
-        identity = context.identity
-        environment = context.environment
-        home = context.home
-        clock = context.clock
-        log = context.log
-        self.host = host
-        self.controller = controller
-        self.groups = groups
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.calls = calls
-        self.controllerClient = controllerClient
+    init(_ core: NodeCore, _ changeServer: ChangeServer) {
+        self.core = core
         self.changeServer = changeServer
     }
 
@@ -73,28 +39,28 @@ final class RetentionKeeper: @unchecked Sendable {
     ///
     /// Use it only on the home scheduler.
     private var retention: ChangeRetention? {
-        let setting = controller.state.retention
+        let setting = core.controller.state.retention
         return setting.isOn ? ChangeRetention(milliseconds: setting.milliseconds, bytes: setting.bytes) : nil
     }
 
     /// Picks up the change stream's retention setting at startup and whenever group 0's state changes.
     func noteRetention() {
-        isKeepingChanges.store(controller.state.retention.isOn, ordering: .relaxed)
-        host.reportsHistory = controller.state.retention.generation > 0
+        isKeepingChanges.store(core.controller.state.retention.isOn, ordering: .relaxed)
+        core.host.reportsHistory = core.controller.state.retention.generation > 0
     }
 
     /// Applies the retention setting to the groups that this node leads, and trims their histories if `trims` is set.
     func pursueRetention(trims: Bool, in visited: [GroupReplica]? = nil) {
-        let generation = controller.state.retention.generation
+        let generation = core.controller.state.retention.generation
         guard generation > 0 else { return }
         let policy = HistoryPolicy(
             generation: generation,
             retention: retention,
-            initialShardCount: cluster.shardMap.ranges.initialCount
+            initialShardCount: core.cluster.shardMap.ranges.initialCount
         )
-        for group in visited ?? groups.sorted where group.id != .controller {
+        for group in visited ?? core.groups.sorted where group.id != .controller {
             group.follow(policy)
-            if trims { group.trimHistory(policy, on: environment.scanners) }
+            if trims { group.trimHistory(policy, on: core.environment.scanners) }
         }
     }
 
@@ -109,10 +75,10 @@ final class RetentionKeeper: @unchecked Sendable {
         }
         var order: [UInt8] = []
         for limit in limits ?? [0, 0] { order.append(varint: limit) }
-        home.perform { [self, order] in
+        core.home.perform { [self, order] in
             sendRetention(
                 order,
-                until: clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds,
+                until: core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds,
                 completion
             )
         }
@@ -123,16 +89,16 @@ final class RetentionKeeper: @unchecked Sendable {
         until deadline: UInt64,
         _ completion: @escaping ChangeService.ChangeStatusCompletion
     ) {
-        if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
-        calls.call(cluster.controllerLeader ?? settings.node, .retention, order) { [self] answer in
+        if let retirement = core.lifecycle.retirement { return completion(.failure(retirement)) }
+        core.calls.call(core.cluster.controllerLeader ?? core.settings.node, .retention, order) { [self] answer in
             do {
                 let generation = try ByteReader.decode(answer.get()) { reader throws(DecodingError) in
                     try reader.readVarint()
                 }
-                awaitRetention(generation, since: clock.monotonicNanoseconds, completion)
+                awaitRetention(generation, since: core.clock.monotonicNanoseconds, completion)
             } catch {
                 let failure = error as? ServiceError ?? ServiceError(.internalError, "an unreadable answer: \(error)")
-                guard failure.isRetryable, clock.monotonicNanoseconds < deadline, !lifecycle.isStopping else {
+                guard failure.isRetryable, core.clock.monotonicNanoseconds < deadline, !core.lifecycle.isStopping else {
                     return completion(.failure(failure))
                 }
                 retryRetention { [self] in sendRetention(order, until: deadline, completion) }
@@ -145,25 +111,30 @@ final class RetentionKeeper: @unchecked Sendable {
         let (milliseconds, bytes) = try ByteReader.decode(payload) { reader throws(DecodingError) in
             (try reader.readVarint(), try reader.readVarint())
         }
-        let control = try controllerClient.controllerForOrders()
+        let control = try core.controllerClient.controllerForOrders()
         let answer: @Sendable () -> Void = { [self] in
             var generation: [UInt8] = []
-            generation.append(varint: controller.state.retention.generation)
+            generation.append(varint: core.controller.state.retention.generation)
             reply(.success(generation))
         }
         // Turning off a stream that was never on must not raise the feature level.
-        guard milliseconds > 0 || controller.state.retention.generation > 0 else { return answer() }
-        if controller.state.featureLevel < FeatureLevel.changes {
-            control.proposeControl(try cluster.rise(to: UInt32(FeatureLevel.changes), for: "the change stream").encoded)
+        guard milliseconds > 0 || core.controller.state.retention.generation > 0 else { return answer() }
+        if core.controller.state.featureLevel < FeatureLevel.changes {
+            control.proposeControl(
+                try core.cluster.rise(to: UInt32(FeatureLevel.changes), for: "the change stream").encoded
+            )
         }
-        log.notice(
+        core.log.notice(
             "setting the retention of changes",
             metadata: ["milliseconds": "\(milliseconds)", "bytes": "\(bytes)"]
         )
-        let time = host.clock.wallMilliseconds
-        controllerClient.order(.retentionSet(milliseconds: milliseconds, bytes: bytes, atMilliseconds: time), control) {
+        let time = core.host.clock.wallMilliseconds
+        core.controllerClient.order(
+            .retentionSet(milliseconds: milliseconds, bytes: bytes, atMilliseconds: time),
+            control
+        ) {
             [self] error in
-            if let error { reply(.failure(error)) } else { home.perform(answer) }
+            if let error { reply(.failure(error)) } else { core.home.perform(answer) }
         }
     }
 
@@ -175,17 +146,17 @@ final class RetentionKeeper: @unchecked Sendable {
     ) {
         guard generation > 0 else { return completion(.success(ChangeStatus())) }
         collectHistories { [self] reports in
-            let waited = clock.monotonicNanoseconds - since
-            let shards = HistoryReport.furthest(of: reports, shardCount: cluster.shardMap.shardCount)
+            let waited = core.clock.monotonicNanoseconds - since
+            let shards = HistoryReport.furthest(of: reports, shardCount: core.cluster.shardMap.shardCount)
             let isInForce =
-                controller.state.retention.generation >= generation
+                core.controller.state.retention.generation >= generation
                 && shards.allSatisfy { $0?.generation ?? 0 >= generation }
             let isEverywhere = reports.allSatisfy {
                 $0.generation >= generation && $0.shards.allSatisfy { $0.generation >= generation }
             }
             if isInForce, isEverywhere || waited >= Self.historyReportNanoseconds {
                 completion(changeStatus(from: reports))
-            } else if waited < settings.group.requestTimeoutNanoseconds, !lifecycle.isStopping {
+            } else if waited < core.settings.group.requestTimeoutNanoseconds, !core.lifecycle.isStopping {
                 retryRetention { [self] in awaitRetention(generation, since: since, completion) }
             } else {
                 let text =
@@ -197,14 +168,14 @@ final class RetentionKeeper: @unchecked Sendable {
     }
 
     private func retryRetention(_ body: @escaping @Sendable () -> Void) {
-        _ = home.schedule(afterNanoseconds: Self.retentionRetryNanoseconds, body)
+        _ = core.home.schedule(afterNanoseconds: Self.retentionRetryNanoseconds, body)
     }
 
     // MARK: Status
 
     func changeStatus(completion: @escaping ChangeService.ChangeStatusCompletion) {
-        home.perform { [self] in
-            if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
+        core.home.perform { [self] in
+            if let retirement = core.lifecycle.retirement { return completion(.failure(retirement)) }
             guard retention != nil else { return completion(changeStatus(from: [])) }
             collectHistories { [self] in completion(changeStatus(from: $0)) }
         }
@@ -212,8 +183,8 @@ final class RetentionKeeper: @unchecked Sendable {
 
     var historyReport: HistoryReport {
         HistoryReport(
-            generation: controller.state.retention.generation,
-            shards: groups.data.flatMap(\.histories).map(HistoryReport.Shard.init)
+            generation: core.controller.state.retention.generation,
+            shards: core.groups.data.flatMap(\.histories).map(HistoryReport.Shard.init)
         )
     }
 
@@ -221,7 +192,7 @@ final class RetentionKeeper: @unchecked Sendable {
         var status = ChangeStatus(retention: retention?.report)
         guard retention != nil else { return .success(status) }
         guard !showsUnknownSplit(reports) else { return .failure(.splitIsUnknown) }
-        let found = HistoryReport.furthest(of: reports, shardCount: cluster.shardMap.shardCount)
+        let found = HistoryReport.furthest(of: reports, shardCount: core.cluster.shardMap.shardCount)
         if let lacking = found.firstIndex(of: nil) {
             let text = "no node that holds shard \(lacking) has reported its history; see 'kvctl status'"
             return .failure(ServiceError(.unavailable, text))
@@ -230,22 +201,22 @@ final class RetentionKeeper: @unchecked Sendable {
         status.watches = changeServer.changeCounts.openQueries
         status.keptBytes = shards.reduce(0) { $0 &+ $1.keptBytes }
         status.oldestTime = shards.map(\.oldestTime).filter { $0 > 0 }.min()
-        status.oldest = ChangePosition(cluster: identity.cluster, revisions: shards.map(\.oldest)).text
-        status.newest = ChangePosition(cluster: identity.cluster, revisions: shards.map(\.revision)).text
+        status.oldest = ChangePosition(cluster: core.identity.cluster, revisions: shards.map(\.oldest)).text
+        status.newest = ChangePosition(cluster: core.identity.cluster, revisions: shards.map(\.revision)).text
         return .success(status)
     }
 
     private func showsUnknownSplit(_ reports: [HistoryReport]) -> Bool {
-        reports.contains { $0.shards.contains { $0.shard.rawValue >= cluster.shardMap.shardCount } }
+        reports.contains { $0.shards.contains { $0.shard.rawValue >= core.cluster.shardMap.shardCount } }
     }
 
     /// Collects the nodes' reports, and retries for a limited time if a split makes them disagree with this node's map.
     private func collectHistories(until end: UInt64? = nil, _ completion: @escaping @Sendable ([HistoryReport]) -> Void)
     {
-        let deadline = end ?? clock.monotonicNanoseconds + settings.shardWaitNanoseconds
-        askForHistories { [self, count = cluster.shardMap.shardCount] reports in
-            let disagrees = count != cluster.shardMap.shardCount || showsUnknownSplit(reports)
-            guard disagrees, clock.monotonicNanoseconds < deadline, !lifecycle.isStopping else {
+        let deadline = end ?? core.clock.monotonicNanoseconds + core.settings.shardWaitNanoseconds
+        askForHistories { [self, count = core.cluster.shardMap.shardCount] reports in
+            let disagrees = count != core.cluster.shardMap.shardCount || showsUnknownSplit(reports)
+            guard disagrees, core.clock.monotonicNanoseconds < deadline, !core.lifecycle.isStopping else {
                 return completion(reports)
             }
             retryRetention { [self] in collectHistories(until: deadline, completion) }
@@ -255,10 +226,11 @@ final class RetentionKeeper: @unchecked Sendable {
     /// Collects reports from this node and its connected peers, omitting nodes that do not answer in time.
     private func askForHistories(_ completion: @escaping @Sendable ([HistoryReport]) -> Void) {
         let nodes =
-            [settings.node] + cluster.connected.filter { $0.value.featureLevel >= FeatureLevel.changes }.keys.ordered()
+            [core.settings.node]
+            + core.cluster.connected.filter { $0.value.featureLevel >= FeatureLevel.changes }.keys.ordered()
         let answers = Mutex<[HistoryReport?]>([])
         for node in nodes {
-            calls.call(node, .histories, [], timeoutNanoseconds: Self.historyReportNanoseconds) { answer in
+            core.calls.call(node, .histories, [], timeoutNanoseconds: Self.historyReportNanoseconds) { answer in
                 let all = answers.withLock {
                     $0.append(try? HistoryReport(decoding: answer.get()))
                     return $0

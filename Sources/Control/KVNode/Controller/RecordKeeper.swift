@@ -16,33 +16,20 @@ final class RecordKeeper: @unchecked Sendable {
 
     private static let retryNanoseconds: UInt64 = 20_000_000
 
-    private let context: NodeContext
-    private let controller: ControllerStateMachine
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let calls: PeerCalls
-    private let controllerClient: ControllerClient
+    private let core: NodeCore
     private var observers: [Observer] = []
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls,
-        _ controllerClient: ControllerClient
-    ) {
-        (self.context, self.controller, self.lifecycle) = (context, controller, lifecycle)
-        (self.cluster, self.calls, self.controllerClient) = (cluster, calls, controllerClient)
+    init(_ core: NodeCore) {
+        self.core = core
     }
 
-    private var now: UInt64 { context.clock.monotonicNanoseconds }
-    private var patienceNanoseconds: UInt64 { context.settings.group.requestTimeoutNanoseconds }
+    private var now: UInt64 { core.clock.monotonicNanoseconds }
+    private var patienceNanoseconds: UInt64 { core.settings.group.requestTimeoutNanoseconds }
 
     // MARK: Observers
 
     func observe(_ name: String, _ notify: @escaping @Sendable ([UInt8]) -> Void) {
-        let record = controller.state.records[name]
+        let record = core.controller.state.records[name]
         observers.append(Observer(name: name, seen: record, notify: notify))
         notify(record.bytes)
     }
@@ -50,7 +37,7 @@ final class RecordKeeper: @unchecked Sendable {
     /// Notifies the observers whose records have changed.
     func publish() {
         for index in observers.indices {
-            let record = controller.state.records[observers[index].name]
+            let record = core.controller.state.records[observers[index].name]
             guard record != observers[index].seen else { continue }
             observers[index].seen = record
             observers[index].notify(record.bytes)
@@ -65,8 +52,8 @@ final class RecordKeeper: @unchecked Sendable {
         until deadline: UInt64? = nil,
         _ completion: @escaping @Sendable (ServiceError?) -> Void
     ) {
-        if let retirement = lifecycle.retirement { return completion(retirement) }
-        let (old, deadline) = (controller.state.records[name], deadline ?? now + patienceNanoseconds)
+        if let retirement = core.lifecycle.retirement { return completion(retirement) }
+        let (old, deadline) = (core.controller.state.records[name], deadline ?? now + patienceNanoseconds)
         let bytes: [UInt8]
         do { bytes = try edit(old.bytes) } catch {
             return completion(error as? ServiceError ?? ServiceError(.badRequest, "\(error)"))
@@ -76,18 +63,18 @@ final class RecordKeeper: @unchecked Sendable {
             return completion(ServiceError(.tooLarge, text))
         }
         let order = ControllerCommand.recordSet(name, bytes, base: old.version)
-        calls.call(cluster.controllerLeader ?? context.settings.node, .record, order.encoded) { [self] answer in
+        core.calls.call(core.cluster.controllerLeader ?? core.settings.node, .record, order.encoded) { [self] answer in
             switch answer {
             case .success:
-                lifecycle.wait(until: now + patienceNanoseconds) { [self] in
-                    controller.state.records[name].version > old.version || bytes == old.bytes
+                core.lifecycle.wait(until: now + patienceNanoseconds) { [self] in
+                    core.controller.state.records[name].version > old.version || bytes == old.bytes
                 } then: { [self] in
                     publish()
                     completion(nil)
                 }
             case .failure(let error):
-                guard error.isRetryable, now < deadline, !lifecycle.isStopping else { return completion(error) }
-                _ = context.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
+                guard error.isRetryable, now < deadline, !core.lifecycle.isStopping else { return completion(error) }
+                _ = core.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
                     change(name, edit, until: deadline, completion)
                 }
             }
@@ -101,7 +88,7 @@ final class RecordKeeper: @unchecked Sendable {
         guard case .recordSet(let name, let bytes, let base) = order else {
             throw ServiceError(.badRequest, "the call does not change a record")
         }
-        let (control, old) = (try controllerClient.controllerForOrders(), controller.state.records[name])
+        let (control, old) = (try core.controllerClient.controllerForOrders(), core.controller.state.records[name])
         guard base == old.version else {
             throw ServiceError(.unavailable, "'\(name)' has changed meanwhile; try again")
         }
@@ -109,10 +96,10 @@ final class RecordKeeper: @unchecked Sendable {
         // An unchanged record is not logged. Use a read barrier instead to confirm that no newer leader has changed the
         // record.
         guard bytes != old.bytes else { return control.barrier(finish) }
-        if controller.state.featureLevel < FeatureLevel.operations {
+        if core.controller.state.featureLevel < FeatureLevel.operations {
             let feature = "lasting settings and scheduled backups"
-            control.proposeControl(try cluster.rise(to: UInt32(FeatureLevel.operations), for: feature).encoded)
+            control.proposeControl(try core.cluster.rise(to: UInt32(FeatureLevel.operations), for: feature).encoded)
         }
-        controllerClient.order(order, control, finish)
+        core.controllerClient.order(order, control, finish)
     }
 }

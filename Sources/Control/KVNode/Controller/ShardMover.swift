@@ -22,40 +22,15 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ShardMover: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let clock: any Clock
-    private let log: Logger
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let leaders: LeaderDirectory
-    private let controllerClient: ControllerClient
+    private let core: NodeCore
     private let replicaKeeper: ReplicaKeeper
 
     private(set) var moving: MovingShards
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ leaders: LeaderDirectory,
-        _ controllerClient: ControllerClient,
-        _ replicaKeeper: ReplicaKeeper
-    ) {
-        settings = context.settings
-        clock = context.clock
-        log = context.log
-        self.controller = controller
-        self.groups = groups
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.leaders = leaders
-        self.controllerClient = controllerClient
+    init(_ core: NodeCore, _ replicaKeeper: ReplicaKeeper) {
+        self.core = core
         self.replicaKeeper = replicaKeeper
-        moving = MovingShards(frozenNanosecondsMax: settings.moveFreezeNanosecondsMax)
+        moving = MovingShards(frozenNanosecondsMax: core.settings.moveFreezeNanosecondsMax)
     }
 
     // MARK: Moves
@@ -64,10 +39,11 @@ final class ShardMover: @unchecked Sendable {
     func pursueMoves(isTimeToLook: Bool) {
         if isTimeToLook {
             replicaKeeper.syncGroups()
-            moving.expireAlarms(now: clock.monotonicNanoseconds)
+            moving.expireAlarms(now: core.clock.monotonicNanoseconds)
         }
-        guard groups.mayHaveMovingShards || isTimeToLook, lifecycle.isFormed, !lifecycle.isStopping else { return }
-        let state = controller.state
+        guard core.groups.mayHaveMovingShards || isTimeToLook, core.lifecycle.isFormed, !core.lifecycle.isStopping
+        else { return }
+        let state = core.controller.state
         guard state.hasMoves, let map = state.shardMap else {
             return noteMoves(areRunning: false)
         }
@@ -76,7 +52,7 @@ final class ShardMover: @unchecked Sendable {
         let open = state.movingShards + state.unsettledShards
         let awaitingAgreement = Set(open.map { map.owner(of: $0).group })
         var isBusy = !open.isEmpty
-        for group in groups.sorted where group.id != .controller {
+        for group in core.groups.sorted where group.id != .controller {
             if pursueMoves(of: group, owning: owned[group.id] ?? [], map) { isBusy = true }
             if isPlaced ? awaitingAgreement.contains(group.id) : isBusy { group.compareSoon() }
         }
@@ -86,16 +62,18 @@ final class ShardMover: @unchecked Sendable {
     }
 
     private func noteMoves(areRunning: Bool) {
-        groups.mayHaveMovingShards = areRunning
+        core.groups.mayHaveMovingShards = areRunning
         // Report the end of all moves only after group 0's log is fully applied, because until then this node may not
         // know every move.
-        guard !areRunning, let control = groups[.controller], control.appliedIndex == control.lastIndex else { return }
-        for group in groups.sorted { group.movesHaveEnded() }
+        guard !areRunning, let control = core.groups[.controller], control.appliedIndex == control.lastIndex else {
+            return
+        }
+        for group in core.groups.sorted { group.movesHaveEnded() }
     }
 
     /// Proposes at most one step if this node leads the group; returns whether the group has a step left.
     private func pursueMoves(of group: GroupReplica, owning owned: [ShardID], _ map: ShardMap) -> Bool {
-        let state = controller.state
+        let state = core.controller.state
         var mayPropose = group.hasAppliedItsTerm && !group.isTransferring && !group.hasControlInFlight
         var hasStep = false
         for shard in Set(owned).union(group.tablets.filter { !$0.isReleased }.map(\.shard)).ordered() {
@@ -139,17 +117,17 @@ final class ShardMover: @unchecked Sendable {
             )
             group.propose(order, shard: shard, epoch: arrival.epoch)
         case .release(let epoch):
-            let state = controller.state
+            let state = core.controller.state
             guard state.placement == nil ? isTaken(shard, by: owner) : state.isSettled(shard, epoch) else {
                 return false
             }
             group.propose(.release(to: owner), shard: shard, epoch: epoch)
         }
-        if controller.state.featureLevel >= FeatureLevel.etcd {
+        if core.controller.state.featureLevel >= FeatureLevel.etcd {
             for (served, epoch) in next.revivedShards(of: shard) { group.proposeMissedJump(of: served, epoch: epoch) }
         }
         let step = if case .split(let split, _, _) = next { "split at slot \(split.cut)" } else { "\(next)" }
-        log.info(
+        core.log.info(
             "proposed the next step of a shard move or split",
             metadata: ["shard": "\(shard)", "group": "\(group.id)", "next": "\(step)"]
         )
@@ -163,7 +141,7 @@ final class ShardMover: @unchecked Sendable {
             epoch,
             applied: group.appliedIndex,
             firstUnflushed: hosted.tablet.firstUnflushedIndex,
-            now: clock.monotonicNanoseconds
+            now: core.clock.monotonicNanoseconds
         )
         if step == .begin { hosted.tablet.flush() }
         return step == .done
@@ -171,20 +149,20 @@ final class ShardMover: @unchecked Sendable {
 
     /// Whether a majority of the owning group's replicas have adopted the shard.
     private func isTaken(_ shard: ShardID, by owner: GroupID) -> Bool {
-        guard let group = groups[owner], let tablet = group.tablet(of: shard), !tablet.isReleased,
-            let arrival = controller.state.arrivals[shard], tablet.presentEpoch >= arrival.epoch
+        guard let group = core.groups[owner], let tablet = group.tablet(of: shard), !tablet.isReleased,
+            let arrival = core.controller.state.arrivals[shard], tablet.presentEpoch >= arrival.epoch
         else { return false }
         return group.isAgreed(shard)
     }
 
     func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource {
-        let isSettled = controller.state.isSettled(shard, epoch)
+        let isSettled = core.controller.state.isSettled(shard, epoch)
         let pending: ShardSource = isSettled ? .late : .awaited
-        guard let former = groups[group] else {
+        guard let former = core.groups[group] else {
             return isSettled && isElsewhere(group) ? .gone("group \(group) has no replica on this node") : pending
         }
         guard let tablet = former.tablet(of: shard) else { return pending }
-        if settings.plantedBugs.contains(.skipsMoveCheck), !tablet.isReleased { return .ready(tablet) }
+        if core.settings.plantedBugs.contains(.skipsMoveCheck), !tablet.isReleased { return .ready(tablet) }
         // If the source group's local replica is unusable or lagging, keep waiting. A quarantined replica will be
         // rebuilt from a snapshot. If the replica has stopped, other nodes lead until this node is replaced.
         guard former.quarantine == nil, former.stopReason == nil, tablet.presentEpoch >= epoch else { return pending }
@@ -196,7 +174,7 @@ final class ShardMover: @unchecked Sendable {
 
     func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking {
         // The target group may not be open on this node yet.
-        guard let next = groups[group] else { return isElsewhere(group) ? .settled : .awaited }
+        guard let next = core.groups[group] else { return isElsewhere(group) ? .settled : .awaited }
         if next.isTakingOver { return .underWay }
         if let tablet = next.tablet(of: shard), tablet.presentEpoch >= epoch { return .settled }
         return next.stopReason == nil && next.quarantine == nil ? .awaited : .settled
@@ -204,58 +182,63 @@ final class ShardMover: @unchecked Sendable {
 
     /// Whether group 0 has removed a group, or has placed it on other nodes only.
     private func isElsewhere(_ group: GroupID) -> Bool {
-        let state = controller.state
-        return state.placement != nil && group < state.nextGroup && state.replica(of: group, on: settings.node) == nil
+        let state = core.controller.state
+        return state.placement != nil && group < state.nextGroup
+            && state.replica(of: group, on: core.settings.node) == nil
     }
 
     // MARK: Verdicts
 
     /// Tells group 0 if a leader on this node has applied the planned split; returns whether it has.
     private func reportSplit(_ map: ShardMap) -> Bool {
-        guard let split = cluster.unreportedSplit, groups[map.owner(of: split.shard).group]?.isLeader == true else {
+        guard let split = core.cluster.unreportedSplit, core.groups[map.owner(of: split.shard).group]?.isLeader == true
+        else {
             return false
         }
-        controllerClient.tellController(.shardSplit(cut: split.cut))
+        core.controllerClient.tellController(.shardSplit(cut: split.cut))
         return true
     }
 
     /// Decides whether to finish or abort each running move, and reports the shards that have settled.
     private func judgeMoves(_ state: ControllerState, _ map: ShardMap) {
-        for (shard, abortText) in moving.conclude(by: state, now: clock.monotonicNanoseconds) {
+        for (shard, abortText) in moving.conclude(by: state, now: core.clock.monotonicNanoseconds) {
             if let abortText {
-                log.warning("a shard move was aborted", metadata: ["shard": "\(shard)", "reason": "\(abortText)"])
+                core.log.warning("a shard move was aborted", metadata: ["shard": "\(shard)", "reason": "\(abortText)"])
             } else {
-                log.notice("a shard has moved", metadata: ["shard": "\(shard)", "to": "\(map.owner(of: shard).group)"])
+                core.log.notice(
+                    "a shard has moved",
+                    metadata: ["shard": "\(shard)", "to": "\(map.owner(of: shard).group)"]
+                )
             }
         }
         for shard in state.movingShards {
             if let move = state.moves[shard] { judge(shard, move, from: map.owner(of: shard).group) }
         }
         for shard in state.unsettledShards.ordered() {
-            guard let epoch = state.arrivals[shard]?.epoch, let owner = groups[map.owner(of: shard).group],
+            guard let epoch = state.arrivals[shard]?.epoch, let owner = core.groups[map.owner(of: shard).group],
                 owner.isLeader, hasSettled(shard, epoch, in: owner)
             else { continue }
-            controllerClient.tellController(.shardSettled(shard, epoch))
+            core.controllerClient.tellController(.shardSettled(shard, epoch))
         }
     }
 
     /// Whether a group has a leader that can log the adoption of a shard.
     private func canReceiveShard(_ group: GroupID) -> Bool {
-        leaders.leader(of: group).map(cluster.isReachable) == true
+        core.leaders.leader(of: group).map(core.cluster.isReachable) == true
     }
 
     private func judge(_ shard: ShardID, _ move: ControllerState.Move, from owner: GroupID) {
-        guard let control = groups[.controller] else { return }
-        if controller.state.placement != nil {
-            let source = groups[owner].flatMap { $0.isLeader ? $0 : nil }
+        guard let control = core.groups[.controller] else { return }
+        if core.controller.state.placement != nil {
+            let source = core.groups[owner].flatMap { $0.isLeader ? $0 : nil }
             guard source != nil || control.isLeader else { return moving.stopWatching(shard) }
             if let command = verdict(on: shard, move, from: owner, seenAt: source) {
-                controllerClient.tellController(command)
+                core.controllerClient.tellController(command)
             }
         } else if !control.isLeader {
             moving.stopWatching(shard)
         } else if control.hasAppliedItsTerm, !control.hasControlInFlight, !control.isTransferring,
-            let command = verdict(on: shard, move, from: owner, seenAt: groups[owner])
+            let command = verdict(on: shard, move, from: owner, seenAt: core.groups[owner])
         {
             control.proposeControl(command.encoded)
         }
@@ -275,7 +258,7 @@ final class ShardMover: @unchecked Sendable {
             progress = source.isAgreed(shard) && canReceiveShard(move.target) ? .ready : .frozen
         }
         let reason: String
-        switch moving.judge(shard, move.epoch, progress, now: clock.monotonicNanoseconds) {
+        switch moving.judge(shard, move.epoch, progress, now: core.clock.monotonicNanoseconds) {
         case .wait: return nil
         case .finish: return .shardMoved(shard, move.epoch, revision: mark.revision, chainedHash: mark.chainedHash)
         case .abortFrozenTooLong:
@@ -290,9 +273,9 @@ final class ShardMover: @unchecked Sendable {
     }
 
     private func hasSettled(_ shard: ShardID, _ epoch: Epoch, in owner: GroupReplica) -> Bool {
-        if settings.plantedBugs.contains(.settlesTooEarly) { return true }
+        if core.settings.plantedBugs.contains(.settlesTooEarly) { return true }
         guard isTaken(shard, by: owner.id) else { return false }
-        let hasStragglers = owner.nodesBehind(on: shard).contains(where: cluster.isReachable)
-        return moving.maySettle(shard, epoch, hasStragglers: hasStragglers, now: clock.monotonicNanoseconds)
+        let hasStragglers = owner.nodesBehind(on: shard).contains(where: core.cluster.isReachable)
+        return moving.maySettle(shard, epoch, hasStragglers: hasStragglers, now: core.clock.monotonicNanoseconds)
     }
 }

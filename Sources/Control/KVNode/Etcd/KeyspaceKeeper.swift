@@ -96,8 +96,8 @@ final class KeyspaceKeeper: @unchecked Sendable {
     }
 
     private func findCollectable(upTo compacted: Int64, _ keepers: KeyspaceKeepers) {
-        let members = link.router.cluster.members.keys.ordered()
-        let reachable = members.filter(link.router.cluster.isReachable)
+        let members = link.router.core.cluster.members.keys.ordered()
+        let reachable = members.filter(link.router.core.cluster.isReachable)
         for node in reachable where hold.startAsking(node) {
             keepers.askToRelease(compacted, on: node, link) { [weak self] in self?.hold.finishAsking(node, released: $0)
             }
@@ -129,7 +129,7 @@ final class KeyspaceKeeper: @unchecked Sendable {
     ) {
         guard let slot = link.slot, let reader = link.machine?.readerOfNow else { return }
         isReading = true
-        link.router.environment.sweepers.submit { [weak self, home = link.home] in
+        link.router.core.environment.sweepers.submit { [weak self, home = link.home] in
             // Ignore a read error: the next tick tries again, and the tablet itself reports permanent damage.
             let value = try? work(reader.etcdView(in: slot))
             home.execute { [weak self] in

@@ -48,7 +48,7 @@ final class KeyspaceKeepers: @unchecked Sendable {
 
     /// Finds new keyspaces in the `visited` replicas, and ticks the keepers of all known keyspaces.
     func tick(visiting visited: [GroupReplica]) {
-        guard router.cluster.featureLevel >= FeatureLevel.etcd, router.lifecycle.retirement == nil else {
+        guard router.core.cluster.featureLevel >= FeatureLevel.etcd, router.core.lifecycle.retirement == nil else {
             return wakeWaiters()
         }
         var numbers = Set(keepers.keys)
@@ -86,7 +86,7 @@ final class KeyspaceKeepers: @unchecked Sendable {
         completion: @escaping @Sendable (Int64?) -> Void
     ) {
         // Nodes that support no later level lack the service.
-        if let peer = router.cluster.connected[node], peer.featureLevel <= FeatureLevel.etcd {
+        if let peer = router.core.cluster.connected[node], peer.featureLevel <= FeatureLevel.etcd {
             return completion(compacted)
         }
         ask(Self.releaseService, on: node, link, [compacted]) { completion(try? $0.get()) }
@@ -126,7 +126,7 @@ final class KeyspaceKeepers: @unchecked Sendable {
     // MARK: Calls between nodes
 
     private func askLeader(_ service: String, _ link: KeyspaceLink, _ numbers: [Int64], _ answer: @escaping Answer) {
-        guard let leader = link.leader else { return answer(.failure(router.leaders.noLeaderError)) }
+        guard let leader = link.leader else { return answer(.failure(router.core.leaders.noLeaderError)) }
         ask(service, on: leader, link, numbers, answer)
     }
 

@@ -16,25 +16,25 @@ struct KeyspaceLink: Sendable {
     let number: Int
     let router: Router
 
-    var home: any Scheduler { router.home }
-    var now: UInt64 { router.clock.monotonicNanoseconds }
-    var settings: NodeSettings { router.settings }
+    var home: any Scheduler { router.core.home }
+    var now: UInt64 { router.core.clock.monotonicNanoseconds }
+    var settings: NodeSettings { router.core.settings }
     var shard: ShardID { ShardID(UInt32(truncatingIfNeeded: min(number.magnitude, UInt(ShardRanges.countMax)))) }
 
     /// The shard's first slot, which stays in the shard through every split; nil if there is no such keyspace.
     var slot: Slot? {
-        ShardRanges.initialSlots(of: shard, among: number < 0 ? 0 : router.cluster.shardMap.ranges.initialCount)
+        ShardRanges.initialSlots(of: shard, among: number < 0 ? 0 : router.core.cluster.shardMap.ranges.initialCount)
             .map { Slot(rawValue: UInt16($0.lowerBound)) }
     }
 
-    private var group: GroupID? { router.cluster.owner(of: shard)?.group }
-    var replica: GroupReplica? { group.flatMap { router.groups[$0] } }
-    var leader: NodeID? { group.flatMap(router.leaders.reachableLeader) }
+    private var group: GroupID? { router.core.cluster.owner(of: shard)?.group }
+    var replica: GroupReplica? { group.flatMap { router.core.groups[$0] } }
+    var leader: NodeID? { group.flatMap(router.core.leaders.reachableLeader) }
 
     /// The shard's state machine at this node, if it is in working order.
     var machine: ShardStateMachine<Tablet>? {
         guard let replica, replica.stopReason == nil, !replica.isQuarantined, !replica.defersReads else { return nil }
-        return router.groups.shardMachine(of: replica.id)?.machine(of: shard).flatMap { $0.isReleased ? nil : $0 }
+        return router.core.groups.shardMachine(of: replica.id)?.machine(of: shard).flatMap { $0.isReleased ? nil : $0 }
     }
 
     /// The revision of this node's replica; 0 if the replica has applied no change since it was opened.
@@ -44,8 +44,8 @@ struct KeyspaceLink: Sendable {
     ///
     /// The epoch keeps the value increasing if the shard moves to a group with a lower term.
     var term: UInt64 {
-        guard let owner = router.cluster.owner(of: shard) else { return 0 }
-        let term = max(router.groups[owner.group]?.term ?? 0, router.leaders.claimedTerm(of: owner.group))
+        guard let owner = router.core.cluster.owner(of: shard) else { return 0 }
+        let term = max(router.core.groups[owner.group]?.term ?? 0, router.core.leaders.claimedTerm(of: owner.group))
         return (max(owner.epoch.rawValue, 1) - 1) << 40 &+ term
     }
 
@@ -56,7 +56,7 @@ struct KeyspaceLink: Sendable {
         completion: @escaping Completion
     ) {
         guard let slot else {
-            let last = router.cluster.shardMap.ranges.initialCount - 1
+            let last = router.core.cluster.shardMap.ranges.initialCount - 1
             let text = "there is no etcd keyspace \(number); this cluster has the keyspaces 0 to \(last)"
             return completion(.failure(.failed(ServiceError(.notFound, text))))
         }

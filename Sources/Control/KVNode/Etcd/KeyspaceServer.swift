@@ -70,7 +70,7 @@ final class KeyspaceServer: EtcdKeyspace, @unchecked Sendable {
     private func start(_ command: EtcdCommand, _ completion: @escaping KeyspaceLink.Completion) {
         switch command {
         case .grant(0, let seconds):
-            let id = Int64(link.router.environment.randomness.next() >> 1 | 1)
+            let id = Int64(link.router.core.environment.randomness.next() >> 1 | 1)
             sender.submit(.grant(lease: id, seconds: seconds), completion)
         case .compact(let revision, isPhysical: true):
             sender.submit(command) { [self] result in
@@ -95,7 +95,8 @@ final class KeyspaceServer: EtcdKeyspace, @unchecked Sendable {
             if reached.revision >= revision, case .success = result { return completion(result) }
             if reached == place { keepers.hurry(below: revision, link) }
             let since = reached == place ? since : link.now
-            guard link.now < since + Self.collectionPatienceNanoseconds, link.router.lifecycle.retirement == nil else {
+            guard link.now < since + Self.collectionPatienceNanoseconds, link.router.core.lifecycle.retirement == nil
+            else {
                 let text = "the keyspace is compacted, but its old versions are not deleted yet; see 'kvctl status'"
                 return completion(.failure(.failed(ServiceError(.unknownOutcome, text))))
             }

@@ -1,5 +1,4 @@
 import KVBase
-package import KVEtcd
 import Synchronization
 
 /// A node's components for etcd keyspaces; see docs/design/etcd.md.
@@ -9,8 +8,8 @@ final class Keyspaces: Sendable {
     private let cluster: ClusterID
     private let servers = Mutex<[Int: KeyspaceServer]>([:])
 
-    init(_ context: NodeContext, _ router: Router, _ services: ClusterServices) {
-        (self.router, cluster, keepers) = (router, context.identity.cluster, KeyspaceKeepers(router, services))
+    init(_ core: NodeCore, _ router: Router, _ services: ClusterServices) {
+        (self.router, cluster, keepers) = (router, core.identity.cluster, KeyspaceKeepers(router, services))
         keepers.oldestNeeded = { [weak self] number in self?.servers.withLock { $0[number] }?.oldestNeeded }
     }
 
@@ -24,8 +23,4 @@ final class Keyspaces: Sendable {
             return server
         }
     }
-}
-
-extension Node: EtcdService {
-    package func etcdKeyspace(_ number: Int) -> any EtcdKeyspace { keyspaces[number] }
 }

@@ -104,7 +104,7 @@ final class WatchServer: @unchecked Sendable {
     private func closeAll(_ error: ServiceError) { for stream in sinks.keys.ordered() { close(stream, error) } }
 
     private func advance() {
-        if let retirement = link.router.lifecycle.retirement { closeAll(retirement) }
+        if let retirement = link.router.core.lifecycle.retirement { closeAll(retirement) }
         while let found = feedReads.take(after: hub.revision) { hub.feed(found.page, compacted: found.compacted) }
         let messages = Dictionary(grouping: hub.takeMessages(), by: \.stream)
         for (stream, own) in messages.ordered(by: { $0.key < $1.key }) {

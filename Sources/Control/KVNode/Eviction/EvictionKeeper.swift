@@ -23,13 +23,7 @@ final class EvictionKeeper: @unchecked Sendable {
         var observers: [@Sendable (EvictionStatus) -> Void] = []
     }
 
-    private let settings: NodeSettings
-    private let clock: any Clock
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let storage: SharedResources
-    private let cluster: ClusterView
-    private let calls: PeerCalls
+    private let core: NodeCore
 
     private let published = Mutex(Published())
     /// The latest totals for the present rules.
@@ -39,20 +33,11 @@ final class EvictionKeeper: @unchecked Sendable {
     /// Used only while this node leads group 0.
     private(set) var board = SizeBoard()
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ storage: SharedResources,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls
-    ) {
-        (settings, clock) = (context.settings, context.clock)
-        (self.controller, self.groups, self.storage) = (controller, groups, storage)
-        (self.cluster, self.calls) = (cluster, calls)
+    init(_ core: NodeCore) {
+        self.core = core
     }
 
-    private var setting: EvictionSetting { controller.state.eviction }
+    private var setting: EvictionSetting { core.controller.state.eviction }
 
     var status: EvictionStatus { published.withLock { $0.status } }
 
@@ -71,13 +56,13 @@ final class EvictionKeeper: @unchecked Sendable {
     /// Enforces the rules and reports the sizes; call it several times a second, and when group 0's state changes.
     func pursueRules(in visited: [GroupReplica]? = nil) {
         guard setting.generation > 0 else { return }
-        let accesses = storage.accesses
-        storage.savesSpace = setting.rules.all.contains { $0.rule.policy.evicts && $0.rule.bytesMax > 0 }
-        accesses.advance(toNanoseconds: clock.monotonicNanoseconds)
-        groups.leadersWatchReads = setting.rules.all.contains(where: \.rule.policy.watchesReads)
-        accesses.watchReads(groups.leadersWatchReads)
-        for group in visited ?? groups.sorted where group.id != .controller {
-            group.enforce(setting.rules, accesses, shardCount: cluster.shardMap.ranges.initialCount)
+        let accesses = core.storage.shared.accesses
+        core.storage.shared.savesSpace = setting.rules.all.contains { $0.rule.policy.evicts && $0.rule.bytesMax > 0 }
+        accesses.advance(toNanoseconds: core.clock.monotonicNanoseconds)
+        core.groups.leadersWatchReads = setting.rules.all.contains(where: \.rule.policy.watchesReads)
+        accesses.watchReads(core.groups.leadersWatchReads)
+        for group in visited ?? core.groups.sorted where group.id != .controller {
+            group.enforce(setting.rules, accesses, shardCount: core.cluster.shardMap.ranges.initialCount)
         }
         publish()
         if !setting.rules.measured.isEmpty || totals.generation != setting.generation { report() }
@@ -87,7 +72,7 @@ final class EvictionKeeper: @unchecked Sendable {
     func publish() {
         var status = EvictionStatus()
         status.rules = setting.rules
-        if totals.generation == setting.generation, clock.monotonicNanoseconds < confirmedUntil {
+        if totals.generation == setting.generation, core.clock.monotonicNanoseconds < confirmedUntil {
             for (scope, rule) in setting.rules.measured {
                 let size = totals.sizes[scope] ?? ScopeSize()
                 status.bytes[scope] = size.bytes
@@ -101,7 +86,7 @@ final class EvictionKeeper: @unchecked Sendable {
     /// Implements `EvictionService.boundSize`.
     func boundSize(on host: GroupHost, completion: @escaping @Sendable (UInt64?) -> Void) {
         let (home, scanners) = (host.home, host.scanners)
-        ParallelBarriers.wait(for: groups.data, nanoseconds: Self.confirmationNanoseconds, on: home) {
+        ParallelBarriers.wait(for: core.groups.data, nanoseconds: Self.confirmationNanoseconds, on: home) {
             [self] _, error in
             guard error == nil, let bounds = sizeBounds else { return completion(nil) }
             scanners.submit { completion(try? bounds.reduce(0) { try $0 &+ $1.bytesMax() }) }
@@ -111,9 +96,10 @@ final class EvictionKeeper: @unchecked Sendable {
     /// One bound for each shard of the cluster; nil if this node cannot read them all.
     private var sizeBounds: [TabletSizeBound]? {
         var bounds: [TabletSizeBound] = []
-        for shard in cluster.shardMap.ranges.shards {
-            let owner = cluster.shardMap.owner(of: shard)
-            guard groups[owner.group].map(cluster.mayRead) == true, let shards = groups.shardMachine(of: owner.group),
+        for shard in core.cluster.shardMap.ranges.shards {
+            let owner = core.cluster.shardMap.owner(of: shard)
+            guard core.groups[owner.group].map(core.cluster.mayRead) == true,
+                let shards = core.groups.shardMachine(of: owner.group),
                 shards.serves(shard, owner.epoch), let machine = shards.machine(of: shard)
             else { return nil }
             bounds.append(machine.store.sizeBound)
@@ -124,12 +110,13 @@ final class EvictionKeeper: @unchecked Sendable {
     // MARK: Exchanging sizes
 
     private func report() {
-        guard !isReporting, let leader = cluster.controllerLeader else { return }
+        guard !isReporting, let leader = core.cluster.controllerLeader else { return }
         isReporting = true
-        let reported = groups.data.compactMap { group in group.eviction.map { (group: group.id, sizes: $0.sizes) } }
+        let reported = core.groups.data.compactMap { group in group.eviction.map { (group: group.id, sizes: $0.sizes) }
+        }
         let report = SizeReport(generation: setting.generation, sizes: reported.flatMap(\.sizes))
-        let until = clock.monotonicNanoseconds + Self.confirmationNanoseconds
-        calls.call(leader, .sizes, report.encoded, timeoutNanoseconds: Self.confirmationNanoseconds / 4) {
+        let until = core.clock.monotonicNanoseconds + Self.confirmationNanoseconds
+        core.calls.call(leader, .sizes, report.encoded, timeoutNanoseconds: Self.confirmationNanoseconds / 4) {
             [weak self] answer in
             guard let self else { return }
             isReporting = false
@@ -138,7 +125,7 @@ final class EvictionKeeper: @unchecked Sendable {
             else { return }
             (totals, confirmedUntil) = (answered, until)
             for (group, sizes) in reported {
-                groups[group]?.eviction?.note(totals.sizes, reported: sizes, confirmedUntil: until)
+                core.groups[group]?.eviction?.note(totals.sizes, reported: sizes, confirmedUntil: until)
             }
             publish()
         }
@@ -148,15 +135,17 @@ final class EvictionKeeper: @unchecked Sendable {
     ///
     /// The planned split is included, because its group may already have applied it.
     private var splitsWithinGroups: [ShardSplit] {
-        guard let map = controller.state.shardMap else { return [] }
+        guard let map = core.controller.state.shardMap else { return [] }
         let made = map.ranges.splits.filter { map.owner(of: $0.shard).group == map.owner(of: $0.upper).group }
-        return made + (controller.state.plannedSplit.map { [$0] } ?? [])
+        return made + (core.controller.state.plannedSplit.map { [$0] } ?? [])
     }
 
     /// Answers a node's report, once a majority has confirmed that this node still leads group 0.
     func answer(_ report: SizeReport, from node: NodeID, reply: @escaping CallCompletion) {
-        guard let group = groups[.controller], group.isLeader else {
-            return reply(.failure(ServiceError(.notLeader, "node \(settings.node) does not lead group 0; try again")))
+        guard let group = core.groups[.controller], group.isLeader else {
+            return reply(
+                .failure(ServiceError(.notLeader, "node \(core.settings.node) does not lead group 0; try again"))
+            )
         }
         group.barrier { [weak self] error in
             guard let self else { return }
@@ -166,7 +155,7 @@ final class EvictionKeeper: @unchecked Sendable {
                 from: node,
                 current: setting.generation,
                 splits: splitsWithinGroups,
-                at: clock.monotonicNanoseconds
+                at: core.clock.monotonicNanoseconds
             )
             reply(.success(totals.encoded))
         }

@@ -15,46 +15,31 @@ final class EvictionOrders: EvictionService, @unchecked Sendable {
     /// A confirmation of the old rules expires within this time, even on a node whose clock runs 20 % slower.
     private static let followNanoseconds = EvictionKeeper.confirmationNanoseconds / 4 * 5
 
-    private let context: NodeContext
-    private let host: GroupHost
-    private let controller: ControllerStateMachine
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let calls: PeerCalls
-    private let controllerClient: ControllerClient
+    private let core: NodeCore
     private let keeper: EvictionKeeper
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ controller: ControllerStateMachine,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls,
-        _ controllerClient: ControllerClient,
-        _ keeper: EvictionKeeper
-    ) {
-        (self.context, self.host, self.controller, self.lifecycle) = (context, host, controller, lifecycle)
-        (self.cluster, self.calls, self.controllerClient, self.keeper) = (cluster, calls, controllerClient, keeper)
+    init(_ core: NodeCore, _ keeper: EvictionKeeper) {
+        self.core = core
+        self.keeper = keeper
     }
 
-    private var now: UInt64 { context.clock.monotonicNanoseconds }
-    private var setting: EvictionSetting { controller.state.eviction }
+    private var now: UInt64 { core.clock.monotonicNanoseconds }
+    private var setting: EvictionSetting { core.controller.state.eviction }
 
     func observe(_ observer: @escaping @Sendable (EvictionStatus) -> Void) { keeper.observe(observer) }
 
     // MARK: At the client's node
 
     func boundSize(completion: @escaping @Sendable (UInt64?) -> Void) {
-        context.home.perform { [self] in keeper.boundSize(on: host, completion: completion) }
+        core.home.perform { [self] in keeper.boundSize(on: core.host, completion: completion) }
     }
 
     func changeRules(
         _ edit: @escaping @Sendable (inout EvictionRules) -> Void,
         completion: @escaping @Sendable (ServiceError?) -> Void
     ) {
-        context.home.perform { [self] in
-            send(edit, until: now + context.settings.group.requestTimeoutNanoseconds, completion)
+        core.home.perform { [self] in
+            send(edit, until: now + core.settings.group.requestTimeoutNanoseconds, completion)
         }
     }
 
@@ -63,23 +48,23 @@ final class EvictionOrders: EvictionService, @unchecked Sendable {
         until deadline: UInt64,
         _ completion: @escaping @Sendable (ServiceError?) -> Void
     ) {
-        if let retirement = lifecycle.retirement { return completion(retirement) }
+        if let retirement = core.lifecycle.retirement { return completion(retirement) }
         var order = RulesOrder(base: setting.generation, rules: setting.rules)
         edit(&order.rules)
-        let patience = context.settings.group.requestTimeoutNanoseconds + Self.followNanoseconds
-        let leader = cluster.controllerLeader ?? context.settings.node
-        calls.call(leader, .evictionRules, order.encoded, timeoutNanoseconds: patience) { [self, order] answer in
+        let patience = core.settings.group.requestTimeoutNanoseconds + Self.followNanoseconds
+        let leader = core.cluster.controllerLeader ?? core.settings.node
+        core.calls.call(leader, .evictionRules, order.encoded, timeoutNanoseconds: patience) { [self, order] answer in
             switch answer {
             case .success:
-                lifecycle.wait(until: now + patience) { [self] in
+                core.lifecycle.wait(until: now + patience) { [self] in
                     setting.generation > order.base || setting.rules == order.rules
                 } then: { [self] in
                     keeper.publish()
                     completion(nil)
                 }
             case .failure(let error):
-                guard error.isRetryable, now < deadline, !lifecycle.isStopping else { return completion(error) }
-                _ = context.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
+                guard error.isRetryable, now < deadline, !core.lifecycle.isStopping else { return completion(error) }
+                _ = core.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
                     send(edit, until: deadline, completion)
                 }
             }
@@ -89,7 +74,7 @@ final class EvictionOrders: EvictionService, @unchecked Sendable {
     // MARK: At the leader of group 0
 
     func obey(_ order: RulesOrder, reply: @escaping CallCompletion) throws {
-        let control = try controllerClient.controllerForOrders()
+        let control = try core.controllerClient.controllerForOrders()
         guard order.base == setting.generation else {
             throw ServiceError(.unavailable, "the eviction rules have changed meanwhile; try again")
         }
@@ -100,13 +85,15 @@ final class EvictionOrders: EvictionService, @unchecked Sendable {
                 if let error { reply(.failure(error)) } else { answerWhenFollowed(order.base, reply) }
             }
         }
-        if controller.state.featureLevel < FeatureLevel.installations {
-            control.proposeControl(try cluster.rise(to: UInt32(FeatureLevel.installations), for: "eviction").encoded)
+        if core.controller.state.featureLevel < FeatureLevel.installations {
+            control.proposeControl(
+                try core.cluster.rise(to: UInt32(FeatureLevel.installations), for: "eviction").encoded
+            )
         }
-        let generation = max(setting.generation + 1, host.clock.wallMilliseconds)
-        controllerClient.order(.evictionSet(order.rules, generation: generation), control) { [self] error in
+        let generation = max(setting.generation + 1, core.host.clock.wallMilliseconds)
+        core.controllerClient.order(.evictionSet(order.rules, generation: generation), control) { [self] error in
             if let error { return reply(.failure(error)) }
-            context.home.perform { [self] in answerWhenFollowed(generation, reply) }
+            core.home.perform { [self] in answerWhenFollowed(generation, reply) }
         }
     }
 
@@ -115,8 +102,8 @@ final class EvictionOrders: EvictionService, @unchecked Sendable {
     /// A member that has not reported by then no longer evicts under the old rules, because its confirmation has
     /// expired.
     private func answerWhenFollowed(_ generation: UInt64, _ reply: @escaping CallCompletion) {
-        lifecycle.wait(until: now + Self.followNanoseconds) { [self] in
-            keeper.board.isFollowed(generation, by: controller.state.nodes.keys)
+        core.lifecycle.wait(until: now + Self.followNanoseconds) { [self] in
+            keeper.board.isFollowed(generation, by: core.controller.state.nodes.keys)
         } then: {
             reply(.success([]))
         }

@@ -32,7 +32,7 @@ struct LongForwarding: Sendable {
     /// The maximum size of a forwarded request, in bytes.
     ///
     /// This is twice the limit for clients, because the requests of a transaction may repeat their keys.
-    private var bytesMax: Int { 2 * max(router.settings.group.atomicLimits.bytesMax, Limits.batchBytesMax) }
+    private var bytesMax: Int { 2 * max(router.core.settings.group.atomicLimits.bytesMax, Limits.batchBytesMax) }
 
     // MARK: Requests
 
@@ -40,7 +40,7 @@ struct LongForwarding: Sendable {
     ///
     /// Later requests from the same client may overtake this request.
     func send(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, to leader: NodeID) {
-        guard router.cluster.connected[leader]?.featureLevel ?? 0 >= UInt32(FeatureLevel.largeWrites) else {
+        guard router.core.cluster.connected[leader]?.featureLevel ?? 0 >= UInt32(FeatureLevel.largeWrites) else {
             let text = "the request is too long for node \(leader), which runs an older version; upgrade it"
             return origin.fail(ServiceError(.tooLarge, text))
         }
@@ -49,7 +49,7 @@ struct LongForwarding: Sendable {
         batch.append(bytes, like: item, tag: 0, joinsPrevious: false)
         ProxyFormat.append(batch.items[0], of: batch, to: &payload)
         let message = keep(payload)
-        router.calls.call(leader, .longRequest, message.encoded(offset: message.byteCount)) {
+        router.core.calls.call(leader, .longRequest, message.encoded(offset: message.byteCount)) {
             [request = batch.bytes] result in
             router.longMessages.drop(message.number)
             decode(result, for: item, origin) { reply in
@@ -81,7 +81,7 @@ struct LongForwarding: Sendable {
             }
         }
         guard byteCount <= bytesMax else {
-            return sink.complete(0, .failed(router.settings.group.atomicLimits.tooLarge))
+            return sink.complete(0, .failed(router.core.settings.group.atomicLimits.tooLarge))
         }
         guard router.longMessages.fetchedBytes < bytesMax else { return sink.complete(0, .failed(Self.busy)) }
         router.longMessages.fetchedBytes += byteCount
@@ -102,10 +102,10 @@ struct LongForwarding: Sendable {
         }
         var item = batch.items[0]
         item.isForwarded = true
-        let deadline = router.clock.monotonicNanoseconds + router.settings.group.requestTimeoutNanoseconds
+        let deadline = router.core.clock.monotonicNanoseconds + router.core.settings.group.requestTimeoutNanoseconds
         let origin = Origin(sink: sink, tag: 0, deadline: deadline, arrival: router.takeArrivals(1))
         batch.withRequest(item) { router.route($0, item: item, origin: origin) }
-        router.turnEnd.ask()
+        router.core.turnEnd.ask()
     }
 
     // MARK: Replies
@@ -173,8 +173,8 @@ struct LongForwarding: Sendable {
     // MARK: Parts
 
     private func keep(_ bytes: [UInt8]) -> LongMessages.Handle {
-        let number = router.environment.randomness.next()
-        _ = router.home.schedule(afterNanoseconds: Self.keptNanosecondsMax) { [weak router] in
+        let number = router.core.environment.randomness.next()
+        _ = router.core.home.schedule(afterNanoseconds: Self.keptNanosecondsMax) { [weak router] in
             router?.longMessages.drop(number)
         }
         let keptBytesMax = 2 * bytesMax
@@ -202,7 +202,7 @@ struct LongForwarding: Sendable {
         }
 
         func askForNextPart() {
-            router.calls.call(source, .messagePart, message.encoded(offset: bytes.count)) { [self] result in
+            router.core.calls.call(source, .messagePart, message.encoded(offset: bytes.count)) { [self] result in
                 guard case .success(let part) = result else { return completion(result) }
                 bytes += part
                 if part.isEmpty || bytes.count >= message.byteCount { return completion(.success(bytes)) }

@@ -9,44 +9,17 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ProxyServer: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let clock: any Clock
-    private let log: Logger
-    private let turnEnd: TurnEnd
-    private let outbox: Outbox
-    private let groups: HostedGroups
+    private let core: NodeCore
     private let memory: MemoryGate?
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let leaders: LeaderDirectory
     private let parking: RequestParking
     private let router: Router
     private let cursors: ScanCursors
 
     private var repliesReady: [IncomingProxy] = []
 
-    init(
-        _ context: NodeContext,
-        _ outbox: Outbox,
-        _ groups: HostedGroups,
-        _ memory: MemoryGate?,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ leaders: LeaderDirectory,
-        _ parking: RequestParking,
-        _ router: Router,
-        _ cursors: ScanCursors
-    ) {
-        settings = context.settings
-        clock = context.clock
-        log = context.log
-        turnEnd = context.turnEnd
-        self.outbox = outbox
-        self.groups = groups
+    init(_ core: NodeCore, _ memory: MemoryGate?, _ parking: RequestParking, _ router: Router, _ cursors: ScanCursors) {
+        self.core = core
         self.memory = memory
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.leaders = leaders
         self.parking = parking
         self.router = router
         self.cursors = cursors
@@ -55,7 +28,13 @@ final class ProxyServer: @unchecked Sendable {
     func serve(_ requests: ProxiedRequests, from node: NodeID) {
         // A pending request can outlive the node, so its proxy retains this server. That forms a cycle through
         // `repliesReady`, which `sendReadyReplies` breaks.
-        let proxy = IncomingProxy(requests.id, group: requests.group, from: node, outbox: outbox, turnEnd: turnEnd) {
+        let proxy = IncomingProxy(
+            requests.id,
+            group: requests.group,
+            from: node,
+            outbox: core.outbox,
+            turnEnd: core.turnEnd
+        ) {
             [self] in repliesReady.append($0)
         }
         proxy.backlog = memory?.forwarded
@@ -67,12 +46,12 @@ final class ProxyServer: @unchecked Sendable {
             }
         } catch {
             // No reply is possible without the requests' tags, so the sender will time out.
-            log.error("cannot decode forwarded requests", metadata: ["peer": "\(node)", "error": "\(error)"])
+            core.log.error("cannot decode forwarded requests", metadata: ["peer": "\(node)", "error": "\(error)"])
             return
         }
         if requests.group == .scanPositions {
             cursors.serveScanPositions(batch, to: proxy)
-            turnEnd.ask()
+            core.turnEnd.ask()
             return
         }
         // Check again for transactions that span shards: the sender may not know yet that there are several data
@@ -80,16 +59,16 @@ final class ProxyServer: @unchecked Sendable {
         if let undivided = router.withoutDivided(batch, to: proxy) { batch = undivided }
         if batch.joins { router.countMultiSlotRequests(in: batch.items) }
         serve(batch, for: proxy)
-        turnEnd.ask()
+        core.turnEnd.ask()
     }
 
     private func serve(_ batch: borrowing RequestBatch, for proxy: IncomingProxy) {
-        let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
-        let (items, isPlaced, slots) = (batch.items, cluster.routesByPlacement, cluster.slots)
+        let deadline = core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds
+        let (items, isPlaced, slots) = (batch.items, core.cluster.routesByPlacement, core.cluster.slots)
         let first = router.takeArrivals(items.count)
-        let leading = groups[proxy.group].flatMap { $0.isLeader && !lifecycle.isStopping ? $0 : nil }
+        let leading = core.groups[proxy.group].flatMap { $0.isLeader && !core.lifecycle.isStopping ? $0 : nil }
         let isCalm =
-            !groups.mayHaveMovingShards && parking.parkedCount(.leader) == 0 && parking.parkedCount(.shard) == 0
+            !core.groups.mayHaveMovingShards && parking.parkedCount(.leader) == 0 && parking.parkedCount(.shard) == 0
         batch.bytes.withUnsafeBytes { bytes in
             for (arrival, var item) in zip(first..., items) {
                 item.isForwarded = isPlaced
@@ -104,7 +83,9 @@ final class ProxyServer: @unchecked Sendable {
                     group.servedCost &+= router.slotLoad.count(item)
                     group.submit(request, origin: origin)
                 } else {
-                    origin.fail(group == nil ? leaders.notLeaderError(of: proxy.group) : .shardIsMoving(request.shard))
+                    origin.fail(
+                        group == nil ? core.leaders.notLeaderError(of: proxy.group) : .shardIsMoving(request.shard)
+                    )
                 }
             }
         }

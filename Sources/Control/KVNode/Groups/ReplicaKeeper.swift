@@ -7,19 +7,7 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ReplicaKeeper: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let identity: NodeIdentity
-    private let environment: NodeEnvironment
-    private let home: any Scheduler
-    private let log: Logger
-    private let turnEnd: TurnEnd
-    private let host: GroupHost
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let health: HealthReports
-    private let storage: NodeStorage
-    private let snapshots: SnapshotCoordinator
-    private let lifecycle: Lifecycle
+    private let core: NodeCore
 
     /// Receives the events of all replicas.
     weak var observer: (any GroupObserver)?
@@ -34,30 +22,8 @@ final class ReplicaKeeper: @unchecked Sendable {
     /// A test hook that is called when a replica stops in order to be deleted.
     var onReplicaDeleted: ((GroupID, ReplicaID) -> Void)?
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ health: HealthReports,
-        _ storage: NodeStorage,
-        _ snapshots: SnapshotCoordinator,
-        _ lifecycle: Lifecycle,
-        leftovers: Set<GroupID>
-    ) {
-        settings = context.settings
-        identity = context.identity
-        environment = context.environment
-        home = context.home
-        log = context.log
-        turnEnd = context.turnEnd
-        self.host = host
-        self.controller = controller
-        self.groups = groups
-        self.health = health
-        self.storage = storage
-        self.snapshots = snapshots
-        self.lifecycle = lifecycle
+    init(_ core: NodeCore, leftovers: Set<GroupID>) {
+        self.core = core
         self.leftovers = leftovers
     }
 
@@ -70,8 +36,8 @@ final class ReplicaKeeper: @unchecked Sendable {
             let replica = GroupReplica(
                 group.id,
                 replica: group.core.replica,
-                host: host,
-                settings: settings.group,
+                host: core.host,
+                settings: core.settings.group,
                 machine: group.machine,
                 core: group.core,
                 membership: group.membership,
@@ -79,56 +45,56 @@ final class ReplicaKeeper: @unchecked Sendable {
                 openTablet: group.openTablet,
                 observer: observer
             )
-            groups.add(replica, machine: group.machine)
-            snapshots.host(replica)
+            core.groups.add(replica, machine: group.machine)
+            core.snapshots.host(replica)
         }
     }
 
     /// Opens the replicas that group 0 places on this node, and deletes those that it no longer lists.
     func syncGroups() {
-        let state = controller.state
+        let state = core.controller.state
         let isPlaced = state.placement != nil
-        host.isPlacementOn = isPlaced
-        storage.shared.discardsReleased = isPlaced
-        guard isPlaced || state.groups.count > groups.count, lifecycle.isFormed, !lifecycle.isStopping,
-            !lifecycle.isRemoved
+        core.host.isPlacementOn = isPlaced
+        core.storage.shared.discardsReleased = isPlaced
+        guard isPlaced || state.groups.count > core.groups.count, core.lifecycle.isFormed, !core.lifecycle.isStopping,
+            !core.lifecycle.isRemoved
         else { return }
-        let desired = DesiredReplicas(state: state, node: settings.node, incarnation: identity.incarnation)
+        let desired = DesiredReplicas(state: state, node: core.settings.node, incarnation: core.identity.incarnation)
         if isPlaced {
             // A stopped or quarantined replica of group 0 may have a wrong state, so create and delete nothing.
-            guard let control = groups[.controller], control.stopReason == nil, control.quarantine == nil else {
+            guard let control = core.groups[.controller], control.stopReason == nil, control.quarantine == nil else {
                 return
             }
             deleteReplicas(goneFrom: desired)
         }
-        for (id, replica) in desired.replicas where deletions[id] == nil && groups.beginOpening(id) {
+        for (id, replica) in desired.replicas where deletions[id] == nil && core.groups.beginOpening(id) {
             leftovers.remove(id)
             unopened.remove(id)
-            let opener = NodeOpener(settings: settings, environment: environment, log: log)
+            let opener = NodeOpener(settings: core.settings, environment: core.environment, log: core.log)
             let founders = state.founders[id] ?? [:]
             // With placement on, the new replica may be repairing its group, so do not queue it behind compactions.
-            (isPlaced ? environment.errands : environment.background).submit { [self] in
+            (isPlaced ? core.environment.errands : core.environment.background).submit { [self] in
                 let made = Result { () throws in try opener.makeStore(id, replica: replica, founders: founders) }
-                home.execute { [self] in open(id, made, opener) }
+                core.home.execute { [self] in open(id, made, opener) }
             }
         }
     }
 
     private func open(_ id: GroupID, _ made: Result<GroupStore, any Error>, _ opener: NodeOpener) {
-        groups.endOpening(id)
-        guard !lifecycle.isStopping else { return }
+        core.groups.endOpening(id)
+        guard !core.lifecycle.isStopping else { return }
         do {
             let store = try made.get()
-            adopt([try opener.openAdded(id, store, host.log, storage.shared, storage.reporter)])
-            health.clear(.groupStopped, of: id)
-            if let reason = groups.logLoss { groups[id]?.loseLog(reason) }
-            log.notice("opened a new group", metadata: ["group": "\(id)"])
-            turnEnd.ask()
+            adopt([try opener.openAdded(id, store, core.host.log, core.storage.shared, core.storage.reporter)])
+            core.health.clear(.groupStopped, of: id)
+            if let reason = core.groups.logLoss { core.groups[id]?.loseLog(reason) }
+            core.log.notice("opened a new group", metadata: ["group": "\(id)"])
+            core.turnEnd.ask()
         } catch {
             // The next `syncGroups` tries again.
             unopened.insert(id)
-            health.raise(.groupStopped, of: id, "group \(id) cannot be opened on this node: \(error)")
-            log.error("cannot open a new group", metadata: ["group": "\(id)", "error": "\(error)"])
+            core.health.raise(.groupStopped, of: id, "group \(id) cannot be opened on this node: \(error)")
+            core.log.error("cannot open a new group", metadata: ["group": "\(id)", "error": "\(error)"])
         }
     }
 
@@ -136,8 +102,8 @@ final class ReplicaKeeper: @unchecked Sendable {
 
     /// Stops the replicas that group 0 no longer lists, and resumes interrupted deletions.
     private func deleteReplicas(goneFrom desired: DesiredReplicas) {
-        guard !settings.plantedBugs.contains(.keepsWhatIsGone) else { return }
-        for group in groups.sorted where desired.isGone(group.replica, of: group.id) {
+        guard !core.settings.plantedBugs.contains(.keepsWhatIsGone) else { return }
+        for group in core.groups.sorted where desired.isGone(group.replica, of: group.id) {
             retire(group)
             beginDeletion(of: group.id, group)
         }
@@ -151,21 +117,21 @@ final class ReplicaKeeper: @unchecked Sendable {
 
     private func retire(_ group: GroupReplica) {
         let id = group.id
-        log.notice(
+        core.log.notice(
             "deleting a replica that has left its group",
             metadata: ["group": "\(id)", "replica": "\(group.replica)"]
         )
-        groups.remove(id)
-        snapshots.forget(id)
-        for hosted in group.tablets { storage.deletedWork.add(hosted.tablet.statistics) }
+        core.groups.remove(id)
+        core.snapshots.forget(id)
+        for hosted in group.tablets { core.storage.deletedWork.add(hosted.tablet.statistics) }
         group.stop("its replica has moved to another node, or the group was removed; try again")
         // Submit the replica's pending log writes now. They must reach the log before the record that discards the
         // replica's entries.
-        host.submitWork()
-        health.clear(.groupStopped, of: id)
+        core.host.submitWork()
+        core.health.clear(.groupStopped, of: id)
         onReplicaDeleted?(id, group.replica)
         onGroupLeft(id)
-        turnEnd.ask()
+        core.turnEnd.ask()
     }
 
     private func beginDeletion(of id: GroupID, _ replica: GroupReplica?) {
@@ -173,7 +139,7 @@ final class ReplicaKeeper: @unchecked Sendable {
         unopened.remove(id)
         // A leftover directory can be deleted without waiting for group 0. Either its replica never ran, or the
         // replica's removal is already durable.
-        let viewIndex = replica == nil ? 0 : controller.appliedIndex
+        let viewIndex = replica == nil ? 0 : core.controller.appliedIndex
         deletions[id] = ReplicaDeleter(replica: replica, lease: replica?.directoryLease, viewIndex: viewIndex)
         continueDeletion(of: id)
     }
@@ -186,11 +152,13 @@ final class ReplicaKeeper: @unchecked Sendable {
     }
 
     private func continueDeletion(of id: GroupID) {
-        guard var deleter = deletions[id], let control = groups[.controller], !lifecycle.isStopping else { return }
+        guard var deleter = deletions[id], let control = core.groups[.controller], !core.lifecycle.isStopping else {
+            return
+        }
         guard !deleter.steps.isFinished else {
             deletions[id] = nil
-            health.clear(.groupStopped, of: id)
-            log.info("deleted the files of a replica", metadata: ["group": "\(id)"])
+            core.health.clear(.groupStopped, of: id)
+            core.log.info("deleted the files of a replica", metadata: ["group": "\(id)"])
             // In the meantime, the controller may have assigned the group to this node again.
             return syncGroups()
         }
@@ -203,22 +171,22 @@ final class ReplicaKeeper: @unchecked Sendable {
     }
 
     private func run(_ step: ReplicaDeletion.Step, of id: GroupID, _ replica: GroupReplica?) {
-        let directory = GroupDirectory(environment.fileSystem, settings.directory(of: id))
+        let directory = GroupDirectory(core.environment.fileSystem, core.settings.directory(of: id))
         let end: @Sendable (Result<Void, any Error>) -> Void = { [weak self] in self?.ended(step, of: id, $0) }
         func submit(to workers: any WorkerPool, _ job: @escaping @Sendable () throws -> Void) {
-            workers.submit { [home] in
+            workers.submit { [core] in
                 let result = Result(catching: job)
-                home.execute { end(result) }
+                core.home.execute { end(result) }
             }
         }
         switch step {
         case .close: if let replica { replica.closeFiles { end(.success(())) } } else { end(.success(())) }
-        case .mark: submit(to: environment.errands) { try directory.markGone() }
-        case .forgetLog: host.log.forget(id) { end(.success(())) }
+        case .mark: submit(to: core.environment.errands) { try directory.markGone() }
+        case .forgetLog: core.host.log.forget(id) { end(.success(())) }
         // Deleting large files is slow, so use a background worker. This avoids delaying work on manifests and log
         // segments.
-        case .removeData: submit(to: environment.background) { try directory.removeData() }
-        case .removeMark: submit(to: environment.errands) { try directory.removeMark() }
+        case .removeData: submit(to: core.environment.background) { try directory.removeData() }
+        case .removeMark: submit(to: core.environment.errands) { try directory.removeMark() }
         }
     }
 
@@ -231,7 +199,7 @@ final class ReplicaKeeper: @unchecked Sendable {
             deletions[id]?.steps.end(step, hasSucceeded: false)
             let text =
                 "the files of group \(id)'s former replica cannot be deleted: \(error). Check the disk; the node keeps trying"
-            health.raise(.groupStopped, of: id, text)
+            core.health.raise(.groupStopped, of: id, text)
         }
     }
 }

@@ -14,12 +14,7 @@ final class SleepWatch: @unchecked Sendable {
     /// would save little.
     private static let tickNanosecondsMax: UInt64 = 20_000_000
 
-    private let settings: NodeSettings
-    private let host: GroupHost
-    private let groups: HostedGroups
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let calls: PeerCalls
+    private let core: NodeCore
 
     /// On the leader of group 0: each replica's last response, and the number of ticks since that response.
     ///
@@ -27,26 +22,20 @@ final class SleepWatch: @unchecked Sendable {
     /// after a pause.
     private var silences: [ReplicaID: (response: UInt64, ticks: Int)] = [:]
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ groups: HostedGroups,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls
-    ) {
-        (settings, self.host, self.groups) = (context.settings, host, groups)
-        (self.lifecycle, self.cluster, self.calls) = (lifecycle, cluster, calls)
+    init(_ core: NodeCore) {
+        self.core = core
     }
 
     /// The number of silent ticks after which a follower of group 0 is suspected; it has then missed a heartbeat.
-    private var followerTicksMax: Int { max(settings.group.electionTicks * 3 / 4, 2 * settings.group.heartbeatTicks) }
+    private var followerTicksMax: Int {
+        max(core.settings.group.electionTicks * 3 / 4, 2 * core.settings.group.heartbeatTicks)
+    }
     /// The number of silent ticks after which the leader of group 0 is suspected, just below the election timeout.
-    private var leaderTicksMax: Int { settings.group.electionTicks * 9 / 10 }
+    private var leaderTicksMax: Int { core.settings.group.electionTicks * 9 / 10 }
 
     /// The number of ticks until the leader of group 0 would be suspected, counted from the last tick.
     var ticksUntilDue: Int {
-        guard host.allowsSleep, let control = groups[.controller], !control.isLeader else { return .max }
+        guard core.host.allowsSleep, let control = core.groups[.controller], !control.isLeader else { return .max }
         return max(1, leaderTicksMax - control.silentTicks)
     }
 
@@ -54,34 +43,35 @@ final class SleepWatch: @unchecked Sendable {
     ///
     /// Call it after the groups' ticks, so that a replica that wakes gets no ticks for the time that it slept.
     func tick(_ count: Int, now: UInt64) {
-        guard let control = groups[.controller] else { return }
+        guard let control = core.groups[.controller] else { return }
         let isWorthwhile =
-            cluster.servingGroups.count >= settings.sleepingGroupsMin
-            && settings.group.tickNanoseconds <= Self.tickNanosecondsMax
-        guard isWorthwhile || host.allowsSleep else { return }
+            core.cluster.servingGroups.count >= core.settings.sleepingGroupsMin
+            && core.settings.group.tickNanoseconds <= Self.tickNanosecondsMax
+        guard isWorthwhile || core.host.allowsSleep else { return }
         if control.isLeader { watchFollowers(of: control, count) } else { silences = [:] }
         let isLeaderSilent = !control.isLeader && control.silentTicks >= leaderTicksMax
         let allows = isWorthwhile && !isLeaderSilent && isWatched(by: control) && isHealthy(at: now)
-        if exchange(&host.allowsSleep, with: allows), !allows {
+        if exchange(&core.host.allowsSleep, with: allows), !allows {
             if isLeaderSilent, let leader = control.leaderNode { suspect(leader) }
-            for group in groups.sorted { group.wakeGroup() }
+            for group in core.groups.sorted { group.wakeGroup() }
         }
-        groups.roster.endSleeps(among: groups.sorted, at: now)
+        core.groups.roster.endSleeps(among: core.groups.sorted, at: now)
     }
 
     func suspect(_ node: NodeID) {
-        for group in groups.sorted { group.suspect(node) }
+        for group in core.groups.sorted { group.suspect(node) }
     }
 
     /// Whether group 0 has a leader that reports silent nodes; a leader that runs an earlier release does not.
     private func isWatched(by control: GroupReplica) -> Bool {
         guard control.stopReason == nil, let leader = control.leaderNode else { return false }
-        return control.isLeader || cluster.connected[leader]?.featureLevel ?? 0 >= FeatureLevel.splits
+        return control.isLeader || core.cluster.connected[leader]?.featureLevel ?? 0 >= FeatureLevel.splits
     }
 
     private func isHealthy(at now: UInt64) -> Bool {
-        lifecycle.shutdown.phase == .running && !host.log.isDiskFull && !host.wrongClocks.contains(settings.node)
-            && host.viewLease.permits(now: now, isGroupComplete: false)
+        core.lifecycle.shutdown.phase == .running && !core.host.log.isDiskFull
+            && !core.host.wrongClocks.contains(core.settings.node)
+            && core.host.viewLease.permits(now: now, isGroupComplete: false)
     }
 
     private func watchFollowers(of control: GroupReplica, _ count: Int) {
@@ -95,7 +85,9 @@ final class SleepWatch: @unchecked Sendable {
         }
         for node in silent.ordered() {
             suspect(node)
-            for peer in cluster.connected.keys.ordered() { calls.tell(peer, .silence, SilenceNotice(node).encoded) }
+            for peer in core.cluster.connected.keys.ordered() {
+                core.calls.tell(peer, .silence, SilenceNotice(node).encoded)
+            }
         }
     }
 }

@@ -8,17 +8,7 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class Alarms: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let home: any Scheduler
-    private let clock: any Clock
-    private let log: Logger
-    private let host: GroupHost
-    private let groups: HostedGroups
-    private let peers: Peers
-    private let health: HealthReports
-    private let snapshots: SnapshotCoordinator
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
+    private let core: NodeCore
     private let lockResolver: LockResolver
     private let clockKeeper: ClockKeeper
     private let shardMover: ShardMover
@@ -26,31 +16,14 @@ final class Alarms: @unchecked Sendable {
     private let readinessWatch: ReadinessWatch
 
     init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ groups: HostedGroups,
-        _ peers: Peers,
-        _ health: HealthReports,
-        _ snapshots: SnapshotCoordinator,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
+        _ core: NodeCore,
         _ lockResolver: LockResolver,
         _ clockKeeper: ClockKeeper,
         _ shardMover: ShardMover,
         _ placementRunner: PlacementRunner,
         _ readinessWatch: ReadinessWatch
     ) {
-        settings = context.settings
-        home = context.home
-        clock = context.clock
-        log = context.log
-        self.host = host
-        self.groups = groups
-        self.peers = peers
-        self.health = health
-        self.snapshots = snapshots
-        self.lifecycle = lifecycle
-        self.cluster = cluster
+        self.core = core
         self.lockResolver = lockResolver
         self.clockKeeper = clockKeeper
         self.shardMover = shardMover
@@ -59,52 +32,54 @@ final class Alarms: @unchecked Sendable {
     }
 
     func setHostAlarm(_ alarm: NodeAlarm, _ text: String?) {
-        home.perform { [self] in
-            switch health.setHostAlarm(alarm, text) {
+        core.home.perform { [self] in
+            switch core.health.setHostAlarm(alarm, text) {
             case .unchanged: break
             case .raised(let text):
-                log.warning("alarm raised", metadata: ["alarm": "\(alarm.rawValue)", "reason": "\(text)"])
+                core.log.warning("alarm raised", metadata: ["alarm": "\(alarm.rawValue)", "reason": "\(text)"])
             case .cleared:
-                log.notice("alarm cleared", metadata: ["alarm": "\(alarm.rawValue)"])
+                core.log.notice("alarm cleared", metadata: ["alarm": "\(alarm.rawValue)"])
             }
         }
     }
 
     func setHostDisks(_ disks: [NodeStatus.Disk]) {
-        home.perform { [self] in health.disks = disks }
+        core.home.perform { [self] in core.health.disks = disks }
     }
 
     /// Explains why this node has not yet connected to all of the cluster's initial members; used in the alarm text.
     private var unmet: String {
-        let missing = cluster.unmetFounders
+        let missing = core.cluster.unmetFounders
         // Show only the first refusal, because the members refuse for the same reason.
-        if let refusing = missing.first(where: { peers.refusals[$0] != nil }), let reason = peers.refusals[refusing] {
+        if let refusing = missing.first(where: { core.peers.refusals[$0] != nil }),
+            let reason = core.peers.refusals[refusing]
+        {
             return "node \(refusing) refuses it: \(reason)"
         }
         return "start or connect node \(missing.map(\.description).joined(separator: ", "))"
     }
 
     var standingAlarms: [(alarm: NodeAlarm, text: String)] {
-        var found = health.eventAlarms
-        if !lifecycle.isFormed {
+        var found = core.health.eventAlarms
+        if !core.lifecycle.isFormed {
             found.append(
                 (.notFormed, "this node cannot serve until it has met every member: \(unmet)")
             )
         }
-        if let failure = host.disk.failure {
+        if let failure = core.host.disk.failure {
             let text =
                 "\(failure.rawValue), so this node leaves its work to healthy nodes, if there are any: check the disk"
             found.append((.diskFailing, text))
-        } else if lifecycle.isFormed, readinessWatch.isBehind, !lifecycle.isStopping,
-            !lifecycle.participation.isRetired,
-            !groups.sorted.contains(where: cluster.isLeaderless)
+        } else if core.lifecycle.isFormed, readinessWatch.isBehind, !core.lifecycle.isStopping,
+            !core.lifecycle.participation.isRetired,
+            !core.groups.sorted.contains(where: core.cluster.isLeaderless)
         {
             found.append((.catchingUp, readinessWatch.behindText))
         }
-        if host.log.isOutOfInodes {
+        if core.host.log.isOutOfInodes {
             let text = "the log's disk is out of inodes (see df -i), so this node accepts only deletes; "
             found.append((.logDiskFull, text + "remove a few files of other programs, or enlarge the file system"))
-        } else if host.log.isDiskFull {
+        } else if core.host.log.isDiskFull {
             found.append(
                 (
                     .logDiskFull,
@@ -112,20 +87,21 @@ final class Alarms: @unchecked Sendable {
                 )
             )
         }
-        if health.writeStall.isLasting, host.disk.failure == nil {
+        if core.health.writeStall.isLasting, core.host.disk.failure == nil {
             let text =
                 "writes are waiting for flushes or compactions on this node: check its disk, raise"
                 + " storage.threads.background, or reduce the load"
             found.append((.writesStalled, text))
         }
-        for (target, reason) in snapshots.givenUp.ordered(by: { $0.key < $1.key }) {
+        for (target, reason) in core.snapshots.givenUp.ordered(by: { $0.key < $1.key }) {
             let text = "the snapshot of group \(target.group) for node \(target.node) was abandoned: \(reason)"
             found.append((.snapshotGivenUp, text))
         }
-        for group in groups.sorted {
-            if lifecycle.isFormed, !lifecycle.isStopping, !lifecycle.participation.isRetired, group.stopReason == nil,
+        for group in core.groups.sorted {
+            if core.lifecycle.isFormed, !core.lifecycle.isStopping, !core.lifecycle.participation.isRetired,
+                group.stopReason == nil,
                 group.quarantine == nil,
-                cluster.isLeaderless(group)
+                core.cluster.isLeaderless(group)
             {
                 let text =
                     "group \(group.id) has no leader that this node knows, so writes fail here: a majority of its nodes must be running and"
@@ -169,31 +145,31 @@ final class Alarms: @unchecked Sendable {
             let text =
                 "this node is a cluster by itself, but node \(names) of another cluster treats it as a member. If this node has the data that"
                 + " you want, for example after a restore, stop those nodes. If this host lost its data, stop it, move its data directory"
-                + " aside, start it with --join and run 'kvctl member replace \(settings.node) \(settings.node) HOST:PORT' in the other cluster"
+                + " aside, start it with --join and run 'kvctl member replace \(core.settings.node) \(core.settings.node) HOST:PORT' in the other cluster"
             found.append((.aloneAmongOthers, text))
         }
-        if !lifecycle.participation.isSuperseded {
-            for text in peers.related.alarmTexts(now: clock.monotonicNanoseconds) {
+        if !core.lifecycle.participation.isSuperseded {
+            for text in core.peers.related.alarmTexts(now: core.clock.monotonicNanoseconds) {
                 found.append((.clusterDiverged, text))
             }
         }
-        for (node, original, copy) in peers.duplicates.copies(now: clock.monotonicNanoseconds) {
+        for (node, original, copy) in core.peers.duplicates.copies(now: core.clock.monotonicNanoseconds) {
             let text =
                 "node \(node) runs twice, at \(original) and at \(copy): a machine or its data directory was copied. The cluster uses"
                 + " the first process. Stop the second, or give it an empty data directory and its own node.id"
             found.append((.nodeDuplicated, text))
         }
-        return found + placementRunner.placing.alarms + health.hostAlarms
+        return found + placementRunner.placing.alarms + core.health.hostAlarms
     }
 
     /// Describes the shards that one transaction round has kept locked for too long; nil if there are none.
     private var lastingLocks: String? {
         // A transaction ends within one request timeout. Allow a second timeout for a failover of the coordinator.
-        let (now, allowance) = (clock.monotonicNanoseconds, 2 * settings.group.requestTimeoutNanoseconds)
+        let (now, allowance) = (core.clock.monotonicNanoseconds, 2 * core.settings.group.requestTimeoutNanoseconds)
         let lasting = lockResolver.lockedShards.filter { now >= $0.since + allowance }
         guard let since = lasting.map(\.since).min() else { return nil }
         let shards = lasting.map { "\($0.shard)" }.joined(separator: ", ")
-        let group = cluster.shardMap.owner(of: .ofCoordinator).group
+        let group = core.cluster.shardMap.owner(of: .ofCoordinator).group
         return "a transaction across groups has locked slots of shard \(shards) for \((now - since) / 1_000_000_000) s,"
             + " so requests for their keys fail. Only group \(group) knows its outcome: start or reconnect a majority of"
             + " that group's nodes. If they are lost, run 'kvctl group recover \(group)'"
@@ -202,7 +178,7 @@ final class Alarms: @unchecked Sendable {
     /// A suffix for the alarm text that lists the group's disconnected nodes.
     private func unreached(in group: GroupReplica) -> String {
         let missing = group.configuration.replicas.compactMap { group.node(of: $0) }
-            .filter { $0 != settings.node && !cluster.isConnected($0) }
+            .filter { $0 != core.settings.node && !core.cluster.isConnected($0) }
         return missing.isEmpty ? "" : "; not connected: node " + missing.map { "\($0)" }.joined(separator: ", ")
     }
 }

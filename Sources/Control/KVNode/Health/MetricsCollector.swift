@@ -6,19 +6,8 @@ import KVReplication
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class MetricsCollector: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let home: any Scheduler
-    private let host: GroupHost
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let storage: NodeStorage
-    private let snapshots: SnapshotCoordinator
-    private let groupLoops: GroupLoops?
-    private let parking: RequestParking
-    private let router: Router
-    private let coordinator: Coordinator
-    private let lockResolver: LockResolver
-    private let changeServer: ChangeServer
+    private let core: NodeCore
+    private let requests: RequestPath
     private let evictionKeeper: EvictionKeeper
     private let shardMover: ShardMover
     private let placementRunner: PlacementRunner
@@ -26,37 +15,16 @@ final class MetricsCollector: @unchecked Sendable {
     private let statusReporter: StatusReporter
 
     init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ storage: NodeStorage,
-        _ snapshots: SnapshotCoordinator,
-        _ groupLoops: GroupLoops?,
-        _ parking: RequestParking,
-        _ router: Router,
-        _ coordinator: Coordinator,
-        _ lockResolver: LockResolver,
-        _ changeServer: ChangeServer,
+        _ core: NodeCore,
+        _ requests: RequestPath,
         _ evictionKeeper: EvictionKeeper,
         _ shardMover: ShardMover,
         _ placementRunner: PlacementRunner,
         _ alarms: Alarms,
         _ statusReporter: StatusReporter
     ) {
-        settings = context.settings
-        home = context.home
-        self.host = host
-        self.controller = controller
-        self.groups = groups
-        self.storage = storage
-        self.snapshots = snapshots
-        self.groupLoops = groupLoops
-        self.parking = parking
-        self.router = router
-        self.coordinator = coordinator
-        self.lockResolver = lockResolver
-        self.changeServer = changeServer
+        self.core = core
+        self.requests = requests
         self.evictionKeeper = evictionKeeper
         self.shardMover = shardMover
         self.placementRunner = placementRunner
@@ -65,7 +33,7 @@ final class MetricsCollector: @unchecked Sendable {
     }
 
     func measure(completion: @escaping @Sendable (NodeMeasurements) -> Void) {
-        home.perform { [self] in completion(measurements) }
+        core.home.perform { [self] in completion(measurements) }
     }
 
     /// For every this many sleeping replicas, one more collection of metrics is skipped, up to `skipsMax` in a row.
@@ -76,7 +44,7 @@ final class MetricsCollector: @unchecked Sendable {
     private var skips = 0
 
     func takeIsDue() -> Bool {
-        let isDue = skips >= min(groups.sorted.count(where: \.isIdle) / Self.sleepersPerSkip, Self.skipsMax)
+        let isDue = skips >= min(core.groups.sorted.count(where: \.isIdle) / Self.sleepersPerSkip, Self.skipsMax)
         skips = isDue ? 0 : skips + 1
         return isDue
     }
@@ -85,30 +53,34 @@ final class MetricsCollector: @unchecked Sendable {
         var found = NodeMeasurements(
             status: statusReporter.currentStatus,
             alarms: Set(alarms.standingAlarms.map(\.alarm)),
-            timings: host.timings,
-            log: host.log.timings,
-            logSegments: host.log.segmentCount,
-            snapshots: (snapshots.sentCount, snapshots.failedCount, snapshots.transferCount)
+            timings: core.host.timings,
+            log: core.host.log.timings,
+            logSegments: core.host.log.segmentCount,
+            snapshots: (core.snapshots.sentCount, core.snapshots.failedCount, core.snapshots.transferCount)
         )
-        found.snapshotBytes = (snapshots.sentBytes, snapshots.receivedBytes, snapshots.reusedBytes, snapshots.keptBytes)
-        found.featureLevel = controller.state.featureLevel
-        found.moves = (controller.state.moves.count, shardMover.moving.finishedCount, shardMover.moving.givenUpCount)
-        found.ranges = controller.state.shardMap?.ranges
+        found.snapshotBytes = (
+            core.snapshots.sentBytes, core.snapshots.receivedBytes, core.snapshots.reusedBytes, core.snapshots.keptBytes
+        )
+        found.featureLevel = core.controller.state.featureLevel
+        found.moves = (
+            core.controller.state.moves.count, shardMover.moving.finishedCount, shardMover.moving.givenUpCount
+        )
+        found.ranges = core.controller.state.shardMap?.ranges
         found.placement = placementRunner.placing.numbers
-        found.changes = changeServer.changeCounts
+        found.changes = requests.changeServer.changeCounts
         found.eviction = evictionKeeper.status
-        found.loops = groupLoops?.counters ?? [GroupLoops.Counters()]
-        found.multiSlotRequests = router.multiSlotRequests.values.reduce(0, +)
-        found.directReads = router.directReads.counts
-        found.repeatedReads = router.repeatedReads
-        found.transactions = coordinator.counters
-        found.locks = (lockResolver.lockedShards.count, lockResolver.resolvedCount)
-        found.queues.jobs = coordinator.waitingCount
-        found.queues.leader = parking.parkedCount(.leader)
-        found.queues.proxied = router.forwardedCount
-        found.queues.logBytes = host.log.queuedBytes
-        found.storage = storage.deletedWork.counters
-        for group in groups.sorted {
+        found.loops = core.groupLoops?.counters ?? [GroupLoops.Counters()]
+        found.multiSlotRequests = requests.router.multiSlotRequests.values.reduce(0, +)
+        found.directReads = requests.router.directReads.counts
+        found.repeatedReads = requests.router.repeatedReads
+        found.transactions = requests.coordinator.counters
+        found.locks = (requests.lockResolver.lockedShards.count, requests.lockResolver.resolvedCount)
+        found.queues.jobs = requests.coordinator.waitingCount
+        found.queues.leader = requests.parking.parkedCount(.leader)
+        found.queues.proxied = requests.router.forwardedCount
+        found.queues.logBytes = core.host.log.queuedBytes
+        found.storage = core.storage.deletedWork.counters
+        for group in core.groups.sorted {
             add(group, to: &found)
             for hosted in group.tablets { add(hosted, of: group.id, to: &found) }
         }
@@ -127,13 +99,13 @@ final class MetricsCollector: @unchecked Sendable {
                 leaseReads: group.leaseReads,
                 readsAtFollower: group.readsAtFollower,
                 readsPassedToLeader: group.readsPassedToLeader,
-                stalledNanoseconds: group.stalledTicks * settings.group.tickNanoseconds,
+                stalledNanoseconds: group.stalledTicks * core.settings.group.tickNanoseconds,
                 programs: group.programsRun,
                 writeParts: group.partsProposed,
                 orphans: group.orphansFound,
                 keyCounts: group.keyCounts,
                 history: group.historyNumbers,
-                loop: groupLoops?.loop(of: group.id) ?? 0
+                loop: core.groupLoops?.loop(of: group.id) ?? 0
             )
         )
         let queues = group.queues
@@ -163,21 +135,21 @@ final class MetricsCollector: @unchecked Sendable {
     }
 
     private func addShared(to storage: inout NodeMeasurements.Storage) {
-        let shared = self.storage.shared
+        let shared = self.core.storage.shared
         storage.memtableBytes = UInt64(max(0, shared.memtableBytes))
         storage.memtableBytesMax = UInt64(max(0, shared.memtableBytesMax))
         let lookups = shared.blockCache.lookups
         storage.cacheHits = lookups.hits
         storage.cacheMisses = lookups.misses
         storage.inlineReads = shared.blockCache.inlineReads
-        storage.expiredKeys = host.expiredKeys
-        storage.evictedKeys = host.evictedKeys
-        storage.expiryDelayMilliseconds = groups.sorted.map(\.expiryDelayMilliseconds).max() ?? 0
-        storage.unindexedTables = groups.sorted.flatMap(\.tablets).reduce(0) { $0 + $1.tablet.unindexedTableCount }
+        storage.expiredKeys = core.host.expiredKeys
+        storage.evictedKeys = core.host.evictedKeys
+        storage.expiryDelayMilliseconds = core.groups.sorted.map(\.expiryDelayMilliseconds).max() ?? 0
+        storage.unindexedTables = core.groups.sorted.flatMap(\.tablets).reduce(0) { $0 + $1.tablet.unindexedTableCount }
         storage.indexBytes = UInt64(shared.tableCache.bytes)
         storage.cacheBytes = UInt64(max(0, shared.blockCache.bytes))
         storage.cacheBytesMax = UInt64(max(0, shared.blockCache.bytesMax))
-        storage.checkedBytes = self.storage.checkedBytes
+        storage.checkedBytes = self.core.storage.checkedBytes
         storage.filterNegatives = shared.blockCache.filterNegatives
         storage.filterFalsePositives = shared.blockCache.filterFalsePositives
     }

@@ -11,60 +11,43 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ReadinessWatch: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let clock: any Clock
-    private let log: Logger
-    private let host: GroupHost
-    private let groups: HostedGroups
-    private let peers: Peers
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
+    private let core: NodeCore
 
     private var readiness = Readiness()
     private var diskFailure: DiskHealth.Problem?
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ groups: HostedGroups,
-        _ peers: Peers,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView
-    ) {
-        settings = context.settings
-        clock = context.clock
-        log = context.log
-        self.host = host
-        self.groups = groups
-        self.peers = peers
-        self.lifecycle = lifecycle
-        self.cluster = cluster
+    init(_ core: NodeCore) {
+        self.core = core
     }
 
     var isReady: Bool {
-        lifecycle.isFormed && !isBehind && !lifecycle.isStopping && aloneAmongOthers.isEmpty && host.disk.failure == nil
-            && completeGroups.allSatisfy { $0.stopReason == nil && $0.quarantine == nil && !cluster.isLeaderless($0) }
+        core.lifecycle.isFormed && !isBehind && !core.lifecycle.isStopping && aloneAmongOthers.isEmpty
+            && core.host.disk.failure == nil
+            && completeGroups.allSatisfy {
+                $0.stopReason == nil && $0.quarantine == nil && !core.cluster.isLeaderless($0)
+            }
     }
 
     /// Whether a replica that counts for readiness knows no leader.
-    var lacksLeader: Bool { completeGroups.contains(where: cluster.isLeaderless) }
+    var lacksLeader: Bool { completeGroups.contains(where: core.cluster.isLeaderless) }
 
     /// The replicas that count for readiness.
     ///
     /// Replicas that are being added or removed do not count, because other nodes serve their keys.
-    private var completeGroups: [GroupReplica] { groups.sorted.filter(countsForReadiness) }
+    private var completeGroups: [GroupReplica] { core.groups.sorted.filter(countsForReadiness) }
 
     /// Whether this replica must be caught up for the node to be ready.
     ///
     /// A group that has lost its majority is ignored. Otherwise, load balancers would drop nodes that can still serve
     /// all other groups. Group 0 always counts, so an isolated node is not ready.
     private func countsForReadiness(_ group: GroupReplica) -> Bool {
-        guard readiness.isLongLeaderless, cluster.isScattered, group.id != .controller, cluster.isLeaderless(group)
+        guard readiness.isLongLeaderless, core.cluster.isScattered, group.id != .controller,
+            core.cluster.isLeaderless(group)
         else {
-            return cluster.isComplete(group)
+            return core.cluster.isComplete(group)
         }
-        let voters = cluster.voterNodes(in: group)
-        return voters.count(where: cluster.isReachable) * 2 > voters.count
+        let voters = core.cluster.voterNodes(in: group)
+        return voters.count(where: core.cluster.isReachable) * 2 > voters.count
     }
 
     /// Whether this node lacks committed entries, or has not confirmed that it has them all.
@@ -74,12 +57,15 @@ final class ReadinessWatch: @unchecked Sendable {
 
     /// Whether this process was paused for so long that its peers may have elected new leaders.
     var hasStoodStill: Bool {
-        clock.monotonicNanoseconds > host.pace.due + settings.group.silenceNanoseconds
+        core.clock.monotonicNanoseconds > core.host.pace.due + core.settings.group.silenceNanoseconds
     }
 
     /// Checks whether this node has fallen behind its groups' leaders, or has caught up again.
     func followReadiness(_ now: UInt64) {
-        let isCutOff = readiness.note(isLeaderless: groups.roster.awake.contains(where: cluster.isLeaderless), at: now)
+        let isCutOff = readiness.note(
+            isLeaderless: core.groups.roster.awake.contains(where: core.cluster.isLeaderless),
+            at: now
+        )
         if readiness.hasCaughtUp {
             if isCutOff, lacksLeader {
                 loseTouch("a group had no leader for a while")
@@ -92,38 +78,42 @@ final class ReadinessWatch: @unchecked Sendable {
 
     /// Checks the disks; after a failure, the node must catch up before it is ready again.
     func followDisks(of replicas: [GroupReplica], at now: UInt64) {
-        host.checkDisks(of: replicas, at: now)
-        guard host.disk.failure != diskFailure else { return }
-        diskFailure = host.disk.failure
+        core.host.checkDisks(of: replicas, at: now)
+        guard core.host.disk.failure != diskFailure else { return }
+        diskFailure = core.host.disk.failure
         if let diskFailure {
-            log.error("a disk hangs or fails", metadata: ["reason": "\(diskFailure.rawValue)"])
+            core.log.error("a disk hangs or fails", metadata: ["reason": "\(diskFailure.rawValue)"])
         } else {
-            log.notice("the disks work again")
+            core.log.notice("the disks work again")
             loseTouch("a disk had failed")
         }
     }
 
     /// Marks the node as not ready until it has confirmed that its data is current.
     func loseTouch(_ reason: String) {
-        guard readiness.loseTouch(), !lifecycle.isStopping, !lifecycle.participation.isRetired else { return }
-        log.notice("not ready until this node has caught up", metadata: ["reason": "\(reason)"])
+        guard readiness.loseTouch(), !core.lifecycle.isStopping, !core.lifecycle.participation.isRetired else { return }
+        core.log.notice("not ready until this node has caught up", metadata: ["reason": "\(reason)"])
     }
 
     /// Checks whether the node has caught up, by waiting for a read barrier in each group that serves requests.
     ///
     /// If the check times out, it is repeated on the next tick.
     private func catchUp() {
-        let served = completeGroups.filter { cluster.isServing($0.id) }
-        guard !lifecycle.isStopping, served.allSatisfy({ $0.isLeader || $0.leaderNode != nil }) else { return }
+        let served = completeGroups.filter { core.cluster.isServing($0.id) }
+        guard !core.lifecycle.isStopping, served.allSatisfy({ $0.isLeader || $0.leaderNode != nil }) else { return }
         let question = readiness.ask()
-        ParallelBarriers.wait(for: served, nanoseconds: settings.group.requestTimeoutNanoseconds, on: host.home) {
+        ParallelBarriers.wait(
+            for: served,
+            nanoseconds: core.settings.group.requestTimeoutNanoseconds,
+            on: core.host.home
+        ) {
             [self] _, error in readiness.answer(question, isLevel: error == nil)
         }
     }
 
     /// The local replicas that their leaders report as lagging.
     private var ownShortfalls: [(group: GroupReplica, shortfall: ReplicaStandings.Shortfall)] {
-        groups.roster.awake.compactMap { group in
+        core.groups.roster.awake.compactMap { group in
             group.ownShortfall.flatMap { countsForReadiness(group) ? (group, $0) : nil }
         }
     }
@@ -131,7 +121,7 @@ final class ReadinessWatch: @unchecked Sendable {
     /// The text of the alarm `catching_up`.
     var behindText: String {
         let lacks = ownShortfalls.map { "group \($0.group.id) lacks \($0.shortfall.text)" }
-        let indexes = groups.sorted.map { "group \($0.id) is at \($0.appliedIndex)" }.joined(separator: ", ")
+        let indexes = core.groups.sorted.map { "group \($0.id) is at \($0.appliedIndex)" }.joined(separator: ", ")
         let text = "this node is applying the writes that it missed, and will be ready afterwards: \(indexes)"
         return lacks.isEmpty ? text : text + "; \(lacks.joined(separator: ", "))"
     }
@@ -140,7 +130,8 @@ final class ReadinessWatch: @unchecked Sendable {
 
     /// The nodes of other clusters that treat this node as a member; empty unless this is a single-node cluster.
     var aloneAmongOthers: [NodeID] {
-        cluster.members.count == 1 ? peers.unknownCallers.foreignNodes(now: clock.monotonicNanoseconds) : []
+        core.cluster.members.count == 1
+            ? core.peers.unknownCallers.foreignNodes(now: core.clock.monotonicNanoseconds) : []
     }
 }
 

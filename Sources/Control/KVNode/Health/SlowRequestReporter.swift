@@ -8,51 +8,43 @@ import Synchronization
 ///
 /// SENDABLE: touched on the home scheduler only, except for `reports`.
 final class SlowRequestReporter: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let home: any Scheduler
-    private let log: Logger
-    private let host: GroupHost
-    private let health: HealthReports
+    private let core: NodeCore
     private let reports = Mutex(SlowReports(capacity: SlowRequestLog.standardCapacity))
 
-    init(_ context: NodeContext, _ host: GroupHost, _ health: HealthReports) {
-        settings = context.settings
-        home = context.home
-        log = context.log
-        self.host = host
-        self.health = health
+    init(_ core: NodeCore) {
+        self.core = core
     }
 
     func noteSlow(_ request: ServedRequest) {
-        guard settings.timesRequests else { return }
+        guard core.settings.timesRequests else { return }
         let isFirst = reports.withLock { reports in
             reports.add(request)
             return reports.requests.count == 1
         }
         // The leader records a slow request only after replying. Defer this call so that the leader's record exists by
         // then and can be extended.
-        if isFirst { home.execute { [self] in recordReports() } }
+        if isFirst { core.home.execute { [self] in recordReports() } }
     }
 
     private func recordReports() {
-        let (taken, now) = (reports.withLock { $0.take() }, host.clock.wallMilliseconds)
-        host.timings.slow.addOmitted(taken.omittedCount)
-        for request in taken.requests { host.timings.slow.add(request, at: now) }
+        let (taken, now) = (reports.withLock { $0.take() }, core.host.clock.wallMilliseconds)
+        core.host.timings.slow.addOmitted(taken.omittedCount)
+        for request in taken.requests { core.host.timings.slow.add(request, at: now) }
     }
 
     /// Logs the slowest requests since the previous call.
     func logSlowRequests() {
-        let fresh = host.timings.slow.after(health.lastSlowID)
-        let (picked, omittedCount) = health.pickSlowest(of: fresh)
+        let fresh = core.host.timings.slow.after(core.health.lastSlowID)
+        let (picked, omittedCount) = core.health.pickSlowest(of: fresh)
         for (index, request) in picked.enumerated() {
             var metadata = request.metadata
             if index == picked.count - 1, omittedCount > 0 { metadata["more"] = "\(omittedCount)" }
-            log.notice("slow request", metadata: metadata)
+            core.log.notice("slow request", metadata: metadata)
         }
     }
 
     func slowRequests(completion: @escaping @Sendable ([SlowRequestRecord]) -> Void) {
-        home.perform { [self] in completion(host.timings.slow.newestFirst) }
+        core.home.perform { [self] in completion(core.host.timings.slow.newestFirst) }
     }
 }
 

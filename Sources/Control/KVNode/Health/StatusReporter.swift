@@ -7,53 +7,18 @@ import KVReplication
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class StatusReporter: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let identity: NodeIdentity
-    private let home: any Scheduler
-    private let host: GroupHost
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let health: HealthReports
-    private let storage: NodeStorage
-    private let snapshots: SnapshotCoordinator
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let leaders: LeaderDirectory
+    private let core: NodeCore
     private let readinessWatch: ReadinessWatch
     private let alarms: Alarms
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ health: HealthReports,
-        _ storage: NodeStorage,
-        _ snapshots: SnapshotCoordinator,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ leaders: LeaderDirectory,
-        _ readinessWatch: ReadinessWatch,
-        _ alarms: Alarms
-    ) {
-        settings = context.settings
-        identity = context.identity
-        home = context.home
-        self.host = host
-        self.controller = controller
-        self.groups = groups
-        self.health = health
-        self.storage = storage
-        self.snapshots = snapshots
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.leaders = leaders
+    init(_ core: NodeCore, _ readinessWatch: ReadinessWatch, _ alarms: Alarms) {
+        self.core = core
         self.readinessWatch = readinessWatch
         self.alarms = alarms
     }
 
     func status(completion: @escaping @Sendable (NodeStatus) -> Void) {
-        home.perform { [self] in completion(currentStatus) }
+        core.home.perform { [self] in completion(currentStatus) }
     }
 
     /// The node's current status.
@@ -61,35 +26,35 @@ final class StatusReporter: @unchecked Sendable {
     /// Read this property only on the home scheduler.
     var currentStatus: NodeStatus {
         var status = NodeStatus(
-            node: settings.node,
-            cluster: identity.cluster,
-            incarnation: identity.incarnation,
-            softwareVersion: settings.softwareVersion,
+            node: core.settings.node,
+            cluster: core.identity.cluster,
+            incarnation: core.identity.incarnation,
+            softwareVersion: core.settings.softwareVersion,
             isReady: readinessWatch.isReady,
             alarms: currentAlarms,
-            groups: groups.sorted.map(status(of:)),
-            peers: cluster.members.keys.filter { $0 != settings.node }.ordered().map { id in
+            groups: core.groups.sorted.map(status(of:)),
+            peers: core.cluster.members.keys.filter { $0 != core.settings.node }.ordered().map { id in
                 NodeStatus.Peer(
                     id: id,
-                    isConnected: cluster.isConnected(id),
-                    addresses: cluster.addresses(of: id)
+                    isConnected: core.cluster.isConnected(id),
+                    addresses: core.cluster.addresses(of: id)
                 )
             },
             storage: storageCounters
         )
-        status.isRemoved = lifecycle.isRemoved
-        status.disks = health.disks
+        status.isRemoved = core.lifecycle.isRemoved
+        status.disks = core.health.disks
         status.snapshots = outgoingSnapshots
         status.locations = groupLocations
         status.slotRanges = slotRanges
-        let generation = controller.state.eviction.generation
+        let generation = core.controller.state.eviction.generation
         if generation > 0 { status.evictionRulesSinceMs = generation }
-        status.addresses = settings.addresses
+        status.addresses = core.settings.addresses
         return status
     }
 
     var outgoingSnapshots: [NodeStatus.Snapshot] {
-        snapshots.deliveries.map { delivery in
+        core.snapshots.deliveries.map { delivery in
             NodeStatus.Snapshot(
                 group: delivery.target.group,
                 node: delivery.target.node,
@@ -103,12 +68,12 @@ final class StatusReporter: @unchecked Sendable {
     }
 
     private var groupLocations: [NodeStatus.GroupLocation] {
-        controller.state.groups.sorted { $0.key < $1.key }.map { id, placements in
+        core.controller.state.groups.sorted { $0.key < $1.key }.map { id, placements in
             let voters = placements.values.filter(\.isVoter)
             return NodeStatus.GroupLocation(
                 id: id,
-                leader: leaders.leader(of: id),
-                term: max(groups[id]?.term ?? 0, leaders.claimedTerm(of: id)),
+                leader: core.leaders.leader(of: id),
+                term: max(core.groups[id]?.term ?? 0, core.leaders.claimedTerm(of: id)),
                 nodes: Set(placements.values.filter { !$0.isArriving || id == .controller }.map(\.node)).ordered(),
                 voterCount: min(voters.count { !$0.isArriving }, voters.count { !$0.isLeaving })
             )
@@ -119,8 +84,8 @@ final class StatusReporter: @unchecked Sendable {
     private var slotRanges: [NodeStatus.SlotRange] {
         var ranges: [NodeStatus.SlotRange] = []
         while case let next = (ranges.last?.last ?? -1) + 1, next < Slot.count {
-            let shard = cluster.shardMap.shard(of: Slot(rawValue: UInt16(next)))
-            let (slots, group) = (cluster.shardMap.slots(of: shard), cluster.shardMap.owner(of: shard).group)
+            let shard = core.cluster.shardMap.shard(of: Slot(rawValue: UInt16(next)))
+            let (slots, group) = (core.cluster.shardMap.slots(of: shard), core.cluster.shardMap.owner(of: shard).group)
             if let last = ranges.indices.last, ranges[last].group == group {
                 ranges[last].last = slots.upperBound - 1
             } else {
@@ -157,7 +122,7 @@ final class StatusReporter: @unchecked Sendable {
             appliedIndex: group.appliedIndex,
             firstIndex: group.firstIndex,
             lastIndex: group.lastIndex,
-            logBytes: host.log.retainedBytes,
+            logBytes: core.host.log.retainedBytes,
             lag: lag,
             shards: group.id == .controller ? [] : shards(heldBy: group)
         )
@@ -166,16 +131,16 @@ final class StatusReporter: @unchecked Sendable {
     /// The group's shards, excluding any that the local replica has not adopted yet.
     private func shards(heldBy group: GroupReplica) -> [ShardID] {
         group.tablets.filter { hosted in
-            guard let owner = cluster.owner(of: hosted.shard) else { return false }
+            guard let owner = core.cluster.owner(of: hosted.shard) else { return false }
             return owner.group == group.id && hosted.presentEpoch >= owner.epoch
         }.map(\.shard)
     }
 
     var storageCounters: NodeStatus.Storage {
         var storage = NodeStatus.Storage()
-        storage.flushes = self.storage.deletedWork.flushes
-        storage.compactions = self.storage.deletedWork.compactions
-        for group in groups.sorted {
+        storage.flushes = self.core.storage.deletedWork.flushes
+        storage.compactions = self.core.storage.deletedWork.compactions
+        for group in core.groups.sorted {
             for hosted in group.tablets {
                 let statistics = hosted.tablet.statistics
                 storage.flushes += statistics.flushes
@@ -185,10 +150,10 @@ final class StatusReporter: @unchecked Sendable {
                 storage.dataBytes += statistics.ownBytes
             }
         }
-        storage.expiredKeys = host.expiredKeys
-        storage.evictedKeys = host.evictedKeys
-        storage.logCuts = UInt64(host.log.segmentsDropped)
-        storage.snapshotsInstalled = snapshots.installedCount
+        storage.expiredKeys = core.host.expiredKeys
+        storage.evictedKeys = core.host.evictedKeys
+        storage.logCuts = UInt64(core.host.log.segmentsDropped)
+        storage.snapshotsInstalled = core.snapshots.installedCount
         return storage
     }
 }

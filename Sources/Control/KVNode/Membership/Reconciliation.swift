@@ -16,17 +16,7 @@ final class Reconciliation: @unchecked Sendable {
     /// If the leader lags for longer while its group needs the current state, a follower asks to take over.
     private static let viewLagNanosecondsMax: UInt64 = 5_000_000_000
 
-    private let settings: NodeSettings
-    private let home: any Scheduler
-    private let clock: any Clock
-    private let log: Logger
-    private let host: GroupHost
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let calls: PeerCalls
-    private let controllerClient: ControllerClient
+    private let core: NodeCore
     private let handshakes: Handshakes
     private let leadership: Leadership
 
@@ -34,103 +24,85 @@ final class Reconciliation: @unchecked Sendable {
     private var notedView: (index: LogIndex, until: UInt64) = (0, 0)
     private var isCheckingDepartures = false
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls,
-        _ controllerClient: ControllerClient,
-        _ handshakes: Handshakes,
-        _ leadership: Leadership
-    ) {
-        settings = context.settings
-        home = context.home
-        clock = context.clock
-        log = context.log
-        self.host = host
-        self.controller = controller
-        self.groups = groups
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.calls = calls
-        self.controllerClient = controllerClient
+    init(_ core: NodeCore, _ handshakes: Handshakes, _ leadership: Leadership) {
+        self.core = core
         self.handshakes = handshakes
         self.leadership = leadership
     }
 
     /// Takes the next membership step in each group that this node leads; `visited`, if given, limits the groups.
     func pursueMembership(in visited: [GroupReplica]? = nil) {
-        guard controller.state.cluster != nil, lifecycle.isFormed, !lifecycle.isStopping else { return }
+        guard core.controller.state.cluster != nil, core.lifecycle.isFormed, !core.lifecycle.isStopping else { return }
         // Without a working replica of group 0, this node does not know the desired state.
-        if let control = groups[.controller], control.stopReason != nil || control.quarantine != nil { return }
-        if let group = groups[.controller], group.isLeader, !group.hasControlInFlight, !group.isTransferring {
+        if let control = core.groups[.controller], control.stopReason != nil || control.quarantine != nil { return }
+        if let group = core.groups[.controller], group.isLeader, !group.hasControlInFlight, !group.isTransferring {
             if let command = announcement() ?? risenLevel() {
                 group.proposeControl(command.encoded)
             } else if !isCheckingDepartures {
                 reportDepartures()
             }
         }
-        for group in visited ?? groups.sorted where group.mayChangeConfiguration { reconcile(group) }
-        seals.keep { groups[$0]?.isLeader == true }
-        if cluster.isPlaced { relieveStaleLeaders() }
+        for group in visited ?? core.groups.sorted where group.mayChangeConfiguration { reconcile(group) }
+        seals.keep { core.groups[$0]?.isLeader == true }
+        if core.cluster.isPlaced { relieveStaleLeaders() }
     }
 
     /// Asks other leaders to transfer leadership to this node if they have lost contact with group 0.
     ///
     /// This applies only to groups that need group 0 in order to make progress.
     private func relieveStaleLeaders() {
-        let now = clock.monotonicNanoseconds
-        guard let index = takeOverdueView(current: controller.appliedIndex, now: now), cluster.reachesController else {
+        let now = core.clock.monotonicNanoseconds
+        guard let index = takeOverdueView(current: core.controller.appliedIndex, now: now),
+            core.cluster.reachesController
+        else {
             return
         }
-        for group in groups.data where needsController(group) && !group.mayBeReplaced {
+        for group in core.groups.data where needsController(group) && !group.mayBeReplaced {
             guard !group.isLeader, group.configuration.isVoter(group.replica), let leader = group.leaderNode else {
                 continue
             }
-            calls.tell(
+            core.calls.tell(
                 leader,
                 .leadership,
-                LeadershipRequest(group: group.id, target: settings.node, viewIndex: index).encoded
+                LeadershipRequest(group: group.id, target: core.settings.node, viewIndex: index).encoded
             )
         }
     }
 
     /// Whether the group's leader needs contact with group 0, to move replicas or shards or to renew its `viewLease`.
     private func needsController(_ group: GroupReplica) -> Bool {
-        controller.state.isChanging(group.id) || groups.mayHaveMovingShards
-            || (host.viewLease.isRequired && group.shortfalls?.contains(where: \.isSilent) == true)
+        core.controller.state.isChanging(group.id) || core.groups.mayHaveMovingShards
+            || (core.host.viewLease.isRequired && group.shortfalls?.contains(where: \.isSilent) == true)
     }
 
     /// With placement on, takes the next steps without waiting for the periodic check.
     func pursueMembershipSoon() {
-        guard cluster.isPlaced else { return }
-        home.execute { [weak self] in self?.pursueMembership() }
+        guard core.cluster.isPlaced else { return }
+        core.home.execute { [weak self] in self?.pursueMembership() }
     }
 
     private func reconcile(_ group: GroupReplica) {
-        guard let reconciler = GroupReconciler(group.id, group.configuration, controller.state), !reconciler.isSettled
+        guard let reconciler = GroupReconciler(group.id, group.configuration, core.controller.state),
+            !reconciler.isSettled
         else { return }
         // After `kvctl group recover`, the group's old leader may still be running. It must not add the recovered
         // group's replicas to its own configuration.
-        guard !controller.state.isGone(group.replica, of: group.id) else { return }
-        let isFenced = group.membershipStamp?.fences(controller.appliedIndex) == true
-        guard !isFenced || settings.plantedBugs.contains(.pursuesOldAim) else { return }
+        guard !core.controller.state.isGone(group.replica, of: group.id) else { return }
+        let isFenced = group.membershipStamp?.fences(core.controller.appliedIndex) == true
+        guard !isFenced || core.settings.plantedBugs.contains(.pursuesOldAim) else { return }
         let step = reconciler.step(standing(ofLed: group)) { excluded in
-            group.successor { cluster.couldLead($0, group) && $0 != settings.node && !excluded.contains($0) }
+            group.successor { core.cluster.couldLead($0, group) && $0 != core.settings.node && !excluded.contains($0) }
         }
         switch step {
         case .addLearner(let replica, let node):
             guard change(group, [.init(.addLearner, replica)], newcomers: [replica: node]) else { return }
-            log.info("adding a learner", metadata: ["group": "\(group.id)", "node": "\(node)"])
+            core.log.info("adding a learner", metadata: ["group": "\(group.id)", "node": "\(node)"])
         case .change(let items):
             guard change(group, items) else { return }
             let text = items.map { "\($0.step) \($0.replica)" }.joined(separator: ", ")
-            log.notice("changing the configuration", metadata: ["group": "\(group.id)", "change": "\(text)"])
+            core.log.notice("changing the configuration", metadata: ["group": "\(group.id)", "change": "\(text)"])
         case .handOver(let node): leadership.handOver(group, to: node)
-        case nil: if cluster.isPlaced, let fact = reconciler.fact { sealAndReport(fact, of: group) }
+        case nil: if core.cluster.isPlaced, let fact = reconciler.fact { sealAndReport(fact, of: group) }
         }
     }
 
@@ -140,9 +112,9 @@ final class Reconciliation: @unchecked Sendable {
         let fit = group.replicaNodes.filter { replica, node in
             // The placement driver's moves do not go through `QuorumCheck`. So with placement on, count a replica only
             // if this leader has confirmed that the replica is caught up.
-            if cluster.isPlaced { return cluster.isReachable(node) && lacking?.contains(replica) == false }
+            if core.cluster.isPlaced { return core.cluster.isReachable(node) && lacking?.contains(replica) == false }
             return group.configuration.isLearner(replica)
-                ? cluster.isReachable(node) : cluster.couldTakeOver(node, group)
+                ? core.cluster.isReachable(node) : core.cluster.couldTakeOver(node, group)
         }
         return .init(leader: group.replica, caughtUp: Set(caughtUp.map(\.replica)), fit: Set(fit.keys))
     }
@@ -152,20 +124,20 @@ final class Reconciliation: @unchecked Sendable {
         _ items: [ConfigurationChange.Item],
         newcomers: [ReplicaID: NodeID] = [:]
     ) -> Bool {
-        if settings.plantedBugs.contains(.dropsReplicaEarly), cluster.isPlaced {
+        if core.settings.plantedBugs.contains(.dropsReplicaEarly), core.cluster.isPlaced {
             let removed = items.filter { $0.step == .remove }.map { ControllerCommand.Replica(group.id, $0.replica) }
-            controllerClient.tellController(
-                .replicasConfirmed(ready: [], gone: removed, reversals: controller.state.reversals)
+            core.controllerClient.tellController(
+                .replicasConfirmed(ready: [], gone: removed, reversals: core.controller.state.reversals)
             )
         }
-        let stamp = cluster.isPlaced ? GroupMembership.Stamp(viewIndex: controller.appliedIndex) : nil
+        let stamp = core.cluster.isPlaced ? GroupMembership.Stamp(viewIndex: core.controller.appliedIndex) : nil
         return group.change(items, .init(newcomers: newcomers, stamp: stamp))
     }
 
     private func sealAndReport(_ fact: ControllerCommand, of group: GroupReplica) {
-        let viewIndex = controller.appliedIndex
+        let viewIndex = core.controller.appliedIndex
         if seals.proves(fact, of: group.id, by: group.membershipStamp, viewIndex: viewIndex) {
-            controllerClient.tellController(fact)
+            core.controllerClient.tellController(fact)
         } else {
             group.seal(viewIndex: viewIndex)
         }
@@ -181,10 +153,11 @@ final class Reconciliation: @unchecked Sendable {
         let seen = departures
         guard !seen.isEmpty else { return }
         isCheckingDepartures = true
-        groups.barrier(groups.sorted.filter { group in seen.contains { $0.group == group.id } }) { [self] error in
+        core.groups.barrier(core.groups.sorted.filter { group in seen.contains { $0.group == group.id } }) {
+            [self] error in
             isCheckingDepartures = false
             let left = departures.filter(seen.contains)
-            guard error == nil, !left.isEmpty, let group = groups[.controller], !group.hasControlInFlight else {
+            guard error == nil, !left.isEmpty, let group = core.groups[.controller], !group.hasControlInFlight else {
                 return
             }
             group.proposeControl(ControllerCommand.replicasGone(left).encoded)
@@ -192,8 +165,10 @@ final class Reconciliation: @unchecked Sendable {
     }
 
     private var departures: [ControllerCommand.Replica] {
-        guard !cluster.isPlaced else { return [] }
-        return groups.sorted.flatMap { GroupReconciler($0.id, $0.configuration, controller.state)?.departed ?? [] }
+        guard !core.cluster.isPlaced else { return [] }
+        return core.groups.sorted.flatMap {
+            GroupReconciler($0.id, $0.configuration, core.controller.state)?.departed ?? []
+        }
     }
 
     /// Returns an index in group 0's log that every leader should have applied by now.
@@ -210,8 +185,8 @@ final class Reconciliation: @unchecked Sendable {
 
     /// The command that records a member's new incarnation or addresses; nil if group 0 is up to date.
     private func announcement() -> ControllerCommand? {
-        for said in [handshakes.hello] + cluster.connected.values.ordered(by: { $0.node < $1.node }) {
-            guard let known = controller.state.nodes[said.node], !cluster.isAwaited(said.node),
+        for said in [handshakes.hello] + core.cluster.connected.values.ordered(by: { $0.node < $1.node }) {
+            guard let known = core.controller.state.nodes[said.node], !core.cluster.isAwaited(said.node),
                 let addresses = said.announcedAddresses(known: known.addresses)
             else { continue }
             let isNews =
@@ -223,8 +198,8 @@ final class Reconciliation: @unchecked Sendable {
 
     /// The command to raise the feature level, if all members are connected and support a higher one.
     private func risenLevel() -> ControllerCommand? {
-        var levels = cluster.connected.mapValues(\.featureLevel)
-        levels[settings.node] = settings.featureLevel
-        return controller.state.rise(supported: levels, atMost: settings.usualFeatureLevel)
+        var levels = core.cluster.connected.mapValues(\.featureLevel)
+        levels[core.settings.node] = core.settings.featureLevel
+        return core.controller.state.rise(supported: levels, atMost: core.settings.usualFeatureLevel)
     }
 }

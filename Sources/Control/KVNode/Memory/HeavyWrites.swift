@@ -61,11 +61,11 @@ final class HeavyWrites {
             let before = scale.certainBytes
             let weight = weight(of: run, on: &scale, at: router)
             let (certain, tag) = (scale.certainBytes - before, run.items[0].tag)
-            let fits = certain <= router.settings.touchedBytesMax
+            let fits = certain <= router.core.settings.touchedBytesMax
             if fits, weight > 0 {
                 let bytes = max(
                     certain,
-                    min(weight, max(Limits.valueBytesMax, router.settings.group.atomicLimits.bytesMax))
+                    min(weight, max(Limits.valueBytesMax, router.core.settings.group.atomicLimits.bytesMax))
                 )
                 let claim = MemoryQueue.Claim(kind: .write, bytes: bytes, sink: sink, tag: tag)
                 guard let charge = paid ?? gate.grant(claim) else {
@@ -83,7 +83,7 @@ final class HeavyWrites {
             } else {
                 scale = WriteScale()
                 let text =
-                    "the request touches \(certain) bytes of values, but memory.limit allows \(router.settings.touchedBytesMax);"
+                    "the request touches \(certain) bytes of values, but memory.limit allows \(router.core.settings.touchedBytesMax);"
                     + " split the request, or raise that setting"
                 for item in run.items { sink.complete(item.tag, .failed(ServiceError(.tooLarge, text))) }
             }
@@ -92,9 +92,9 @@ final class HeavyWrites {
     }
 
     private func hasLongElements(_ slot: Slot, at router: Router) -> Bool {
-        if !recent.isEmpty, recent.bytes(in: slot, now: router.clock.monotonicNanoseconds) > 0 { return true }
-        let (shard, group, _) = router.cluster.slots.map.locate(slot)
-        return router.groups.shardMachine(of: group)?.hasLongElements(in: shard) ?? true
+        if !recent.isEmpty, recent.bytes(in: slot, now: router.core.clock.monotonicNanoseconds) > 0 { return true }
+        let (shard, group, _) = router.core.cluster.slots.map.locate(slot)
+        return router.core.groups.shardMachine(of: group)?.hasLongElements(in: shard) ?? true
     }
 
     private func weight(of batch: RequestBatch, on scale: inout WriteScale, at router: Router) -> Int {
@@ -112,7 +112,7 @@ final class HeavyWrites {
                     written = min(max(written, scale.certainBytes - certain), Limits.valueBytesMax)
                 }
                 guard written >= RecentLongWrites.bytesMin else { continue }
-                recent.note(bytes: written, in: item.slot, now: router.clock.monotonicNanoseconds)
+                recent.note(bytes: written, in: item.slot, now: router.core.clock.monotonicNanoseconds)
             }
             return weight
         }
@@ -123,11 +123,11 @@ final class HeavyWrites {
     private func weight(of request: UnsafeRawBufferPointer, on scale: inout WriteScale, at router: Router) -> Int {
         scale.add(request) { key in
             let slot = Slot(key: key)
-            let (shard, group, _) = router.cluster.slots.map.locate(slot)
-            let machine = router.groups.shardMachine(of: group)
+            let (shard, group, _) = router.core.cluster.slots.map.locate(slot)
+            let machine = router.core.groups.shardMachine(of: group)
             let stored = machine?.storedValue(of: key, in: shard) ?? .assumed(Self.remoteValueBytes)
             guard !recent.isEmpty else { return stored }
-            return stored.after(writeOf: recent.bytes(in: slot, now: router.clock.monotonicNanoseconds))
+            return stored.after(writeOf: recent.bytes(in: slot, now: router.core.clock.monotonicNanoseconds))
         }
     }
 }

@@ -16,7 +16,7 @@ extension Router {
         tag: UInt64,
         _ start: @escaping @Sendable (ReplyCharge?) -> Void
     ) {
-        home.perform { [self] in
+        core.home.perform { [self] in
             guard let memory else { return start(nil) }
             memory.reserve(MemoryQueue.Claim(kind: .write, bytes: bytes, sink: sink, tag: tag)) { start($0) }
         }
@@ -26,14 +26,14 @@ extension Router {
         guard let memory else { return true }
         let isLate =
             request.item.operation == .get && bytes > MemoryQueue.modestBytesMax
-            && clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds > origin.deadline
+            && core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds > origin.deadline
                 &+ Self.queueNanosecondsMax
         guard let proxy = origin.sink as? IncomingProxy else {
             return memory.admitsReply(of: bytes, to: request.bytes, request.item, origin, mustQueue: isLate, at: self)
         }
         // The forwarding node reserves at most `readingBytesMax` for replies, and would drop anything beyond that.
         let isWanted = proxy.sentBytes < MemoryQueue.readingBytesMax
-        let queued = outbox.transport?.queuedBytes(to: proxy.from) ?? 0
+        let queued = core.outbox.transport?.queuedBytes(to: proxy.from) ?? 0
         if isWanted, memory.forwarded.admits(bytes, to: proxy.from, queuedBytes: queued) { return true }
         if request.item.operation == .readOn { return true }
         origin.complete(ForwardedReplies.refusal(bytes: bytes))

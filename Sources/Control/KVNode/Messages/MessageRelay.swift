@@ -10,54 +10,40 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class MessageRelay: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let log: Logger
-    private let messages: MessageHub
+    private let core: NodeCore
     private let messageLinks: MessageLinks
-    private let cluster: ClusterView
-    private let calls: PeerCalls
 
-    init(
-        _ context: NodeContext,
-        _ messages: MessageHub,
-        _ messageLinks: MessageLinks,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls
-    ) {
-        settings = context.settings
-        log = context.log
-        self.messages = messages
+    init(_ core: NodeCore, _ messageLinks: MessageLinks) {
+        self.core = core
         self.messageLinks = messageLinks
-        self.cluster = cluster
-        self.calls = calls
     }
 
-    var messageHub: MessageHub? { messages }
+    var messageHub: MessageHub? { core.messages }
 
     /// Opens or closes the link to a peer whose connection has changed.
     func updateMessageLink(to node: NodeID) {
         let understands = { (hello: PeerHello) in hello.featureLevel >= FeatureLevel.applications }
-        if cluster.connected[node].map(understands) == true {
+        if core.cluster.connected[node].map(understands) == true {
             messageLinks.connect(node)
         } else {
             messageLinks.disconnect(node)
         }
-        messages.noteOlderPeers(exist: !cluster.connected.values.allSatisfy(understands))
+        core.messages.noteOlderPeers(exist: !core.cluster.connected.values.allSatisfy(understands))
     }
 
     func sendMessages() { messageLinks.flush { send($0, to: $1, completion: $2) } }
 
     /// Invalidates the caches of tracking clients, because key events can be lost during a change of leader.
     func noteLeadersForTracking(of groups: [GroupID]) {
-        if groups.contains(where: { $0 != .controller }) { messages.invalidateAll() }
+        if groups.contains(where: { $0 != .controller }) { core.messages.invalidateAll() }
     }
 
     /// Sends a batch directly, or through the link's relay.
     private func send(_ batch: [UInt8], to target: NodeID, completion: @escaping CallCompletion) {
         guard let relay = messageLinks.relay(to: target) else {
-            return calls.call(target, .messages, batch, completion: completion)
+            return core.calls.call(target, .messages, batch, completion: completion)
         }
-        calls.call(relay, .relayedMessages, header(to: target) + batch, completion: completion)
+        core.calls.call(relay, .relayedMessages, header(to: target) + batch, completion: completion)
     }
 
     /// Checks the relayed links, and looks for relays to unreachable members if this node has subscribers.
@@ -65,16 +51,18 @@ final class MessageRelay: @unchecked Sendable {
     /// A relayed link opens only after the member has answered a probe, so dead members get no link.
     func maintain() {
         messageLinks.checkRelayedLinks(send)
-        guard settings.relaysMessages, messages.statistics.subscriptions.values.contains(where: { $0 > 0 })
+        guard core.settings.relaysMessages, core.messages.statistics.subscriptions.values.contains(where: { $0 > 0 })
         else { return }
-        let missing = cluster.members.keys.filter(lacksLink)
+        let missing = core.cluster.members.keys.filter(lacksLink)
         guard !missing.isEmpty,
-            let relay = messageLinks.nextRelay(among: cluster.connected.keys.filter(messageLinks.isLinked).ordered())
+            let relay = messageLinks.nextRelay(
+                among: core.cluster.connected.keys.filter(messageLinks.isLinked).ordered()
+            )
         else { return }
         for member in missing.ordered() {
-            calls.call(relay, .relayedMessages, header(to: member)) { [self] result in
+            core.calls.call(relay, .relayedMessages, header(to: member)) { [self] result in
                 guard case .success = result, lacksLink(member) else { return }
-                log.notice(
+                core.log.notice(
                     "a member is not connected, so messages are relayed",
                     metadata: ["peer": "\(member)", "relay": "\(relay)"]
                 )
@@ -89,22 +77,22 @@ final class MessageRelay: @unchecked Sendable {
             var reader = ByteReader(bytes)
             return (NodeID(try reader.readVarint()), NodeID(try reader.readVarint()), reader.offset)
         }
-        if target == settings.node, origin != target {
+        if target == core.settings.node, origin != target {
             messageLinks.receive(Array(payload[start...]), from: origin, through: sender, reply: reply)
         } else if origin == sender {
-            calls.call(target, .relayedMessages, payload, completion: reply)
+            core.calls.call(target, .relayedMessages, payload, completion: reply)
         } else {
             throw ServiceError(.badRequest, "messages from node \(origin) cannot pass through a second relay")
         }
     }
 
     private func lacksLink(_ member: NodeID) -> Bool {
-        member != settings.node && !cluster.isConnected(member) && !messageLinks.isLinked(to: member)
+        member != core.settings.node && !core.cluster.isConnected(member) && !messageLinks.isLinked(to: member)
     }
 
     private func header(to target: NodeID) -> [UInt8] {
         var bytes: [UInt8] = []
-        bytes.append(varint: settings.node.rawValue)
+        bytes.append(varint: core.settings.node.rawValue)
         bytes.append(varint: target.rawValue)
         return bytes
     }

@@ -5,48 +5,48 @@ import KVReplication
 
 extension Node {
     func controllerChanged() {
-        cluster.noteFeatureLevel()
-        retentionKeeper.noteRetention()
+        core.cluster.noteFeatureLevel()
+        requests.retentionKeeper.noteRetention()
         // Defer these calls, because they may close connections, which is not allowed while entries are being applied.
-        home.execute { [weak self] in
-            self?.membership.syncPeers()
-            self?.replicaKeeper.syncGroups()
-            self?.router.retryGate()
-            self?.retentionKeeper.pursueRetention(trims: false)
-            self?.evictionKeeper.pursueRules()
+        core.home.execute { [weak self] in
+            self?.control.membership.syncPeers()
+            self?.control.replicaKeeper.syncGroups()
+            self?.requests.router.retryGate()
+            self?.requests.retentionKeeper.pursueRetention(trims: false)
+            self?.control.evictionKeeper.pursueRules()
             self?.recordKeeper.publish()
         }
-        reconciliation.pursueMembershipSoon()
-        takeovers.noteRecoveries()
-        groups.mayHaveMovingShards = true
+        control.reconciliation.pursueMembershipSoon()
+        control.takeovers.noteRecoveries()
+        core.groups.mayHaveMovingShards = true
         placementsChanged()
     }
 
     /// Updates everything that routing derives from group 0's state.
     func placementsChanged() {
-        let former = cluster.shardMap
-        cluster.followPlacements()
-        leaders.announceLeaders()
-        if cluster.shardMap != former { waitServer.dismissMisplacedWaiters() }
-        if cluster.shardMap.shardCount != former.shardCount {
+        let former = core.cluster.shardMap
+        core.cluster.followPlacements()
+        core.leaders.announceLeaders()
+        if core.cluster.shardMap != former { requests.waitServer.dismissMisplacedWaiters() }
+        if core.cluster.shardMap.shardCount != former.shardCount {
             // Defer this, because an entry is being applied.
-            home.execute { [weak self] in self?.rangesChanged() }
+            core.home.execute { [weak self] in self?.rangesChanged() }
         }
-        guard cluster.routesByPlacement, cluster.shardMap != former else { return }
-        for (old, new) in zip(former.owners, cluster.shardMap.owners) where old.group != new.group {
-            router.expectRefusals(from: old.group)
+        guard core.cluster.routesByPlacement, core.cluster.shardMap != former else { return }
+        for (old, new) in zip(former.owners, core.cluster.shardMap.owners) where old.group != new.group {
+            requests.router.expectRefusals(from: old.group)
         }
-        router.retryWaiting()
+        requests.router.retryWaiting()
     }
 
     private func rangesChanged() {
-        for group in groups.sorted { group.resumeAfterSplit() }
-        router.retryHeld()
-        turnEnd.ask()
+        for group in core.groups.sorted { group.resumeAfterSplit() }
+        requests.router.retryHeld()
+        core.turnEnd.ask()
     }
 
     func noteClaims(_ claims: LeaderClaims, of node: NodeID) {
-        let changed = leaders.replaceClaims(of: node, with: claims)
+        let changed = core.leaders.replaceClaims(of: node, with: claims)
         if !changed.isEmpty { leadersChanged(of: changed) }
     }
 
@@ -54,12 +54,12 @@ extension Node {
     func leadersChanged(of changed: [GroupID]) {
         // Update `isCutOff` before any request is retried. Otherwise a client could see a write succeed, and then have
         // its SUBSCRIBE refused because the node still counts as cut off.
-        if contactWatch.isCutOff { contactWatch.followContact(clock.monotonicNanoseconds) }
-        messageRelay.noteLeadersForTracking(of: changed)
-        router.noteNewLeaders(of: changed)
-        waits.leadersChanged()
-        sentinel.updateSoon()
-        router.releaseFollowing()
-        router.retryWaiting()
+        if requests.contactWatch.isCutOff { requests.contactWatch.followContact(core.clock.monotonicNanoseconds) }
+        requests.messageRelay.noteLeadersForTracking(of: changed)
+        requests.router.noteNewLeaders(of: changed)
+        requests.waits.leadersChanged()
+        control.sentinel.updateSoon()
+        requests.router.releaseFollowing()
+        requests.router.retryWaiting()
     }
 }

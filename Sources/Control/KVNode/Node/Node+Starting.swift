@@ -75,64 +75,64 @@ extension Node {
         try node.offlineRecovery.run(following: ticket) { result in withExtendedLifetime(node) { completion(result) } }
     }
 
-    private var offlineRecovery: OfflineRecovery { OfflineRecovery(context, host, controller, identityStore, groups) }
+    private var offlineRecovery: OfflineRecovery { OfflineRecovery(core) }
 
     /// Starts ticking and talking to peers.
     ///
     /// Call it once, on the home scheduler.
     package func start(_ transport: any PeerTransport) {
-        outbox.attach(transport)
-        turnEnd.onEnd { [weak self] in self?.endTurn() }
-        messageLinks.onDue = { [weak self] in self?.turnEnd.ask() }
-        messageLinks.leadsKeys = { [weak self] in
-            self?.groups.sorted.contains { $0.id != .controller && $0.isLeader } ?? false
+        core.outbox.attach(transport)
+        core.turnEnd.onEnd { [weak self] in self?.endTurn() }
+        requests.messageLinks.onDue = { [weak self] in self?.core.turnEnd.ask() }
+        requests.messageLinks.leadsKeys = { [weak self] in
+            self?.core.groups.sorted.contains { $0.id != .controller && $0.isLeader } ?? false
         }
-        controller.onChange = { [weak self] in self?.controllerChanged() }
-        controller.onAccessChange = { [weak self] in self?.users.accessChanged() }
-        users.accessChanged()
-        storage.reporter.notify = { [weak self] id in self?.groups[id]?.noteFlushes() }
-        host.log.setEvents(
+        core.controller.onChange = { [weak self] in self?.controllerChanged() }
+        core.controller.onAccessChange = { [weak self] in self?.control.users.accessChanged() }
+        control.users.accessChanged()
+        core.storage.reporter.notify = { [weak self] id in self?.core.groups[id]?.noteFlushes() }
+        core.host.log.setEvents(
             NodeLogEvents(
                 failed: { [weak self] error in self?.logFailed(error) },
                 spaceChanged: { [weak self] reason in self?.logSpaceChanged(reason) },
                 dropped: { [weak self] in self?.logDropped() }
             )
         )
-        for group in groups.sorted { group.resumeQuarantine() }
-        membership.resumeSuperseded()
-        takeovers.startWatchingRecoveries()
-        keyUsage.start()
+        for group in core.groups.sorted { group.resumeQuarantine() }
+        control.membership.resumeSuperseded()
+        control.takeovers.startWatchingRecoveries()
+        control.keyUsage.start()
         placementsChanged()
-        membership.syncPeers()
-        replicaKeeper.syncGroups()
-        snapshots.onGivenUp = { [weak self] target, reason in
-            self?.log.error(
+        control.membership.syncPeers()
+        control.replicaKeeper.syncGroups()
+        core.snapshots.onGivenUp = { [weak self] target, reason in
+            self?.core.log.error(
                 "gave up sending a snapshot",
                 metadata: ["group": "\(target.group)", "node": "\(target.node)", "reason": "\(reason)"]
             )
         }
-        membership.formIfComplete()
+        control.membership.formIfComplete()
         scheduleTick()
-        turnEnd.ask()
+        core.turnEnd.ask()
     }
 
     private func logFailed(_ error: LogError) {
         let reason = "its log cannot be written (\(error)); check the disk and restart the node"
-        for group in groups.sorted { group.stop(reason) }
+        for group in core.groups.sorted { group.stop(reason) }
     }
 
     private func logSpaceChanged(_ reason: FileError?) {
         if let reason {
-            log.error(
+            core.log.error(
                 "no room for the log: writes are refused until disk space is freed",
                 metadata: ["reason": "\(reason)"]
             )
         } else {
-            log.notice("there is room for the log again: writes are accepted")
+            core.log.notice("there is room for the log again: writes are accepted")
         }
     }
 
     private func logDropped() {
-        for group in groups.sorted { group.logDropped() }
+        for group in core.groups.sorted { group.logDropped() }
     }
 }

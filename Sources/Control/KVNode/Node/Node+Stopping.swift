@@ -12,20 +12,20 @@ extension Node {
     ///
     /// `completion` is called on the home scheduler. Call `handOver` first, so that clients see no interruption.
     package func stop(completion: @escaping @Sendable () -> Void) {
-        home.execute { [self] in
-            guard lifecycle.shutdown.advance(to: .draining) else { return completion() }
-            router.failWaiting(with: lifecycle.stoppingError)
-            waits.abandonAll(because: lifecycle.stoppingError)
-            waitServer.dismissMisplacedWaiters()
-            changeServer.endWatches(with: lifecycle.stoppingError)
-            drain(until: clock.monotonicNanoseconds + Self.drainNanosecondsMax, completion)
+        core.home.execute { [self] in
+            guard core.lifecycle.shutdown.advance(to: .draining) else { return completion() }
+            requests.router.failWaiting(with: core.lifecycle.stoppingError)
+            requests.waits.abandonAll(because: core.lifecycle.stoppingError)
+            requests.waitServer.dismissMisplacedWaiters()
+            requests.changeServer.endWatches(with: core.lifecycle.stoppingError)
+            drain(until: core.clock.monotonicNanoseconds + Self.drainNanosecondsMax, completion)
         }
     }
 
     private func drain(until deadline: UInt64, _ completion: @escaping @Sendable () -> Void) {
-        let isDrained = groups.sorted.allSatisfy { $0.stopReason != nil || !$0.hasWritesInFlight }
-        guard isDrained || clock.monotonicNanoseconds >= deadline else {
-            _ = home.schedule(afterNanoseconds: Self.drainCheckNanoseconds) { [self] in
+        let isDrained = core.groups.sorted.allSatisfy { $0.stopReason != nil || !$0.hasWritesInFlight }
+        guard isDrained || core.clock.monotonicNanoseconds >= deadline else {
+            _ = core.home.schedule(afterNanoseconds: Self.drainCheckNanoseconds) { [self] in
                 drain(until: deadline, completion)
             }
             return
@@ -34,18 +34,18 @@ extension Node {
     }
 
     private func close(_ completion: @escaping @Sendable () -> Void) {
-        lifecycle.shutdown.advance(to: .closing)
+        core.lifecycle.shutdown.advance(to: .closing)
         ticks.timer?.cancel()
-        for group in groups.sorted { group.logCommit() }
-        host.submitWork()
-        for group in groups.sorted { group.stop("the node is stopping") }
-        roundCalls.abandonAll()
-        host.log.close { [self] error in
-            if let error { log.error("the log was not closed cleanly", metadata: ["error": "\(error)"]) }
-            closeFiles(of: groups.sorted[...]) { [self] in
-                environment.background.submit { [self] in
-                    storage.unlock()
-                    home.execute(completion)
+        for group in core.groups.sorted { group.logCommit() }
+        core.host.submitWork()
+        for group in core.groups.sorted { group.stop("the node is stopping") }
+        requests.roundCalls.abandonAll()
+        core.host.log.close { [self] error in
+            if let error { core.log.error("the log was not closed cleanly", metadata: ["error": "\(error)"]) }
+            closeFiles(of: core.groups.sorted[...]) { [self] in
+                core.environment.background.submit { [self] in
+                    core.storage.unlock()
+                    core.home.execute(completion)
                 }
             }
         }

@@ -5,46 +5,51 @@ extension Node {
     package var tickWakes: UInt64 { ticks.wakeCount }
 
     /// Whether the metrics should be collected now; call it once a second, on the home scheduler.
-    package func takeIsMeasurementDue() -> Bool { metrics.takeIsDue() }
+    package func takeIsMeasurementDue() -> Bool { control.metrics.takeIsDue() }
 
     func scheduleTick() {
-        let now = clock.monotonicNanoseconds
+        let now = core.clock.monotonicNanoseconds
         let isIdle = ticks.takeIsIdle()
-        host.pace.plan(
-            isIdle ? ticksUntilDue(of: groups.roster.awake) : 1,
-            of: settings.group.tickNanoseconds,
+        core.host.pace.plan(
+            isIdle ? ticksUntilDue(of: core.groups.roster.awake) : 1,
+            of: core.settings.group.tickNanoseconds,
             from: now
         )
         scheduleTick(from: now)
     }
 
     private func scheduleTick(from now: UInt64) {
-        let due = host.pace.due
-        ticks.timer = home.schedule(afterNanoseconds: due > now ? due - now : 0) { [weak self] in
-            guard let self, self.lifecycle.shutdown.phase != .closing else { return }
-            if self.readinessWatch.hasStoodStill { self.readinessWatch.loseTouch("this process was paused") }
-            self.tick(self.host.pace.take())
+        let due = core.host.pace.due
+        ticks.timer = core.home.schedule(afterNanoseconds: due > now ? due - now : 0) { [weak self] in
+            guard let self, self.core.lifecycle.shutdown.phase != .closing else { return }
+            if self.control.readinessWatch.hasStoodStill {
+                self.control.readinessWatch.loseTouch("this process was paused")
+            }
+            self.tick(self.core.host.pace.take())
             self.scheduleTick()
         }
     }
 
     /// Shortens an idle node's sleep if new work needs a tick.
     private func tickSoonerIfDue() {
-        guard host.pace.planned > 1, lifecycle.shutdown.phase != .closing else { return }
-        let now = clock.monotonicNanoseconds
-        guard host.pace.draw(to: ticksUntilDue(of: groups.roster.listed), at: now) else { return }
+        guard core.host.pace.planned > 1, core.lifecycle.shutdown.phase != .closing else { return }
+        let now = core.clock.monotonicNanoseconds
+        guard core.host.pace.draw(to: ticksUntilDue(of: core.groups.roster.listed), at: now) else { return }
         ticks.timer?.cancel()
         scheduleTick(from: now)
     }
 
     /// The number of ticks that the node may sleep, counted from the last tick.
     private func ticksUntilDue(of replicas: [GroupReplica]) -> Int {
-        guard lifecycle.isFormed, readinessWatch.hasCaughtUp, router.isIdle, coordinator.isIdle, lockResolver.isIdle,
-            snapshots.transferCount == 0,
-            !groups.mayHaveMovingShards
+        guard core.lifecycle.isFormed, control.readinessWatch.hasCaughtUp, requests.router.isIdle,
+            requests.coordinator.isIdle, requests.lockResolver.isIdle,
+            core.snapshots.transferCount == 0,
+            !core.groups.mayHaveMovingShards
         else { return 1 }
-        let renewalTicks = sessionKeeper.timeUntilDue(at: clock.monotonicNanoseconds) / settings.group.tickNanoseconds
-        let ticks = min(sleepWatch.ticksUntilDue, max(1, Int(clamping: renewalTicks)))
+        let renewalTicks =
+            requests.sessionKeeper.timeUntilDue(at: core.clock.monotonicNanoseconds)
+            / core.settings.group.tickNanoseconds
+        let ticks = min(control.sleepWatch.ticksUntilDue, max(1, Int(clamping: renewalTicks)))
         return replicas.reduce(ticks) { min($0, $1.ticksUntilDue) }
     }
 
@@ -52,76 +57,81 @@ extension Node {
     ///
     /// The interval is at most four seconds, because a sleeping leader looks only five seconds ahead for expiring keys.
     /// It is a multiple of 100 ticks, so that every kind of maintenance is due at the same tick.
-    private var fullUpkeepTicks: UInt64 { max(1, 4_000_000_000 / settings.group.tickNanoseconds / 100) * 100 }
+    private var fullUpkeepTicks: UInt64 { max(1, 4_000_000_000 / core.settings.group.tickNanoseconds / 100) * 100 }
 
     private func tick(_ count: Int) {
-        let now = clock.monotonicNanoseconds
+        let now = core.clock.monotonicNanoseconds
         let span = ticks.wake(ticks: count)
-        leaders.rotateStaleSources()
+        core.leaders.rotateStaleSources()
         updateRoster()
-        assert(groups.roster.overlooked(among: groups.sorted) == [], "a replica got work without a call of wake()")
-        groups.roster.beginTick(at: now)
-        let awake = groups.roster.awake
-        let isFullUpkeep = awake.count < groups.count && span.isDue(every: fullUpkeepTicks)
-        let visited = isFullUpkeep ? groups.sorted : awake
+        assert(
+            core.groups.roster.overlooked(among: core.groups.sorted) == [],
+            "a replica got work without a call of wake()"
+        )
+        core.groups.roster.beginTick(at: now)
+        let awake = core.groups.roster.awake
+        let isFullUpkeep = awake.count < core.groups.count && span.isDue(every: fullUpkeepTicks)
+        let visited = isFullUpkeep ? core.groups.sorted : awake
         // Some checks visit all groups, but only confirm changes that events have already reported. Run them less often
         // while groups sleep.
-        let stretch: UInt64 = awake.count < groups.count ? 5 : 1
-        if lifecycle.isFormed {
+        let stretch: UInt64 = awake.count < core.groups.count ? 5 : 1
+        if core.lifecycle.isFormed {
             if awake.contains(where: { $0.isHeartbeatDue(with: count) }) {
                 for group in awake { group.joinHeartbeat(with: count) }
             }
-            readinessWatch.followDisks(of: awake, at: now)
+            control.readinessWatch.followDisks(of: awake, at: now)
             for group in awake { group.tick(count) }
-            health.writeStall.observe(
+            core.health.writeStall.observe(
                 isStalled: awake.contains { $0.isStorageBehind && $0.stopReason == nil },
                 at: now
             )
-            scans.releaseHungQueries()
-            coordinator.tick(now: now)
-            lockResolver.tick(now: now)
-            sessionKeeper.tick(now: now)
-            takeovers.tickRecoveries(now: now)
-            readinessWatch.followReadiness(now)
+            requests.scans.releaseHungQueries()
+            requests.coordinator.tick(now: now)
+            requests.lockResolver.tick(now: now)
+            requests.sessionKeeper.tick(now: now)
+            control.takeovers.tickRecoveries(now: now)
+            control.readinessWatch.followReadiness(now)
         }
-        if span.isDue(every: contactWatch.isCutOff ? 5 : 20 * stretch) { contactWatch.followContact(now) }
-        router.expireRequests(at: now)
-        snapshots.tick(now: now)
+        if span.isDue(every: requests.contactWatch.isCutOff ? 5 : 20 * stretch) {
+            requests.contactWatch.followContact(now)
+        }
+        requests.router.expireRequests(at: now)
+        core.snapshots.tick(now: now)
         if span.isDue(every: 20) {
-            clockKeeper.compareClocks()
-            slowRequestReporter.logSlowRequests()
-            messageRelay.maintain()
-            backups.expireBackups()
-            replicaKeeper.continueDeletions()
-            host.logBytesInMemoryPerGroup = settings.logBytesInMemory / max(1, groups.count - 1)
-            if host.isPlacementOn, visited.count > 1 { storage.reclaim(groups) }
-            storage.maintain(groups, visiting: visited, now: clock.monotonicNanoseconds)
+            control.clockKeeper.compareClocks()
+            control.slowRequestReporter.logSlowRequests()
+            requests.messageRelay.maintain()
+            control.backups.expireBackups()
+            control.replicaKeeper.continueDeletions()
+            core.host.logBytesInMemoryPerGroup = core.settings.logBytesInMemory / max(1, core.groups.count - 1)
+            if core.host.isPlacementOn, visited.count > 1 { core.storage.reclaim(core.groups) }
+            core.storage.maintain(core.groups, visiting: visited, now: core.clock.monotonicNanoseconds)
             let isGoingOn = !span.isDue(every: 100)
-            for group in visited { group.collectOrphans(on: environment.background, isGoingOn: isGoingOn) }
-            retentionKeeper.pursueRetention(trims: !isGoingOn, in: visited)
-            keyspaces.keepers.tick(visiting: visited)
+            for group in visited { group.collectOrphans(on: core.environment.background, isGoingOn: isGoingOn) }
+            requests.retentionKeeper.pursueRetention(trims: !isGoingOn, in: visited)
+            requests.keyspaces.keepers.tick(visiting: visited)
         }
-        let sweepTicks = max(1, GroupReplica.sweepIntervalNanoseconds / settings.group.tickNanoseconds)
+        let sweepTicks = max(1, GroupReplica.sweepIntervalNanoseconds / core.settings.group.tickNanoseconds)
         if isFullUpkeep || span.isDue(every: sweepTicks) {
             for group in visited { group.sweepExpired() }
         }
-        if span.isDue(every: 20) || (span.isDue(every: 5) && evictionKeeper.isEvicting) {
-            evictionKeeper.pursueRules(in: visited)
+        if span.isDue(every: 20) || (span.isDue(every: 5) && control.evictionKeeper.isEvicting) {
+            control.evictionKeeper.pursueRules(in: visited)
         }
-        founder.initializeController()
-        shardMover.pursueMoves(isTimeToLook: span.isDue(every: 100 * stretch))
-        users.makeFirstAdministrator()
+        control.founder.initializeController()
+        control.shardMover.pursueMoves(isTimeToLook: span.isDue(every: 100 * stretch))
+        control.users.makeFirstAdministrator()
         // An idle node can check less often, because a node is never idle during a membership change.
-        if span.isDue(every: count > 1 ? 20 : 5) { reconciliation.pursueMembership(in: visited) }
-        if span.isDue(every: 100) { leaders.announceLeaders(isRepeat: true) }
-        if span.isDue(every: 100) { groupLoops?.rebalance(groups.sorted) }
-        if span.isDue(every: 100) { keyUsage.tick(now: now) }
-        if span.isDue(every: 5) { placementRunner.drivePlacement(now: now) }
-        if lifecycle.isFormed { sleepWatch.tick(count, now: now) }
-        router.retryWaiting()
-        router.retryHeld()
-        router.retryGate()
-        turnEnd.ask()
+        if span.isDue(every: count > 1 ? 20 : 5) { control.reconciliation.pursueMembership(in: visited) }
+        if span.isDue(every: 100) { core.leaders.announceLeaders(isRepeat: true) }
+        if span.isDue(every: 100) { core.groupLoops?.rebalance(core.groups.sorted) }
+        if span.isDue(every: 100) { control.keyUsage.tick(now: now) }
+        if span.isDue(every: 5) { control.placementRunner.drivePlacement(now: now) }
+        if core.lifecycle.isFormed { control.sleepWatch.tick(count, now: now) }
+        requests.router.retryWaiting()
+        requests.router.retryHeld()
+        requests.router.retryGate()
+        core.turnEnd.ask()
     }
 
     // MARK: Turns
@@ -136,49 +146,51 @@ extension Node {
     /// Log writes and messages go first, so that the disk and the peers work while this node applies entries.
     func endTurn() {
         ticks.turnEnded()
-        storage.shared.blockCache.allowInlineReads(Self.inlineReadsPerLoop * (groupLoops?.counters.count ?? 1))
-        if lifecycle.isFormed {
-            coordinator.advance()
+        core.storage.shared.blockCache.allowInlineReads(
+            Self.inlineReadsPerLoop * (core.groupLoops?.counters.count ?? 1)
+        )
+        if core.lifecycle.isFormed {
+            requests.coordinator.advance()
             updateRoster()
-            for group in groups.roster.listed { group.endTurn() }
+            for group in core.groups.roster.listed { group.endTurn() }
         }
-        router.sendForwarded()
+        requests.router.sendForwarded()
         dispatch()
-        if lifecycle.isFormed {
-            if groups.count > 2 { groupLoops?.work(for: groups.roster.listed) }
-            for group in groups.roster.listed { group.apply() }
+        if core.lifecycle.isFormed {
+            if core.groups.count > 2 { core.groupLoops?.work(for: core.groups.roster.listed) }
+            for group in core.groups.roster.listed { group.apply() }
         }
-        turnRouter.endTurn()
-        messageRelay.sendMessages()
-        proxyServer.sendReadyReplies()
+        requests.turnRouter.endTurn()
+        requests.messageRelay.sendMessages()
+        requests.proxyServer.sendReadyReplies()
         dispatch()
         tickSoonerIfDue()
-        groups.roster.endTurn()
+        core.groups.roster.endTurn()
     }
 
     /// Updates the roster with the replicas that have woken up or received work.
     private func updateRoster() {
-        guard !host.newlyListed.isEmpty else { return }
-        for id in host.newlyListed { groups[id].map(groups.roster.add) }
-        host.newlyListed.removeAll(keepingCapacity: true)
+        guard !core.host.newlyListed.isEmpty else { return }
+        for id in core.host.newlyListed { core.groups[id].map(core.groups.roster.add) }
+        core.host.newlyListed.removeAll(keepingCapacity: true)
     }
 
     /// Submits the queued log writes and messages.
     private func dispatch() {
         // Submit the log writes first, so that the disk works on them while the messages are being encoded.
-        host.submitWork()
+        core.host.submitWork()
         flushOutbox()
     }
 
     /// Sends this turn's messages, after retrying the messages that the transport refused earlier.
     private func flushOutbox() {
-        calls.resendWaits()
-        memory?.forwarded.resend(through: outbox)
-        outbox.flush { [self] node, message in
+        core.calls.resendWaits()
+        requests.memory?.forwarded.resend(through: core.outbox)
+        core.outbox.flush { [self] node, message in
             switch message {
-            case .requests(let requests): router.takeBack(requests)
-            case .replies(let replies): memory?.forwarded.keep(replies, for: node)
-            case .call(let call): calls.noteUnsent(call, to: node)
+            case .requests(let forwarded): requests.router.takeBack(forwarded)
+            case .replies(let replies): requests.memory?.forwarded.keep(replies, for: node)
+            case .call(let call): core.calls.noteUnsent(call, to: node)
             default: break
             }
         }

@@ -14,16 +14,7 @@ final class Overview: @unchecked Sendable {
     private static let summaryTimeoutNanoseconds: UInt64 = 700_000_000
     private static let sizeLifeNanoseconds: UInt64 = 5_000_000_000
 
-    private let settings: NodeSettings
-    private let identity: NodeIdentity
-    private let home: any Scheduler
-    private let clock: any Clock
-    private let host: GroupHost
-    private let controller: ControllerStateMachine
-    private let health: HealthReports
-    private let cluster: ClusterView
-    private let calls: PeerCalls
-    private let leaders: LeaderDirectory
+    private let core: NodeCore
     private let reports: Reports
     private let readinessWatch: ReadinessWatch
     private let alarms: Alarms
@@ -33,28 +24,13 @@ final class Overview: @unchecked Sendable {
     private var readProcess: (@Sendable () -> NodeSummary.Process)?
 
     init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ controller: ControllerStateMachine,
-        _ health: HealthReports,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls,
-        _ leaders: LeaderDirectory,
+        _ core: NodeCore,
         _ reports: Reports,
         _ readinessWatch: ReadinessWatch,
         _ alarms: Alarms,
         _ statusReporter: StatusReporter
     ) {
-        settings = context.settings
-        identity = context.identity
-        home = context.home
-        clock = context.clock
-        self.host = host
-        self.controller = controller
-        self.health = health
-        self.cluster = cluster
-        self.calls = calls
-        self.leaders = leaders
+        self.core = core
         self.reports = reports
         self.readinessWatch = readinessWatch
         self.alarms = alarms
@@ -62,22 +38,24 @@ final class Overview: @unchecked Sendable {
     }
 
     func setProcessReader(_ read: @escaping @Sendable () -> NodeSummary.Process) {
-        home.perform { [self] in readProcess = read }
+        core.home.perform { [self] in readProcess = read }
     }
 
     func overview(knownLayout: String?, completion: @escaping @Sendable (ClusterOverview) -> Void) {
-        home.perform { [self] in
-            let ids = Set(cluster.members.keys)
+        core.home.perform { [self] in
+            let ids = Set(core.cluster.members.keys)
             summaries.keep(where: ids.contains)
-            let peers = ids.filter { $0 != settings.node && calls.canCall($0) }
-            for peer in summaries.begin(among: Array(peers), now: clock.monotonicNanoseconds) { askForSummary(peer) }
+            let peers = ids.filter { $0 != core.settings.node && core.calls.canCall($0) }
+            for peer in summaries.begin(among: Array(peers), now: core.clock.monotonicNanoseconds) {
+                askForSummary(peer)
+            }
             let answer: SummaryRounds.Waiter = { [self] in completion(describeCluster(knownLayout: knownLayout)) }
             if !summaries.hold(answer) { answer() }
         }
     }
 
     private func askForSummary(_ peer: NodeID) {
-        calls.call(peer, .summary, [NodeSummary.version], timeoutNanoseconds: Self.summaryTimeoutNanoseconds) {
+        core.calls.call(peer, .summary, [NodeSummary.version], timeoutNanoseconds: Self.summaryTimeoutNanoseconds) {
             [self] result in
             let answer: SummaryRounds.Answer =
                 switch result {
@@ -89,15 +67,15 @@ final class Overview: @unchecked Sendable {
     }
 
     private func describeCluster(knownLayout: String?) -> ClusterOverview {
-        var overview = ClusterOverview(node: settings.node)
-        overview.clusterName = settings.clusterName
-        overview.layoutTag = "\(identity.cluster).\(controller.appliedIndex)"
+        var overview = ClusterOverview(node: core.settings.node)
+        overview.clusterName = core.settings.clusterName
+        overview.layoutTag = "\(core.identity.cluster).\(core.controller.appliedIndex)"
         if overview.layoutTag != knownLayout { overview.layout = layout }
         var led: [NodeID: [GroupID]] = [:]
-        for group in controller.state.groups.keys.ordered() {
-            if let leader = leaders.reachableLeader(of: group) { led[leader, default: []].append(group) }
+        for group in core.controller.state.groups.keys.ordered() {
+            if let leader = core.leaders.reachableLeader(of: group) { led[leader, default: []].append(group) }
         }
-        overview.members = Set(cluster.members.keys).union([settings.node]).ordered().map { id in
+        overview.members = Set(core.cluster.members.keys).union([core.settings.node]).ordered().map { id in
             var member = describeMember(id)
             member.leads = led[id] ?? []
             return member
@@ -106,52 +84,53 @@ final class Overview: @unchecked Sendable {
     }
 
     private func describeMember(_ id: NodeID) -> ClusterOverview.Member {
-        let (known, stored, isOwn) = (summaries.known[id], controller.state.nodes[id], id == settings.node)
+        let (known, stored, isOwn) = (summaries.known[id], core.controller.state.nodes[id], id == core.settings.node)
         var member = ClusterOverview.Member(
             id: id,
-            contact: !cluster.isReachable(id) ? .down : known?.isSilent == true ? .silent : .up
+            contact: !core.cluster.isReachable(id) ? .down : known?.isSilent == true ? .silent : .up
         )
         if member.contact == .up { member.summary = isOwn ? makeSummary() : known?.summary }
-        member.zone = isOwn ? settings.zone : known?.summary?.zone ?? stored?.zone ?? ""
-        member.httpAddress = cluster.addresses(of: id)["http"] ?? ""
+        member.zone = isOwn ? core.settings.zone : known?.summary?.zone ?? stored?.zone ?? ""
+        member.httpAddress = core.cluster.addresses(of: id)["http"] ?? ""
         if let stored {
             member.change =
-                stored.isLeaving ? "leaving" : cluster.isAwaited(id) ? "awaited" : stored.isDraining ? "draining" : ""
+                stored.isLeaving
+                ? "leaving" : core.cluster.isAwaited(id) ? "awaited" : stored.isDraining ? "draining" : ""
         }
         return member
     }
 
     private var layout: ClusterOverview.Layout {
-        let state = controller.state
+        let state = core.controller.state
         let groups = state.groups.sorted { $0.key < $1.key }.map { id, placements in
             func nodes(where isListed: (ControllerState.Placement) -> Bool) -> [NodeID] {
                 Set(placements.values.filter(isListed).map(\.node)).ordered()
             }
             var group = ClusterOverview.Group(id: id)
             group.nodes = nodes { _ in true }
-            group.voters = nodes { $0.isVoter && !$0.isArriving && !cluster.isAwaited($0.node) }
+            group.voters = nodes { $0.isVoter && !$0.isArriving && !core.cluster.isAwaited($0.node) }
             group.arriving = nodes { $0.isArriving }
             group.leaving = nodes { $0.isLeaving }
             return group
         }
         let moves = state.moves.ordered { $0.key < $1.key }.map {
-            ShardReassignment($0.key, from: cluster.shardMap.owner(of: $0.key).group, to: $0.value.target)
+            ShardReassignment($0.key, from: core.cluster.shardMap.owner(of: $0.key).group, to: $0.value.target)
         }
-        return ClusterOverview.Layout(groups: groups, owners: cluster.shardMap.owners.map(\.group), moves: moves)
+        return ClusterOverview.Layout(groups: groups, owners: core.cluster.shardMap.owners.map(\.group), moves: moves)
     }
 
     func makeSummary(version: UInt8 = NodeSummary.version) -> NodeSummary {
         var summary = NodeSummary()
         (summary.softwareVersion, summary.zone, summary.isReady) = (
-            settings.softwareVersion, settings.zone, readinessWatch.isReady
+            core.settings.softwareVersion, core.settings.zone, readinessWatch.isReady
         )
         if let readProcess { summary.process = readProcess() }
-        let now = clock.monotonicNanoseconds
+        let now = core.clock.monotonicNanoseconds
         if now >= summaries.ownSize.validUntil {
             summaries.ownSize = (reports.usedBytes, now + Self.sizeLifeNanoseconds)
         }
         summary.dataBytes = summaries.ownSize.bytes
-        if let disk = health.disks.first(where: { $0.place == "data" }) {
+        if let disk = core.health.disks.first(where: { $0.place == "data" }) {
             (summary.diskFreeBytes, summary.diskSizeBytes) = (disk.freeBytes, disk.sizeBytes)
         }
         // List one alarm of each kind first, so that an alarm raised for many groups does not crowd out the others.
@@ -161,7 +140,7 @@ final class Overview: @unchecked Sendable {
             NodeSummary.Alarm(name: $0.raised.alarm.rawValue, text: $0.raised.text)
         }
         summary.snapshots = Array(statusReporter.outgoingSnapshots.prefix(NodeSummary.listedMax))
-        summary.slowRequests = host.timings.slow.newestFirst.prefix(NodeSummary.slowMax).map { slow in
+        summary.slowRequests = core.host.timings.slow.newestFirst.prefix(NodeSummary.slowMax).map { slow in
             var shown = NodeSummary.Slow(
                 finishedAt: slow.finishedAt,
                 operation: slow.served?.command ?? slow.operationText,

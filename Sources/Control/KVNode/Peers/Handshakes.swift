@@ -8,52 +8,25 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class Handshakes: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let identity: NodeIdentity
-    private let clock: any Clock
-    private let log: Logger
-    private let controller: ControllerStateMachine
-    private let identityStore: IdentityStore
-    private let groups: HostedGroups
-    private let peers: Peers
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
+    private let core: NodeCore
     private let membership: Membership
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ identityStore: IdentityStore,
-        _ groups: HostedGroups,
-        _ peers: Peers,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ membership: Membership
-    ) {
-        settings = context.settings
-        identity = context.identity
-        clock = context.clock
-        log = context.log
-        self.controller = controller
-        self.identityStore = identityStore
-        self.groups = groups
-        self.peers = peers
-        self.lifecycle = lifecycle
-        self.cluster = cluster
+    init(_ core: NodeCore, _ membership: Membership) {
+        self.core = core
         self.membership = membership
     }
 
     var hello: PeerHello {
         var hello = PeerHello(
-            cluster: identity.cluster,
-            node: identity.node,
-            incarnation: identity.incarnation,
+            cluster: core.identity.cluster,
+            node: core.identity.node,
+            incarnation: core.identity.incarnation,
             protocolRange: PeerProtocol.supported,
-            featureLevel: settings.featureLevel,
-            addresses: settings.addresses,
-            isBlank: !lifecycle.isFormed
+            featureLevel: core.settings.featureLevel,
+            addresses: core.settings.addresses,
+            isBlank: !core.lifecycle.isFormed
         )
-        hello.process = settings.process
+        hello.process = core.settings.process
         return hello
     }
 
@@ -61,16 +34,18 @@ final class Handshakes: @unchecked Sendable {
         let verdict = verdict(on: hello)
         // If a node has no replica yet, its incarnation need not be stored here. Such a node cannot vote, and group 0
         // records the incarnation before assigning the node a replica.
-        guard verdict == .admitted, !cluster.isAwaited(hello.node) else { return completion(verdict) }
-        if identityStore.identity.peers[hello.node] == hello.incarnation {
+        guard verdict == .admitted, !core.cluster.isAwaited(hello.node) else { return completion(verdict) }
+        if core.identityStore.identity.peers[hello.node] == hello.incarnation {
             completion(.admitted)
             return
         }
         // Store the peer's incarnation durably before counting any vote or acknowledgement from that peer.
-        identityStore.remember(hello.node, hello.incarnation) { error in
+        core.identityStore.remember(hello.node, hello.incarnation) { error in
             if let error {
                 completion(
-                    .refused("node \(self.settings.node) cannot store the incarnation of node \(hello.node): \(error)")
+                    .refused(
+                        "node \(self.core.settings.node) cannot store the incarnation of node \(hello.node): \(error)"
+                    )
                 )
             } else {
                 completion(.admitted)
@@ -80,15 +55,15 @@ final class Handshakes: @unchecked Sendable {
 
     private func verdict(on hello: PeerHello) -> PeerVerdict {
         let facts = Admission.Facts(
-            identity: identityStore.identity,
-            participation: lifecycle.participation,
-            controller: controller.state,
-            isMember: cluster.members[hello.node] != nil,
-            isConnected: cluster.isConnected(hello.node),
+            identity: core.identityStore.identity,
+            participation: core.lifecycle.participation,
+            controller: core.controller.state,
+            isMember: core.cluster.members[hello.node] != nil,
+            isConnected: core.cluster.isConnected(hello.node),
             introduced: membership.introducedVoters[hello.node]?.incarnation,
-            plantedBugs: settings.plantedBugs
+            plantedBugs: core.settings.plantedBugs
         )
-        return peers.answer(hello, .decide(hello, facts), as: identity, now: clock.monotonicNanoseconds)
+        return core.peers.answer(hello, .decide(hello, facts), as: core.identity, now: core.clock.monotonicNanoseconds)
     }
 
     /// Handles a peer that refuses this node's connection.
@@ -99,13 +74,15 @@ final class Handshakes: @unchecked Sendable {
     ///
     /// If placement is on, no transfer is needed, because other members send the peer an `Introduction`.
     func peerRefuses(_ node: NodeID, reason: String) {
-        peers.noteRefusal(by: node, reason: reason)
-        guard !cluster.isPlaced, let control = groups[.controller], control.isLeader, !control.isTransferring,
-            let elder = control.eldestVoter(where: { $0 == settings.node || ($0 != node && cluster.isConnected($0)) }),
-            elder != settings.node, control.replicaNodes.values.contains(node),
-            peers.claimHandover(now: clock.monotonicNanoseconds)
+        core.peers.noteRefusal(by: node, reason: reason)
+        guard !core.cluster.isPlaced, let control = core.groups[.controller], control.isLeader, !control.isTransferring,
+            let elder = control.eldestVoter(where: {
+                $0 == core.settings.node || ($0 != node && core.cluster.isConnected($0))
+            }),
+            elder != core.settings.node, control.replicaNodes.values.contains(node),
+            core.peers.claimHandover(now: core.clock.monotonicNanoseconds)
         else { return }
-        log.notice("handing over group 0, because a member does not know this node", metadata: ["peer": "\(node)"])
+        core.log.notice("handing over group 0, because a member does not know this node", metadata: ["peer": "\(node)"])
         // Ignore a failure, which can occur during a membership change. The transfer is retried when the peer next
         // refuses this node.
         try? control.transferLeadership(to: elder)
@@ -120,21 +97,21 @@ final class Handshakes: @unchecked Sendable {
     }
 
     private func answer(to hello: PeerHello) -> JoinAnswer {
-        let state = controller.state
+        let state = core.controller.state
         var answer = JoinAnswer(
-            cluster: identity.cluster,
-            shardCount: cluster.shardMap.ranges.initialCount,
+            cluster: core.identity.cluster,
+            shardCount: core.cluster.shardMap.ranges.initialCount,
             state: .unknown,
             text: "",
             members: state.nodes.ordered { $0.key < $1.key }.map {
                 .init(node: $0.key, address: $0.value.addresses["peer"] ?? "", incarnation: $0.value.incarnation)
             }
         )
-        guard !lifecycle.participation.isSuperseded else {
+        guard !core.lifecycle.participation.isSuperseded else {
             // An empty member list makes the joining host ignore the cluster id in this answer.
             answer.members = []
             answer.text =
-                "node \(settings.node) was superseded by a recovered cluster; give --join a member of that cluster"
+                "node \(core.settings.node) was superseded by a recovered cluster; give --join a member of that cluster"
             return answer
         }
         guard state.cluster != nil else {
@@ -175,15 +152,15 @@ final class Handshakes: @unchecked Sendable {
             answer.replicas = replicas.filter { state.placement == nil || $0.key == .controller }
             return answer
         }
-        guard cluster.isAwaited(hello.node), !known.isLeaving else {
+        guard core.cluster.isAwaited(hello.node), !known.isLeaving else {
             // An operator may have just asked to replace this node. Only the leader of group 0 is certain to know that,
             // so other nodes tell the host to wait.
-            guard groups[.controller]?.hasAppliedItsTerm == true else {
+            guard core.groups[.controller]?.hasAppliedItsTerm == true else {
                 answer.text =
-                    "node \(settings.node) knows node \(hello.node) under another incarnation; waiting for the leader of group 0"
+                    "node \(core.settings.node) knows node \(hello.node) under another incarnation; waiting for the leader of group 0"
                 return answer
             }
-            peers.noteOtherIncarnation(hello, now: clock.monotonicNanoseconds)
+            core.peers.noteOtherIncarnation(hello, now: core.clock.monotonicNanoseconds)
             // Do not refuse the host: it keeps asking, so an operator can start it before running `member replace`.
             answer.text =
                 "node \(hello.node) is already a member, with another data directory: choose another node.id, or run"
@@ -191,7 +168,7 @@ final class Handshakes: @unchecked Sendable {
             return answer
         }
         answer.text = "node \(hello.node) is about to get its replicas"
-        guard let group = groups[.controller], group.isLeader, !group.hasControlInFlight,
+        guard let group = core.groups[.controller], group.isLeader, !group.hasControlInFlight,
             let command = hello.announcement(known: known.addresses)
         else { return answer }
         group.proposeControl(command.encoded)

@@ -19,18 +19,7 @@ final class PlacementRunner: @unchecked Sendable {
     /// It is long enough for the leader to finish the current round of reports and then collect a new one.
     private static let statusTimeoutNanoseconds: UInt64 = 2_500_000_000
 
-    private let settings: NodeSettings
-    private let environment: NodeEnvironment
-    private let home: any Scheduler
-    private let clock: any Clock
-    private let log: Logger
-    private let host: GroupHost
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let calls: PeerCalls
-    private let controllerClient: ControllerClient
+    private let core: NodeCore
     private let reports: Reports
     private let memberList: MemberList
 
@@ -40,30 +29,8 @@ final class PlacementRunner: @unchecked Sendable {
     /// If so, the feature level for transactions across groups is proposed as soon as all members support it.
     private var hasDivided = false
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls,
-        _ controllerClient: ControllerClient,
-        _ reports: Reports,
-        _ memberList: MemberList
-    ) {
-        settings = context.settings
-        environment = context.environment
-        home = context.home
-        clock = context.clock
-        log = context.log
-        self.host = host
-        self.controller = controller
-        self.groups = groups
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.calls = calls
-        self.controllerClient = controllerClient
+    init(_ core: NodeCore, _ reports: Reports, _ memberList: MemberList) {
+        self.core = core
         self.reports = reports
         self.memberList = memberList
     }
@@ -71,7 +38,7 @@ final class PlacementRunner: @unchecked Sendable {
     // MARK: The driver
 
     func setPlacementSettings(_ new: PlacementSettings) {
-        home.perform { [self] in
+        core.home.perform { [self] in
             reports.placementSettings = new
             placing.pace.hurry()
         }
@@ -79,47 +46,51 @@ final class PlacementRunner: @unchecked Sendable {
 
     /// The inputs of the placement driver, including the latest reports from the nodes.
     private var situation: Situation {
-        let now = clock.monotonicNanoseconds
+        let now = core.clock.monotonicNanoseconds
         let observations = reports.observations(now: now)
         var situation = Situation(
-            state: controller.state,
+            state: core.controller.state,
             observations: observations,
             settings: reports.placementSettings
         )
         situation.now = now
-        situation.wallMilliseconds = host.clock.wallMilliseconds
+        situation.wallMilliseconds = core.host.clock.wallMilliseconds
         situation.clockToleranceMilliseconds = SteadyTime.slewMillisecondsMax
-        situation.wrongClocks = host.wrongClocks
-        situation.oldNodes = cluster.nodesWithoutCoordinator
-        if controller.state.featureLevel < FeatureLevel.splits {
-            do { _ = try cluster.rise(to: UInt32(FeatureLevel.splits), for: "splits") } catch {
+        situation.wrongClocks = core.host.wrongClocks
+        situation.oldNodes = core.cluster.nodesWithoutCoordinator
+        if core.controller.state.featureLevel < FeatureLevel.splits {
+            do { _ = try core.cluster.rise(to: UInt32(FeatureLevel.splits), for: "splits") } catch {
                 situation.refusalOfSplitLevel = error.message
             }
         }
-        situation.plantedBugs = settings.plantedBugs
+        situation.plantedBugs = core.settings.plantedBugs
         return situation
     }
 
     /// Runs the placement driver if its next run is due; called every few ticks.
     func drivePlacement(now: UInt64) {
         reports.noteMultiSlotRequests(now: now)
-        guard cluster.isPlaced, let control = groups[.controller] else { return }
+        guard core.cluster.isPlaced, let control = core.groups[.controller] else { return }
         let term = control.isLeader ? control.term : nil
         if term != placing.term {
             placing.lead(in: term)
             reports.forgetReports()
         }
-        let trigger = DriverPace.Trigger(appliedIndex: control.appliedIndex, connectedCount: cluster.connected.count)
-        guard control.hasAppliedItsTerm, lifecycle.shutdown.phase == .running, placing.pace.begin(trigger, now: now)
+        let trigger = DriverPace.Trigger(
+            appliedIndex: control.appliedIndex,
+            connectedCount: core.cluster.connected.count
+        )
+        guard control.hasAppliedItsTerm, core.lifecycle.shutdown.phase == .running,
+            placing.pace.begin(trigger, now: now)
         else {
             return
         }
         reports.collectReports { [self] in
-            controllerClient.whenControllerIsIdle { [self] in
+            core.controllerClient.whenControllerIsIdle { [self] in
                 guard placing.term == term else { return }
-                let began = clock.monotonicNanoseconds
+                let began = core.clock.monotonicNanoseconds
                 let isAtRest = runDriver()
-                let now = clock.monotonicNanoseconds
+                let now = core.clock.monotonicNanoseconds
                 placing.pace.finish(isAtRest: isAtRest, tookNanoseconds: now - began, now: now)
             }
         }
@@ -127,7 +98,7 @@ final class PlacementRunner: @unchecked Sendable {
 
     /// Runs the placement driver's next steps, and returns true if the driver is idle.
     private func runDriver() -> Bool {
-        guard lifecycle.shutdown.phase == .running, let control = try? controllerClient.controllerForOrders(),
+        guard core.lifecycle.shutdown.phase == .running, let control = try? core.controllerClient.controllerForOrders(),
             !control.isTransferring
         else {
             return false
@@ -136,10 +107,10 @@ final class PlacementRunner: @unchecked Sendable {
         let decision = placing.driver.decide(situation)
         placing.note(decision)
         if decision.steps.contains(where: { $0.kind == .divide }) { hasDivided = true }
-        if hasDivided, let rise = cluster.riseForDividing { control.proposeControl(rise.encoded) }
+        if hasDivided, let rise = core.cluster.riseForDividing { control.proposeControl(rise.encoded) }
         for command in decision.commands { control.proposeControl(command.encoded) }
         for step in decision.steps {
-            log.info("began a placement step", metadata: ["group": "\(step.group)", "reason": "\(step.text)"])
+            core.log.info("began a placement step", metadata: ["group": "\(step.group)", "reason": "\(step.text)"])
             if step.kind == .lead, let source = step.source, let target = step.target {
                 requestLeadership(of: step.group, for: target, from: source)
             }
@@ -154,7 +125,7 @@ final class PlacementRunner: @unchecked Sendable {
     ///
     /// The leader does not reply to this request.
     private func requestLeadership(of group: GroupID, for target: NodeID, from leader: NodeID) {
-        calls.tell(leader, .leadership, LeadershipRequest(group: group, target: target).encoded)
+        core.calls.tell(leader, .leadership, LeadershipRequest(group: group, target: target).encoded)
     }
 
     // MARK: Administration
@@ -167,10 +138,11 @@ final class PlacementRunner: @unchecked Sendable {
     func refusalOfEmptying(_ node: NodeID) -> String? { situation.refusalOfEmptying(node, isRemoval: true) }
 
     func placement(completion: @escaping @Sendable (Result<ClusterPlacement, ServiceError>) -> Void) {
-        home.perform { [self] in
-            if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
-            let leader = cluster.controllerLeader ?? settings.node
-            calls.call(leader, .placement, [], timeoutNanoseconds: Self.statusTimeoutNanoseconds) { [self] answer in
+        core.home.perform { [self] in
+            if let retirement = core.lifecycle.retirement { return completion(.failure(retirement)) }
+            let leader = core.cluster.controllerLeader ?? core.settings.node
+            core.calls.call(leader, .placement, [], timeoutNanoseconds: Self.statusTimeoutNanoseconds) {
+                [self] answer in
                 if let status = try? ClusterPlacement(decoding: answer.get()) { return completion(.success(status)) }
                 reports.collectReports { [self] in completion(.success(placementWithoutDriver)) }
             }
@@ -180,8 +152,8 @@ final class PlacementRunner: @unchecked Sendable {
     /// Answers another node's request for the placement status; fails unless this node leads group 0.
     func describePlacement(reply: @escaping CallCompletion) {
         reports.collectReports { [self] in
-            guard groups[.controller]?.hasAppliedItsTerm == true, controller.state.cluster != nil else {
-                return reply(.failure(ServiceError(.notLeader, "node \(settings.node) does not lead group 0")))
+            guard core.groups[.controller]?.hasAppliedItsTerm == true, core.controller.state.cluster != nil else {
+                return reply(.failure(ServiceError(.notLeader, "node \(core.settings.node) does not lead group 0")))
             }
             let status = placing.driver.status(situation)
             if !status.isAtRest { placing.pace.hurry() }
@@ -192,7 +164,8 @@ final class PlacementRunner: @unchecked Sendable {
     private var placementWithoutDriver: ClusterPlacement {
         var status = withOlderNodes(situation.overview)
         status.driver = nil
-        let text = "node \(settings.node) cannot ask the leader of group 0, which runs the driver; see 'kvctl status'"
+        let text =
+            "node \(core.settings.node) cannot ask the leader of group 0, which runs the driver; see 'kvctl status'"
         if status.isEnabled { status.waiting = [ClusterPlacement.Wait(.replicas, isBlocked: false, text)] }
         return status
     }
@@ -201,7 +174,7 @@ final class PlacementRunner: @unchecked Sendable {
     private func withOlderNodes(_ reported: ClusterPlacement) -> ClusterPlacement {
         var status = reported
         let ids = status.nodes.map { NodeID(reported: $0.id) }
-        for (index, id) in ids.enumerated() where cluster.isConnected(id) && !calls.canCall(id) {
+        for (index, id) in ids.enumerated() where core.cluster.isConnected(id) && !core.calls.canCall(id) {
             status.nodes[index].isReachable = true
         }
         return status
@@ -220,14 +193,14 @@ final class PlacementRunner: @unchecked Sendable {
             let before = situation
             let commands = try commands(for: change, in: before)
             guard !isDryRun, let last = commands.last else { return forecast(before, after: commands, completion) }
-            log.notice("changing the placement", metadata: ["change": "\(change)"])
+            core.log.notice("changing the placement", metadata: ["change": "\(change)"])
             placing.driver.endRests()
             // Wait only for the result of the last command. The commands were validated together, and group 0 has no
             // other command in progress.
             for command in commands.dropLast() { control.proposeControl(command.encoded) }
-            controllerClient.order(last, control) { [self] error in
+            core.controllerClient.order(last, control) { [self] error in
                 if let error { return completion(.failure(error)) }
-                home.perform { [self] in forecast(before, after: commands, completion) }
+                core.home.perform { [self] in forecast(before, after: commands, completion) }
             }
         }
     }
@@ -238,12 +211,12 @@ final class PlacementRunner: @unchecked Sendable {
     ) throws(ServiceError) -> [ControllerCommand] {
         switch change {
         case .agreeToDivide, .addGroup:
-            return try [cluster.riseForDividing].compactMap(\.self) + present.commands(for: change)
+            return try [core.cluster.riseForDividing].compactMap(\.self) + present.commands(for: change)
         default: break
         }
-        guard case .turnOn = change, !cluster.isPlaced else { return try present.commands(for: change) }
+        guard case .turnOn = change, !core.cluster.isPlaced else { return try present.commands(for: change) }
         if let error = memberList.refusalOfConcurrentChange(besides: nil) { throw error }
-        let rise = try cluster.rise(to: PlacementPolicy.featureLevel, for: "placement")
+        let rise = try core.cluster.rise(to: PlacementPolicy.featureLevel, for: "placement")
         var raised = present
         _ = raised.state.apply(rise)
         return try [rise] + raised.commands(for: change)
@@ -255,13 +228,13 @@ final class PlacementRunner: @unchecked Sendable {
         _ body: @escaping @Sendable (GroupReplica) throws(ServiceError) -> Void
     ) {
         let run: @Sendable () -> Void = { [self] in
-            do throws(ServiceError) { try body(controllerClient.controllerForOrders()) } catch {
+            do throws(ServiceError) { try body(core.controllerClient.controllerForOrders()) } catch {
                 completion(.failure(error))
             }
         }
-        home.perform { [self] in
-            guard groups[.controller]?.isLeader == true else { return run() }
-            reports.collectReports { [self] in controllerClient.whenControllerIsIdle(run) }
+        core.home.perform { [self] in
+            guard core.groups[.controller]?.isLeader == true else { return run() }
+            reports.collectReports { [self] in core.controllerClient.whenControllerIsIdle(run) }
         }
     }
 
@@ -271,7 +244,7 @@ final class PlacementRunner: @unchecked Sendable {
         after commands: [ControllerCommand],
         _ completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
     ) {
-        environment.scanners.submit { [driver = placing.driver] in
+        core.environment.scanners.submit { [driver = placing.driver] in
             completion(.success(driver.forecast(situation, after: commands)))
         }
     }

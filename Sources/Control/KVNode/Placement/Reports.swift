@@ -15,16 +15,7 @@ final class Reports: @unchecked Sendable {
     private static let spareDiskBytesMax: UInt64 = 1 << 30
     private static let handedNanoseconds: UInt64 = 3_600_000_000_000
 
-    private let settings: NodeSettings
-    private let clock: any Clock
-    private let host: GroupHost
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let health: HealthReports
-    private let snapshots: SnapshotCoordinator
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let calls: PeerCalls
+    private let core: NodeCore
     private let router: Router
 
     /// The `placement.*` settings, which can change while the node runs.
@@ -34,41 +25,21 @@ final class Reports: @unchecked Sendable {
     private var handedAt: [GroupID: UInt64] = [:]
     private var multiSlot: (count: UInt64, at: UInt64)?
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ health: HealthReports,
-        _ snapshots: SnapshotCoordinator,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls,
-        _ router: Router
-    ) {
-        settings = context.settings
-        clock = context.clock
-        self.host = host
-        self.controller = controller
-        self.groups = groups
-        self.health = health
-        self.snapshots = snapshots
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.calls = calls
+    init(_ core: NodeCore, _ router: Router) {
+        self.core = core
         self.router = router
-        placementSettings = settings.placement
+        placementSettings = core.settings.placement
     }
 
     /// The newest report about a group; nil if no leader has reported lately.
     func report(of id: GroupID) -> GroupReport? {
-        if let group = groups[id], group.isLeader { return report(asLeaderOf: group) }
-        return rounds.observations(now: clock.monotonicNanoseconds).groups[id]
+        if let group = core.groups[id], group.isLeader { return report(asLeaderOf: group) }
+        return rounds.observations(now: core.clock.monotonicNanoseconds).groups[id]
     }
 
     /// Collects new reports if placement is on, and then calls `completion`.
     func refreshReports(then completion: @escaping @Sendable () -> Void) {
-        if cluster.isPlaced { collectReports(then: completion) } else { completion() }
+        if core.cluster.isPlaced { collectReports(then: completion) } else { completion() }
     }
 
     /// Asks every member for its report, and calls `completion` when all have answered or timed out.
@@ -80,14 +51,15 @@ final class Reports: @unchecked Sendable {
     }
 
     private func beginRoundOfReports() {
-        let asked = Set(controller.state.nodes.keys).union([settings.node]).ordered()
+        let asked = Set(core.controller.state.nodes.keys).union([core.settings.node]).ordered()
         guard rounds.begin(asking: asked) else { return }
         for node in asked {
-            calls.call(node, .report, [NodeReport.version], timeoutNanoseconds: Self.reportTimeoutNanoseconds) {
+            core.calls.call(node, .report, [NodeReport.version], timeoutNanoseconds: Self.reportTimeoutNanoseconds) {
                 [self] answer in
                 let report = try? NodeReport(decoding: answer.get())
-                let ranges = controller.state.shardMap?.ranges
-                guard let waiters = rounds.take(report, from: node, ranges: ranges, now: clock.monotonicNanoseconds)
+                let ranges = core.controller.state.shardMap?.ranges
+                guard
+                    let waiters = rounds.take(report, from: node, ranges: ranges, now: core.clock.monotonicNanoseconds)
                 else {
                     return
                 }
@@ -98,35 +70,36 @@ final class Reports: @unchecked Sendable {
     }
 
     /// Tells the driver that an operator chose a group's leader, so that balancing leaves the group alone.
-    func noteLeaderChosenByHand(of group: GroupID) { noteHandover(of: group, now: clock.monotonicNanoseconds) }
+    func noteLeaderChosenByHand(of group: GroupID) { noteHandover(of: group, now: core.clock.monotonicNanoseconds) }
 
     /// Why the latest reports forbid splitting a shard, with the remedy; nil if they allow it.
     func refusalOfSplit(_ shard: ShardID) -> String? {
-        let latest = observations(now: clock.monotonicNanoseconds)
-        return Situation(state: controller.state, observations: latest, settings: placementSettings).refusalOfSplit(
-            shard
-        )
+        let latest = observations(now: core.clock.monotonicNanoseconds)
+        return Situation(state: core.controller.state, observations: latest, settings: placementSettings)
+            .refusalOfSplit(
+                shard
+            )
     }
 
     // MARK: This node's report
 
     /// The size of this node's tablets.
-    var usedBytes: UInt64 { groups.sorted.reduce(0) { shardBytes(of: $1).values.reduce($0, +) } }
+    var usedBytes: UInt64 { core.groups.sorted.reduce(0) { shardBytes(of: $1).values.reduce($0, +) } }
 
     func makeReport() -> NodeReport {
-        let now = clock.monotonicNanoseconds
+        let now = core.clock.monotonicNanoseconds
         noteMultiSlotRequests(now: now)
         var report = NodeReport()
-        report.zone = settings.zone
+        report.zone = core.settings.zone
         report.usedBytes = usedBytes
         report.capacityBytes = capacityBytes(holding: report.usedBytes)
-        report.isStopping = lifecycle.shutdown.phase != .running
-        report.isLogFull = host.log.isDiskFull
-        report.stoppedGroups = groups.sorted.filter { $0.stopReason != nil }.map(\.id)
+        report.isStopping = core.lifecycle.shutdown.phase != .running
+        report.isLogFull = core.host.log.isDiskFull
+        report.stoppedGroups = core.groups.sorted.filter { $0.stopReason != nil }.map(\.id)
         report.multiSlotAgeSeconds = multiSlotAgeSeconds(now: now)
         report.handedGroups = handedGroups(now: now)
-        report.groups = groups.sorted.filter(\.isLeader).map(self.report(asLeaderOf:))
-        for group in groups.sorted where group.stopReason == nil {
+        report.groups = core.groups.sorted.filter(\.isLeader).map(self.report(asLeaderOf:))
+        for group in core.groups.sorted where group.stopReason == nil {
             for hosted in group.tablets where !hosted.isReleased {
                 let bytes = hosted.tablet.foreignBytes
                 if bytes > 0 { report.foreignBytes[hosted.shard] = bytes }
@@ -140,7 +113,7 @@ final class Reports: @unchecked Sendable {
     /// The disk's total size would be misleading, because other programs may be using most of the disk.
     private func capacityBytes(holding used: UInt64) -> UInt64 {
         let offered = placementSettings.capacityBytes
-        guard let disk = health.disks.first(where: { $0.place == "data" }), disk.sizeBytes > 0 else {
+        guard let disk = core.health.disks.first(where: { $0.place == "data" }), disk.sizeBytes > 0 else {
             return offered
         }
         let spare = min(Self.spareDiskBytesMax, disk.sizeBytes / 20, disk.freeBytes)
@@ -158,7 +131,7 @@ final class Reports: @unchecked Sendable {
 
     private func report(asLeaderOf group: GroupReplica) -> GroupReport {
         let (configuration, progress, shortfalls) = (group.configuration, group.progress, group.shortfalls)
-        var report = GroupReport(id: group.id, leader: settings.node, term: group.term)
+        var report = GroupReport(id: group.id, leader: core.settings.node, term: group.term)
         report.servedCost = UInt64(truncatingIfNeeded: group.servedCost)
         report.logTime = group.logTime
         report.knowsStandings = shortfalls != nil
@@ -177,7 +150,7 @@ final class Reports: @unchecked Sendable {
             replica.isSilent = shortfall?.isSilent ?? false
             replica.needsSnapshot = shortfall?.needsSnapshot ?? false
             if replica.needsSnapshot {
-                let delivery = snapshots.deliveries.first { $0.target.group == group.id && $0.target.node == node }
+                let delivery = core.snapshots.deliveries.first { $0.target.group == group.id && $0.target.node == node }
                 replica.arrivedBytes = delivery?.arrivedBytes ?? 0
             }
             report.replicas.append(replica)

@@ -9,31 +9,11 @@ import KVRequests
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class GroupRecoverer: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let home: any Scheduler
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let cluster: ClusterView
-    private let calls: PeerCalls
-    private let controllerClient: ControllerClient
+    private let core: NodeCore
     private let shardMover: ShardMover
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls,
-        _ controllerClient: ControllerClient,
-        _ shardMover: ShardMover
-    ) {
-        settings = context.settings
-        home = context.home
-        self.controller = controller
-        self.groups = groups
-        self.cluster = cluster
-        self.calls = calls
-        self.controllerClient = controllerClient
+    init(_ core: NodeCore, _ shardMover: ShardMover) {
+        self.core = core
         self.shardMover = shardMover
     }
 
@@ -42,14 +22,14 @@ final class GroupRecoverer: @unchecked Sendable {
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<GroupRecovery, ServiceError>) -> Void
     ) {
-        home.perform { [self] in
-            controllerClient.whenControllerIsIdle { [self] in
+        core.home.perform { [self] in
+            core.controllerClient.whenControllerIsIdle { [self] in
                 do throws(ServiceError) {
                     let nodes = Set(try placementsToRecover(group).values.map(\.node)).ordered().filter(
-                        cluster.isReachable
+                        core.cluster.isReachable
                     )
                     askSurvivors(of: group, on: nodes[...], found: []) { [self] survivors in
-                        controllerClient.whenControllerIsIdle { [self] in
+                        core.controllerClient.whenControllerIsIdle { [self] in
                             orderRecovery(group, survivors, isDryRun, completion)
                         }
                     }
@@ -59,15 +39,15 @@ final class GroupRecoverer: @unchecked Sendable {
     }
 
     private func placementsToRecover(_ group: GroupID) throws(ServiceError) -> [ReplicaID: ControllerState.Placement] {
-        guard group != .controller, controller.state.placement != nil else {
+        guard group != .controller, core.controller.state.placement != nil else {
             let reason = group == .controller ? "it holds the cluster's metadata" : "placement is off"
             throw ServiceError(
                 .conflict,
                 "group \(group) cannot be recovered while the nodes run, because \(reason): use 'kvctl recover'"
             )
         }
-        _ = try controllerClient.controllerForOrders()
-        guard let placements = controller.state.groups[group] else {
+        _ = try core.controllerClient.controllerForOrders()
+        guard let placements = core.controller.state.groups[group] else {
             throw ServiceError(.notFound, "there is no group \(group); see 'kvctl group list'")
         }
         return placements
@@ -82,7 +62,7 @@ final class GroupRecoverer: @unchecked Sendable {
         guard let node = nodes.first else { return completion(.success(found)) }
         var question: [UInt8] = []
         question.append(varint: UInt64(group.rawValue))
-        calls.call(node, .survivingReplica, question) { [self] answer in
+        core.calls.call(node, .survivingReplica, question) { [self] answer in
             do {
                 let payload = try answer.get()
                 let more = payload.isEmpty ? [] : [try SurvivingReplica(decoding: payload)]
@@ -107,17 +87,17 @@ final class GroupRecoverer: @unchecked Sendable {
             var others = try placementsToRecover(group)
             let best = try SurvivingReplica.best(of: survivors.get().filter { others[$0.replica] != nil }, in: group)
             let command = ControllerCommand.groupRecovered(group, survivor: best.replica)
-            if let reason = controller.state.refusal(of: command) { throw ServiceError(.conflict, reason) }
+            if let reason = core.controller.state.refusal(of: command) { throw ServiceError(.conflict, reason) }
             let recovery = GroupRecovery(
                 accepted: !isDryRun,
-                survivor: others.removeValue(forKey: best.replica)?.node ?? settings.node,
+                survivor: others.removeValue(forKey: best.replica)?.node ?? core.settings.node,
                 lastIndex: best.lastIndex,
                 lastTimeMs: best.lastMilliseconds,
                 discarded: others.values.map(\.node).ordered(),
-                shards: cluster.shardMap.shards(of: group)
+                shards: core.cluster.shardMap.shards(of: group)
             )
             guard !isDryRun else { return completion(.success(recovery)) }
-            controllerClient.order(command, try controllerClient.controllerForOrders()) {
+            core.controllerClient.order(command, try core.controllerClient.controllerForOrders()) {
                 completion($0.map { .failure($0) } ?? .success(recovery))
             }
         } catch { completion(.failure(error)) }
@@ -128,13 +108,13 @@ final class GroupRecoverer: @unchecked Sendable {
         let id = try ByteReader.decode(question) { (reader) throws(DecodingError) in
             GroupID(try reader.readVarint(as: UInt32.self))
         }
-        guard let group = groups[id] else { return [] }
+        guard let group = core.groups[id] else { return [] }
         return SurvivingReplica(
             replica: group.replica,
             condition: condition(of: group),
             lastTerm: group.lastTerm,
             lastIndex: group.lastIndex,
-            lastMilliseconds: max(group.lastEntryTime, groups.shardMachine(of: id)?.loggedTime ?? 0),
+            lastMilliseconds: max(group.lastEntryTime, core.groups.shardMachine(of: id)?.loggedTime ?? 0),
             configuration: group.configuration
         ).encoded
     }
@@ -142,14 +122,14 @@ final class GroupRecoverer: @unchecked Sendable {
     private func condition(of group: GroupReplica) -> SurvivingReplica.Condition {
         if group.stopReason != nil { return .stopped }
         if group.isLeader { return .leading }
-        let hasAllShards = cluster.shardMap.shards(of: group.id).allSatisfy { hasData(of: $0, in: group) }
+        let hasAllShards = core.cluster.shardMap.shards(of: group.id).allSatisfy { hasData(of: $0, in: group) }
         return hasAllShards && group.quarantine == nil ? .usable : .incomplete
     }
 
     private func hasData(of shard: ShardID, in group: GroupReplica) -> Bool {
-        let (state, tablet) = (controller.state, group.tablet(of: shard))
+        let (state, tablet) = (core.controller.state, group.tablet(of: shard))
         if let arrival = state.arrivals[shard], arrival.epoch > tablet?.presentEpoch ?? Epoch(0),
-            cluster.shardMap.owner(of: shard).group == group.id
+            core.cluster.shardMap.owner(of: shard).group == group.id
         {
             // The replica has yet to adopt the shard, which it can do only from this node's frozen copy.
             if case .ready = shardMover.source(of: shard, arrival.epoch, in: arrival.source) { return true }

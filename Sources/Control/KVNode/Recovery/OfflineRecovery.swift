@@ -10,55 +10,37 @@ import KVReplication
 final class OfflineRecovery: @unchecked Sendable {
     typealias Completion = @Sendable (Result<RecoveryTicket, any Error>) -> Void
 
-    private let settings: NodeSettings
-    private let identity: NodeIdentity
-    private let environment: NodeEnvironment
-    private let home: any Scheduler
-    private let host: GroupHost
-    private let controller: ControllerStateMachine
-    private let identityStore: IdentityStore
-    private let groups: HostedGroups
+    private let core: NodeCore
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ controller: ControllerStateMachine,
-        _ identityStore: IdentityStore,
-        _ groups: HostedGroups
-    ) {
-        settings = context.settings
-        identity = context.identity
-        environment = context.environment
-        home = context.home
-        self.host = host
-        self.controller = controller
-        self.identityStore = identityStore
-        self.groups = groups
+    init(_ core: NodeCore) {
+        self.core = core
     }
 
     func run(following ticket: RecoveryTicket?, _ completion: @escaping Completion) throws {
-        guard let control = groups[.controller] else { throw NodeError("group 0 is missing") }
+        guard let control = core.groups[.controller] else { throw NodeError("group 0 is missing") }
         if let ticket { return try follow(ticket, control, completion) }
         let isComplete = try absentGroups().isEmpty
-        let recovered = isComplete ? groups.sorted : [control]
+        let recovered = isComplete ? core.groups.sorted : [control]
         for group in recovered {
             guard let fault = group.rebuildReason else { continue }
             throw NodeError(
-                "the state of group \(group.id) in \(settings.dataDirectory) cannot be trusted (\(fault)): recover from another node"
+                "the state of group \(group.id) in \(core.settings.dataDirectory) cannot be trusted (\(fault)): recover from another node"
             )
         }
         if !isComplete { try checkKnowsNoMore(than: control.lastIndex, control) }
         var state = try loggedState()
-        guard let commands = try MissedSplits(groups.data, host.log).catchUp(&state) else { throw unknownSplits }
+        guard let commands = try MissedSplits(core.groups.data, core.host.log).catchUp(&state) else {
+            throw unknownSplits
+        }
         let lastIndex = control.lastIndex
         let shardCount = state.shardMap.flatMap { isComplete || $0.ranges.splits.isEmpty ? nil : $0.shardCount }
-        home.execute { [self] in
+        core.home.execute { [self] in
             // If other surviving nodes will rejoin, jump to a much higher term. Those nodes may hold uncommitted
             // entries from the next few terms, so the terms must not be reused.
             standAlone(recovered[...], skipsTerms: !isComplete) { [self] error in
                 if let error { return completion(.failure(error)) }
                 let ticket = RecoveryTicket(
-                    cluster: identity.cluster.successor(random: environment.randomness.next()),
+                    cluster: core.identity.cluster.successor(random: core.environment.randomness.next()),
                     controllerIndex: isComplete ? nil : lastIndex,
                     shardCount: shardCount
                 )
@@ -69,7 +51,7 @@ final class OfflineRecovery: @unchecked Sendable {
 
     private var unknownSplits: NodeError {
         NodeError(
-            "node \(settings.node) has split shards that the recovered log of group 0 does not describe. Recover from the"
+            "node \(core.settings.node) has split shards that the recovered log of group 0 does not describe. Recover from the"
                 + " node with the longest log of group 0, or run 'kvctl snapshot save --stale' and restore that backup"
         )
     }
@@ -82,20 +64,22 @@ final class OfflineRecovery: @unchecked Sendable {
         _ completion: @escaping @Sendable () -> Void
     ) {
         guard !commands.isEmpty else { return completion() }
-        let (term, time) = (control.term, controller.loggedTime)
+        let (term, time) = (control.term, core.controller.loggedTime)
         let entries = zip((index + 1)..., commands.map(\.encoded)).map { index, payload in
             let checksum = Entry.checksum(group: .controller, kind: .commands, time: time, payload: payload)
             return Entry(index: index, term: term, kind: .commands, time: time, checksum: checksum, payload: payload)
         }
         let state = HardState(term: term, vote: control.replica, commit: min(index, control.commitIndex))
-        host.log.append(NodeLogWork(group: .controller, entries: entries, hardState: state, completion: completion))
+        core.host.log.append(
+            NodeLogWork(group: .controller, entries: entries, hardState: state, completion: completion)
+        )
     }
 
     /// The state after the whole log of group 0, including unapplied entries.
     private func loggedState() throws -> ControllerState {
-        var state = controller.state
-        let first = max(controller.appliedIndex + 1, groups[.controller]?.firstIndex ?? 1)
-        try host.log.forEachEntry(.controller, from: first) { entry in
+        var state = core.controller.state
+        let first = max(core.controller.appliedIndex + 1, core.groups[.controller]?.firstIndex ?? 1)
+        try core.host.log.forEachEntry(.controller, from: first) { entry in
             // User management commands fail to decode here. Skipping them is safe, because they change no group.
             let command = try? entry.payload.withUnsafeBytes { try ControllerCommand($0) }
             if entry.kind == .commands, let command { _ = state.apply(command) }
@@ -109,7 +93,7 @@ final class OfflineRecovery: @unchecked Sendable {
         let state = try loggedState()
         guard state.placement != nil, let map = state.shardMap else { return [] }
         return Set(map.owners.map(\.group)).ordered().filter { id in
-            guard let group = groups[id] else { return true }
+            guard let group = core.groups[id] else { return true }
             return group.configuration.voters.isEmpty || state.isGone(group.replica, of: id)
         }
     }
@@ -118,26 +102,28 @@ final class OfflineRecovery: @unchecked Sendable {
     ///
     /// The `index` argument is the last index of the recovered log.
     private func checkKnowsNoMore(than index: LogIndex, _ control: GroupReplica) throws(NodeError) {
-        let known = groups.data.compactMap(\.membershipStamp?.viewIndex).reduce(control.commitIndex, max)
+        let known = core.groups.data.compactMap(\.membershipStamp?.viewIndex).reduce(control.commitIndex, max)
         guard known > index else { return }
         throw NodeError(
-            "node \(settings.node) depends on entry \(known) of group 0, but the recovered log ends at \(index). Recover from the"
+            "node \(core.settings.node) depends on entry \(known) of group 0, but the recovered log ends at \(index). Recover from the"
                 + " node with the longest log of group 0, or run 'kvctl snapshot save --stale' and restore that backup"
         )
     }
 
     private func follow(_ ticket: RecoveryTicket, _ control: GroupReplica, _ completion: @escaping Completion) throws {
-        guard identity.cluster != ticket.cluster else { return home.execute { self.enter(ticket, completion) } }
-        guard ticket.cluster.isChild(of: identity.cluster), let index = ticket.controllerIndex else {
+        guard core.identity.cluster != ticket.cluster else {
+            return core.home.execute { self.enter(ticket, completion) }
+        }
+        guard ticket.cluster.isChild(of: core.identity.cluster), let index = ticket.controllerIndex else {
             throw NodeError(
-                "cluster \(ticket.cluster) was not recovered from this node's cluster \(identity.cluster): check the value of --follow"
+                "cluster \(ticket.cluster) was not recovered from this node's cluster \(core.identity.cluster): check the value of --follow"
             )
         }
         try checkKnowsNoMore(than: index, control)
-        guard try MissedSplits(groups.data, host.log).shardCountMin <= ticket.shardCount ?? 0 else {
+        guard try MissedSplits(core.groups.data, core.host.log).shardCountMin <= ticket.shardCount ?? 0 else {
             throw unknownSplits
         }
-        home.execute { [self] in
+        core.home.execute { [self] in
             control.forgetMembership { [self] error in
                 if let error { completion(.failure(error)) } else { enter(ticket, completion) }
             }
@@ -150,29 +136,29 @@ final class OfflineRecovery: @unchecked Sendable {
         _ completion: @escaping @Sendable ((any Error)?) -> Void
     ) {
         guard let group = left.first else { return completion(nil) }
-        group.standAlone(on: settings.node, skipsTerms: skipsTerms) { [self] error in
+        group.standAlone(on: core.settings.node, skipsTerms: skipsTerms) { [self] error in
             if let error { return completion(error) }
             standAlone(left.dropFirst(), skipsTerms: skipsTerms, completion)
         }
     }
 
     private func enter(_ ticket: RecoveryTicket, _ completion: @escaping Completion) {
-        identityStore.changeCluster(to: ticket.cluster) { [self] error in
+        core.identityStore.changeCluster(to: ticket.cluster) { [self] error in
             if let error { return completion(.failure(error)) }
             completion(Result { try removeSupersededMarker() }.map { ticket })
         }
     }
 
     private func removeSupersededMarker() throws {
-        guard environment.fileSystem.exists(settings.supersededPath) else { return }
-        try environment.fileSystem.remove(settings.supersededPath)
-        try environment.fileSystem.synchronizeDirectory(settings.dataDirectory)
+        guard core.environment.fileSystem.exists(core.settings.supersededPath) else { return }
+        try core.environment.fileSystem.remove(core.settings.supersededPath)
+        try core.environment.fileSystem.synchronizeDirectory(core.settings.dataDirectory)
     }
 
     func recoveryReport() throws -> RecoveryReport {
         RecoveryReport(
-            cluster: identity.cluster,
-            groups: groups.sorted.map { group in
+            cluster: core.identity.cluster,
+            groups: core.groups.sorted.map { group in
                 RecoveryReport.Group(
                     id: group.id,
                     lastIndex: group.lastIndex,

@@ -12,41 +12,19 @@ final class Takeovers: @unchecked Sendable {
     /// The wait lets any `ViewLease` expire. One second is added, because clocks may run at different rates.
     private static let takeoverNanoseconds = ViewLease.nanoseconds + 1_000_000_000
 
-    private let settings: NodeSettings
-    private let home: any Scheduler
-    private let clock: any Clock
-    private let log: Logger
-    private let turnEnd: TurnEnd
-    private let host: GroupHost
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let lifecycle: Lifecycle
+    private let core: NodeCore
 
     private var pendingTakeovers: [GroupID: PendingTakeover] = [:]
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ lifecycle: Lifecycle
-    ) {
-        settings = context.settings
-        home = context.home
-        clock = context.clock
-        log = context.log
-        turnEnd = context.turnEnd
-        self.host = host
-        self.controller = controller
-        self.groups = groups
-        self.lifecycle = lifecycle
+    init(_ core: NodeCore) {
+        self.core = core
     }
 
     func startWatchingRecoveries() {
         // This closure tells whether a group's Raft configuration contains every replica that a recovery could choose.
         // A recovery may choose any replica that group 0 lists. If the local copy of group 0's state is older than the
         // configuration, the list may be incomplete, so the closure returns false.
-        host.includesPossibleSurvivors = { [weak controller] group in
+        core.host.includesPossibleSurvivors = { [weak controller = core.controller] group in
             guard let controller, controller.appliedIndex >= group.membershipStamp?.viewIndex ?? 0 else { return false }
             return controller.state.groups[group.id]?.keys.allSatisfy(group.configuration.contains) == true
         }
@@ -55,12 +33,12 @@ final class Takeovers: @unchecked Sendable {
 
     /// Reads the recoveries from the state of group 0; called at the start and after each change of that state.
     func noteRecoveries() {
-        let state = controller.state
-        host.viewLease.isRequired = state.mayRecoverGroups
+        let state = core.controller.state
+        core.host.viewLease.isRequired = state.mayRecoverGroups
         for (id, firstNew) in state.recoveries where pendingTakeovers[id]?.firstNewReplica != firstNew {
             guard let group = survivor(of: id, firstNew) else { continue }
             group.ignoreReplicas(below: firstNew)
-            let due = clock.monotonicNanoseconds + Self.takeoverNanoseconds
+            let due = core.clock.monotonicNanoseconds + Self.takeoverNanoseconds
             pendingTakeovers[id] = PendingTakeover(firstNewReplica: firstNew, due: due)
         }
     }
@@ -68,13 +46,13 @@ final class Takeovers: @unchecked Sendable {
     /// Renews this node's `ViewLease`, and lets surviving replicas take over their groups once their waiting time is
     /// over.
     func tickRecoveries(now: UInt64) {
-        if let control = groups[.controller], host.viewLease.tick(now: now) {
+        if let control = core.groups[.controller], core.host.viewLease.tick(now: now) {
             control.barrier { [self] error in
                 // Renew the lease in a separate job, so that any replica deletion that is already queued runs first.
-                home.execute { self.host.viewLease.barrierEnded(askedAt: now, hasPassed: error == nil) }
+                core.home.execute { self.core.host.viewLease.barrierEnded(askedAt: now, hasPassed: error == nil) }
             }
         }
-        guard !pendingTakeovers.isEmpty, !lifecycle.isStopping else { return }
+        guard !pendingTakeovers.isEmpty, !core.lifecycle.isStopping else { return }
         for (id, takeover) in pendingTakeovers.ordered(by: { $0.key < $1.key }) where takeover.due <= now {
             let group = survivor(of: id, takeover.firstNewReplica)
             guard group?.mayStandAlone != false else { continue }
@@ -87,20 +65,21 @@ final class Takeovers: @unchecked Sendable {
     ///
     /// Returns nil if the recovery chose another replica, or if the takeover is already done.
     private func survivor(of id: GroupID, _ firstNewReplica: UInt64) -> GroupReplica? {
-        guard let group = groups[id], controller.state.groups[id]?[group.replica] != nil,
+        guard let group = core.groups[id], core.controller.state.groups[id]?[group.replica] != nil,
             group.replica.rawValue < firstNewReplica, !group.hasRecovered(firstNewReplica: firstNewReplica)
         else { return nil }
         return group
     }
 
     private func takeOver(_ group: GroupReplica) {
-        log.warning(
+        core.log.warning(
             "recovering a group from this replica; writes after the end of its log are lost",
             metadata: ["group": "\(group.id)", "index": "\(group.lastIndex)"]
         )
-        group.standAlone(on: settings.node, viewIndex: controller.appliedIndex, skipsTerms: true) { [self] error in
+        group.standAlone(on: core.settings.node, viewIndex: core.controller.appliedIndex, skipsTerms: true) {
+            [self] error in
             if let error { group.stop("its manifest cannot be written: \(error)") }
-            turnEnd.ask()
+            core.turnEnd.ask()
         }
     }
 }

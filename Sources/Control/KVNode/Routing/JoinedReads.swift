@@ -32,12 +32,12 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
         at router: Router
     ) {
         var reads = Array(run)
-        if router.cluster.connected.values.contains(where: { $0.featureLevel < supportedLevelMin })
-            || router.settings.plantedBugs.contains(.readsKeysApart)
+        if router.core.cluster.connected.values.contains(where: { $0.featureLevel < supportedLevelMin })
+            || router.core.settings.plantedBugs.contains(.readsKeysApart)
         {
             for index in reads.indices { reads[index].joinsPrevious = false }
-        } else if router.controller.hasFurtherGroups {
-            reads.joinByGroup { router.cluster.shardMap.locate($0).group }
+        } else if router.core.controller.hasFurtherGroups {
+            reads.joinByGroup { router.core.cluster.shardMap.locate($0).group }
         }
         var rest = reads[...]
         while let first = rest.first {
@@ -60,7 +60,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
     ) {
         let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: router.takeArrivals(1))
         batch.withRequest(item) { router.route($0, item: item, origin: origin) }
-        router.turnEnd.ask()
+        router.core.turnEnd.ask()
     }
 
     private init(
@@ -106,10 +106,10 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
 
     private func divideAgain() {
         let moved = ServiceError(.moving, "a shard has moved to another group during the read; try again")
-        guard let router, router.clock.monotonicNanoseconds < deadline, unanswered.count == reads.count else {
+        guard let router, router.core.clock.monotonicNanoseconds < deadline, unanswered.count == reads.count else {
             return fail(moved)
         }
-        _ = router.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
+        _ = router.core.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
             guard let router = self.router else { return fail(moved) }
             Self.route(reads, of: batch, to: sink, deadline: deadline, at: router)
         }

@@ -30,10 +30,10 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
     /// Routes a batch that holds only reads.
     static func route(_ batch: RequestBatch, to sink: any ReplySink, at router: Router, after wait: EarlierWait? = nil)
     {
-        guard router.controller.hasFurtherGroups else {
+        guard router.core.controller.hasFurtherGroups else {
             return start(batch.items[...], countMax: .max, of: batch, to: sink, at: router, after: wait)
         }
-        let map = router.cluster.shardMap
+        let map = router.core.cluster.shardMap
         var reads = batch.items
         if batch.joins { reads.joinByGroup { map.locate($0).group } }
         reads.sort { (map.locate($0.slot).group, $0.tag) < (map.locate($1.slot).group, $1.tag) }
@@ -124,6 +124,8 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
         }
         router.repeatedReads += UInt64(sent.endIndex - next)
         // Start in a later job, because a replica may be in the middle of serving reads.
-        router.home.execute { [batch, sink] in Self.start(rest, countMax: countMax, of: batch, to: sink, at: router) }
+        router.core.home.execute { [batch, sink] in
+            Self.start(rest, countMax: countMax, of: batch, to: sink, at: router)
+        }
     }
 }

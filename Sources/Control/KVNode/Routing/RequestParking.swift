@@ -7,26 +7,13 @@ import KVRequests
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class RequestParking: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let clock: any Clock
-    private let controller: ControllerStateMachine
-    private let cluster: ClusterView
-    private let leaders: LeaderDirectory
+    private let core: NodeCore
 
     private var parked: ParkedRequests
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ cluster: ClusterView,
-        _ leaders: LeaderDirectory
-    ) {
-        settings = context.settings
-        clock = context.clock
-        self.controller = controller
-        self.cluster = cluster
-        self.leaders = leaders
-        parked = ParkedRequests(countMax: settings.leaderWaitersMax, bytesMax: settings.waitingBytesMax)
+    init(_ core: NodeCore) {
+        self.core = core
+        parked = ParkedRequests(countMax: core.settings.leaderWaitersMax, bytesMax: core.settings.waitingBytesMax)
     }
 
     func park(
@@ -36,11 +23,11 @@ final class RequestParking: @unchecked Sendable {
         for cause: ParkedRequests.Cause,
         until: UInt64
     ) -> Bool {
-        let shard = cluster.shardMap.shard(of: item.slot)
-        let group = cluster.shardMap.owner(of: shard).group
+        let shard = core.cluster.shardMap.shard(of: item.slot)
+        let group = core.cluster.shardMap.owner(of: shard).group
         // Requests that belong together share one deadline. Otherwise some could expire, and a new leader would receive
         // only the rest.
-        let isJoined = item.joinsPrevious && !settings.plantedBugs.contains(.partsWaitApart)
+        let isJoined = item.joinsPrevious && !core.settings.plantedBugs.contains(.partsWaitApart)
         let until = isJoined ? parked.deadlineOfLast(cause, sentWith: origin) ?? until : until
         return parked.add(bytes, item: item, origin: origin, shard: shard, group: group, for: cause, until: until)
     }
@@ -50,7 +37,7 @@ final class RequestParking: @unchecked Sendable {
     /// If there is only one data group, a write waiting for any shard blocks all shards. This keeps the requests of
     /// one transaction together.
     func hasQueue(_ shard: ShardID) -> Bool {
-        controller.hasFurtherGroups ? parked.holds(shard) : parked.holdsAnyShard
+        core.controller.hasFurtherGroups ? parked.holds(shard) : parked.holdsAnyShard
     }
 
     /// Removes and returns all requests in a queue, so that they can be retried.
@@ -59,12 +46,12 @@ final class RequestParking: @unchecked Sendable {
     /// on, so in that mode the requests are sorted by arrival time.
     func takeInOrder(_ cause: ParkedRequests.Cause) -> [WaitingRequests.Request] {
         var requests = Array(parked.takeAll(cause))
-        guard cluster.routesByPlacement else { return requests }
+        guard core.cluster.routesByPlacement else { return requests }
         requests.sort { $0.origin.arrival < $1.origin.arrival }
-        guard controller.hasFurtherGroups else { return requests }
+        guard core.controller.hasFurtherGroups else { return requests }
         // A second data group may have been added while these requests waited. Fail transactions that span shards,
         // because their parts could now go to different logs.
-        for run in requests.map(\.item).dividedTransactions(cluster.shardMap.shard(of:)).reversed() {
+        for run in requests.map(\.item).dividedTransactions(core.cluster.shardMap.shard(of:)).reversed() {
             for request in requests[run] { request.origin.fail(RequestBatch.dividedError) }
             requests.removeSubrange(run)
         }
@@ -75,8 +62,8 @@ final class RequestParking: @unchecked Sendable {
     func expireParked(at now: UInt64) {
         var errors: [GroupID: ServiceError] = [:]
         while let request = parked.takeExpired(at: now) {
-            let group = cluster.shardMap.locate(request.item.slot).group
-            let error = errors[group] ?? leaders.unservedError(of: group)
+            let group = core.cluster.shardMap.locate(request.item.slot).group
+            let error = errors[group] ?? core.leaders.unservedError(of: group)
             errors[group] = error
             request.origin.fail(error)
         }
@@ -84,7 +71,7 @@ final class RequestParking: @unchecked Sendable {
 
     /// Parks a request until a leader is known.
     func wait(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
-        let until = min(origin.deadline, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds)
+        let until = min(origin.deadline, core.clock.monotonicNanoseconds + core.settings.leaderWaitNanoseconds)
         guard park(bytes, item: item, origin: origin, for: .leader, until: until) else {
             origin.fail(
                 ServiceError(
@@ -111,12 +98,15 @@ final class RequestParking: @unchecked Sendable {
 
     /// Parks a request until its shard is served again.
     func hold(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, until: UInt64? = nil) {
-        let shard = cluster.shardMap.shard(of: item.slot)
+        let shard = core.cluster.shardMap.shard(of: item.slot)
         let limit =
-            cluster.routesByPlacement
+            core.cluster.routesByPlacement
             ? origin.deadline
-                - min(origin.deadline, settings.group.requestTimeoutNanoseconds - settings.shardWaitNanoseconds)
-            : min(origin.deadline, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds)
+                - min(
+                    origin.deadline,
+                    core.settings.group.requestTimeoutNanoseconds - core.settings.shardWaitNanoseconds
+                )
+            : min(origin.deadline, core.clock.monotonicNanoseconds + core.settings.leaderWaitNanoseconds)
         guard park(bytes, item: item, origin: origin, for: .shard, until: until ?? limit) else {
             return origin.fail(.shardIsMoving(shard))
         }

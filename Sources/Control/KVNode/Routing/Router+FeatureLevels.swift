@@ -17,21 +17,23 @@ extension Router {
     }
 
     func requestLargeWrites() throws(ServiceError) -> Bool {
-        guard !cluster.hasLargeWrites else { return true }
+        guard !core.cluster.hasLargeWrites else { return true }
         let level = FeatureLevel.largeWrites
-        controllerClient.tellController(try cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level)))
+        core.controllerClient.tellController(
+            try core.cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level))
+        )
         return false
     }
 
     /// Queues or refuses a batch that must wait for a feature level; returns false if the caller should route it.
     func stopsAtGate(_ batch: borrowing RequestBatch, to sink: any ReplySink) -> Bool {
         guard gate.holds(sink) || mustWait(batch) else { return false }
-        guard gate.requestCount < settings.leaderWaitersMax else {
+        guard gate.requestCount < core.settings.leaderWaitersMax else {
             let error = ServiceError(.overloaded, "too many requests are waiting for the feature level; try again")
             for item in batch.items { sink.complete(item.tag, .failed(error)) }
             return true
         }
-        gate.waiting.append((copy batch, sink, clock.monotonicNanoseconds + settings.leaderWaitNanoseconds))
+        gate.waiting.append((copy batch, sink, core.clock.monotonicNanoseconds + core.settings.leaderWaitNanoseconds))
         retryGate()
         return true
     }
@@ -40,11 +42,12 @@ extension Router {
     ///
     /// Reads change nothing, so they wait only if they could be forwarded to a node that runs an older release.
     private func mustWait(_ batch: borrowing RequestBatch) -> Bool {
-        guard batch.featureLevel > cluster.featureLevel, !settings.plantedBugs.contains(.logsCollectionsEarly) else {
+        guard batch.featureLevel > core.cluster.featureLevel, !core.settings.plantedBugs.contains(.logsCollectionsEarly)
+        else {
             return false
         }
-        return batch.items.contains { $0.featureLevel > cluster.featureLevel && $0.isWrite }
-            || cluster.connected.values.contains { $0.featureLevel < batch.featureLevel }
+        return batch.items.contains { $0.featureLevel > core.cluster.featureLevel && $0.isWrite }
+            || core.cluster.connected.values.contains { $0.featureLevel < batch.featureLevel }
     }
 
     /// Retries the batches that wait for a feature level, and asks group 0 to raise the level if necessary.
@@ -52,32 +55,32 @@ extension Router {
     /// Batches that have waited too long fail.
     func retryGate() {
         guard !gate.isEmpty else { return }
-        let now = clock.monotonicNanoseconds
+        let now = core.clock.monotonicNanoseconds
         func raising(for batch: borrowing RequestBatch) -> Result<ControllerCommand, ServiceError> {
             let level = batch.featureLevel
             return Result { () throws(ServiceError) in
-                try cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level))
+                try core.cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level))
             }
         }
         for (batch, sink, until) in exchange(&gate.waiting, with: []) {
-            if gate.holds(sink) || (mustWait(batch) && until > now && lifecycle.retirement == nil) {
+            if gate.holds(sink) || (mustWait(batch) && until > now && core.lifecycle.retirement == nil) {
                 gate.waiting.append((batch, sink, until))
-            } else if mustWait(batch), lifecycle.retirement == nil {
+            } else if mustWait(batch), core.lifecycle.retirement == nil {
                 let error =
-                    if case .failure(let refusal) = raising(for: batch) { refusal } else { leaders.noLeaderError }
+                    if case .failure(let refusal) = raising(for: batch) { refusal } else { core.leaders.noLeaderError }
                 routePastGate(
-                    batch.limited(toLevel: cluster.featureLevel) { sink.complete($0, .failed(error)) },
+                    batch.limited(toLevel: core.cluster.featureLevel) { sink.complete($0, .failed(error)) },
                     to: sink
                 )
             } else {
                 routePastGate(batch, to: sink)
             }
         }
-        for level in Set(gate.waiting.map(\.batch.featureLevel)).ordered() where level > cluster.featureLevel {
-            if let command = try? cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level)) {
-                controllerClient.tellController(command)
+        for level in Set(gate.waiting.map(\.batch.featureLevel)).ordered() where level > core.cluster.featureLevel {
+            if let command = try? core.cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level)) {
+                core.controllerClient.tellController(command)
             }
         }
-        turnEnd.ask()
+        core.turnEnd.ask()
     }
 }

@@ -12,22 +12,9 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class Router: @unchecked Sendable {
-    let settings: NodeSettings
-    let environment: NodeEnvironment
-    let home: any Scheduler
-    let clock: any Clock
-    let turnEnd: TurnEnd
-    let outbox: Outbox
-    let controller: ControllerStateMachine
-    let groups: HostedGroups
+    let core: NodeCore
     let memory: MemoryGate?
-    let cluster: ClusterView
-    let calls: PeerCalls
     let parking: RequestParking
-    private let log: Logger
-    let lifecycle: Lifecycle
-    let leaders: LeaderDirectory
-    let controllerClient: ControllerClient
 
     let longMessages = LongMessages()
     /// The number of atomic multi-slot requests that this process has served as leader, by group.
@@ -41,51 +28,25 @@ final class Router: @unchecked Sendable {
     /// The sequence number to store in the next request's `Origin.arrival`.
     private var nextArrival: UInt64 = 0
 
-    init(
-        _ context: NodeContext,
-        _ outbox: Outbox,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ memory: MemoryGate?,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls,
-        _ leaders: LeaderDirectory,
-        _ controllerClient: ControllerClient,
-        _ parking: RequestParking,
-        firstID: UInt64
-    ) {
-        settings = context.settings
-        environment = context.environment
-        home = context.home
-        clock = context.clock
-        log = context.log
-        turnEnd = context.turnEnd
-        self.outbox = outbox
-        self.controller = controller
-        self.groups = groups
+    init(_ core: NodeCore, _ memory: MemoryGate?, _ parking: RequestParking) {
+        self.core = core
         self.memory = memory
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.calls = calls
-        self.leaders = leaders
-        self.controllerClient = controllerClient
         self.parking = parking
         proxies = OutgoingProxies(
-            countMax: settings.proxiedRequestsMax,
-            bytesMax: settings.waitingBytesMax,
-            firstID: firstID
+            countMax: core.settings.proxiedRequestsMax,
+            bytesMax: core.settings.waitingBytesMax,
+            firstID: core.firstID
         )
     }
 
     // MARK: Routing
 
     func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
-        if home.isCurrent {
+        if core.home.isCurrent {
             route(batch, to: sink)
         } else {
             let copy = copy batch
-            home.execute { self.route(copy, to: sink) }
+            core.home.execute { self.route(copy, to: sink) }
         }
     }
 
@@ -94,7 +55,7 @@ final class Router: @unchecked Sendable {
     /// With several data groups, any shard can move to another log, so a transaction must stay within one shard.
     func withoutDivided(_ batch: borrowing RequestBatch, to sink: any ReplySink) -> RequestBatch? {
         batch.withoutDivided(
-            { controller.hasFurtherGroups ? cluster.shardMap.shard(of: $0) : nil },
+            { core.controller.hasFurtherGroups ? core.cluster.shardMap.shard(of: $0) : nil },
             refuse: { sink.complete($0, .failed(RequestBatch.dividedError)) }
         )
     }
@@ -117,7 +78,7 @@ final class Router: @unchecked Sendable {
 
     func routePastGate(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
         if batch.items.count > 1, !batch.items[0].isWrite, sink.keepsReadsInOrder,
-            !settings.plantedBugs.contains(.repeatsReadOutOfOrder)
+            !core.settings.plantedBugs.contains(.repeatsReadOutOfOrder)
         {
             return OrderedReads.route(copy batch, to: sink, at: self)
         }
@@ -135,14 +96,14 @@ final class Router: @unchecked Sendable {
         if let undivided = withoutDivided(batch, to: sink) { return routePastGate(undivided, to: sink) }
         countMultiSlotRequests(in: batch.items)
         var items = batch.items
-        if controller.hasFurtherGroups { items.joinByGroup { cluster.shardMap.locate($0).group } }
+        if core.controller.hasFurtherGroups { items.joinByGroup { core.cluster.shardMap.locate($0).group } }
         items.withUnsafeBufferPointer { routeEach($0, of: batch, to: sink) }
     }
 
     /// Routes a connection's reads that have waited for a view.
     func routeReads(_ batch: RequestBatch, to sink: any ReplySink, after wait: EarlierWait) {
         if stopsAtGate(batch, to: sink) { return }
-        guard !settings.plantedBugs.contains(.repeatsReadOutOfOrder) else { return routePastGate(batch, to: sink) }
+        guard !core.settings.plantedBugs.contains(.repeatsReadOutOfOrder) else { return routePastGate(batch, to: sink) }
         OrderedReads.route(batch, to: sink, at: self, after: wait)
     }
 
@@ -167,29 +128,32 @@ final class Router: @unchecked Sendable {
     ) {
         var routing = BatchRouting(self, after: wait)
         batch.bytes.withUnsafeBytes { routing.route(items, in: $0, to: sink) }
-        turnEnd.ask()
+        core.turnEnd.ask()
     }
 
     /// The deadline of a request that arrives now, in monotonic nanoseconds.
-    var newDeadline: UInt64 { clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds }
+    var newDeadline: UInt64 { core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds }
 
     /// Whether none of these requests can have to wait for memory or for a feature level.
     func passesGates(_ batch: RequestBatch) -> Bool {
-        gate.isEmpty && batch.featureLevel <= cluster.featureLevel && memory?.writes.mayTake(batch, at: self) != true
+        gate.isEmpty && batch.featureLevel <= core.cluster.featureLevel
+            && memory?.writes.mayTake(batch, at: self) != true
     }
 
     /// Counts atomic multi-slot requests; if another node leads the group, that node counts them instead.
     func countMultiSlotRequests(in items: [RequestBatch.Item]) {
         for slot in items.firstSlotsOfMultiSlotRuns {
-            let group = cluster.shardMap.locate(slot).group
-            if leaders.leader(of: group) ?? settings.node == settings.node { multiSlotRequests[group, default: 0] += 1 }
+            let group = core.cluster.shardMap.locate(slot).group
+            if core.leaders.leader(of: group) ?? core.settings.node == core.settings.node {
+                multiSlotRequests[group, default: 0] += 1
+            }
         }
     }
 
     /// Routes one request; the caller must then call `turnEnd.ask()`.
     func route(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, isRetry: Bool = false) {
-        let (request, owner) = cluster.slots.address(bytes, item)
-        route(request, to: owner, groups[owner], origin: origin, isRetry: isRetry)
+        let (request, owner) = core.cluster.slots.address(bytes, item)
+        route(request, to: owner, core.groups[owner], origin: origin, isRetry: isRetry)
     }
 
     /// Routes a request to a group; `group` is this node's replica of it, if any.
@@ -229,13 +193,13 @@ final class Router: @unchecked Sendable {
             proxies.add(request, origin: origin, target: leader, group: id, joinsPrevious: item.joinsPrevious)
         case .redirect(let leader):
             origin.fail(ServiceError(.notLeader, "node \(leader) leads this shard", leader: leader, slot: item.slot))
-        case .sendBack: origin.fail(leaders.notLeaderError(of: id))
+        case .sendBack: origin.fail(core.leaders.notLeaderError(of: id))
         case .awaitLeader, .awaitTurn, .awaitFormerLeader: parking.wait(bytes, item: item, origin: origin)
         case .followEarlierWrites: parking.follow(bytes, item: item, origin: origin)
         case .awaitGroup, .awaitShard: parking.hold(bytes, item: item, origin: origin)
-        case .refuseRetired: origin.fail(lifecycle.retirement ?? lifecycle.stoppingError)
+        case .refuseRetired: origin.fail(core.lifecycle.retirement ?? core.lifecycle.stoppingError)
         case .refuseNoReplica:
-            origin.fail(ServiceError(.unavailable, "group \(id) has no replica on node \(settings.node)"))
+            origin.fail(ServiceError(.unavailable, "group \(id) has no replica on node \(core.settings.node)"))
         }
         return route
     }
@@ -249,11 +213,11 @@ final class Router: @unchecked Sendable {
     /// Creates a `LeaderSession` for a blocking command; `deadline` is in monotonic nanoseconds.
     func openSession(until deadline: UInt64) -> LeaderSession {
         LeaderSession(
-            leaders,
-            calls,
-            environment,
+            core.leaders,
+            core.calls,
+            core.environment,
             deadline: deadline,
-            patienceNanoseconds: settings.leaderWaitNanoseconds
+            patienceNanoseconds: core.settings.leaderWaitNanoseconds
         )
     }
 
@@ -298,34 +262,34 @@ final class Router: @unchecked Sendable {
         for request in parking.takeInOrder(.earlierWrites) {
             request.bytes.withUnsafeBytes { route($0, item: request.item, origin: request.origin) }
         }
-        turnEnd.ask()
+        core.turnEnd.ask()
     }
 
     /// Retries the requests that wait for a leader.
     func retryWaiting() {
         guard parking.parkedCount(.leader) > 0 else { return }
-        let now = clock.monotonicNanoseconds
+        let now = core.clock.monotonicNanoseconds
         for (bytes, item, origin, until) in parking.takeInOrder(.leader) {
-            let (shard, group, _) = cluster.shardMap.locate(item.slot)
+            let (shard, group, _) = core.cluster.shardMap.locate(item.slot)
             bytes.withUnsafeBytes { bytes in
                 if until <= now {
-                    origin.fail(leaders.unservedError(of: group))
-                } else if cluster.routesByPlacement, parking.hasQueue(shard) {
+                    origin.fail(core.leaders.unservedError(of: group))
+                } else if core.cluster.routesByPlacement, parking.hasQueue(shard) {
                     parking.hold(bytes, item: item, origin: origin)
                 } else if hasDestination(item, in: group) {
                     route(bytes, item: item, origin: origin, isRetry: true)
                 } else if !parking.park(bytes, item: item, origin: origin, for: .leader, until: until) {
-                    origin.fail(leaders.noLeaderError(of: group))
+                    origin.fail(core.leaders.noLeaderError(of: group))
                 }
             }
         }
-        turnEnd.ask()
+        core.turnEnd.ask()
     }
 
     /// Whether a request that waits for a leader can be routed now.
     private func hasDestination(_ item: RequestBatch.Item, in group: GroupID) -> Bool {
-        if item.isForwarded || leaders.reachableLeader(of: group) != nil { return true }
-        return item.consistency == .stale && !item.isWrite && leaders.staleSource(of: group, isRetry: true) != nil
+        if item.isForwarded || core.leaders.reachableLeader(of: group) != nil { return true }
+        return item.consistency == .stale && !item.isWrite && core.leaders.staleSource(of: group, isRetry: true) != nil
     }
 
     /// Whether the local leader cannot serve one of its group's shards, because the shard is moving.
@@ -334,25 +298,25 @@ final class Router: @unchecked Sendable {
     /// that joined writes stay together. This is safe, because such a leader is either paused for the split, or deposed
     /// and unable to commit.
     func isHeld(_ shard: ShardID, _ epoch: Epoch, _ group: GroupID) -> Bool {
-        groups.mayHaveMovingShards && groups.shardMachine(of: group)?.serves(shard, epoch) != true
-            && !settings.plantedBugs.contains(.writesFrozenShard)
-            && groups[group].map(cluster.knowsRanges) != false
+        core.groups.mayHaveMovingShards && core.groups.shardMachine(of: group)?.serves(shard, epoch) != true
+            && !core.settings.plantedBugs.contains(.writesFrozenShard)
+            && core.groups[group].map(core.cluster.knowsRanges) != false
     }
 
     /// Retries the requests that wait for a shard.
     func retryHeld() {
         guard parking.parkedCount(.shard) > 0 else { return }
-        let now = clock.monotonicNanoseconds
+        let now = core.clock.monotonicNanoseconds
         for request in parking.takeInOrder(.shard) {
-            let shard = cluster.shardMap.shard(of: request.item.slot)
+            let shard = core.cluster.shardMap.shard(of: request.item.slot)
             guard request.until > now else {
                 request.origin.fail(.shardIsMoving(shard))
                 continue
             }
-            let owner = cluster.shardMap.owner(of: shard)
+            let owner = core.cluster.shardMap.owner(of: shard)
             request.bytes.withUnsafeBytes { bytes in
-                let isHere = groups[owner.group]?.isLeader == true
-                if parking.hasQueue(shard) || (groups[owner.group] == nil && !cluster.routesByPlacement)
+                let isHere = core.groups[owner.group]?.isLeader == true
+                if parking.hasQueue(shard) || (core.groups[owner.group] == nil && !core.cluster.routesByPlacement)
                     || (isHere && isHeld(shard, owner.epoch, owner.group))
                 {
                     parking.hold(bytes, item: request.item, origin: request.origin, until: request.until)
@@ -364,7 +328,7 @@ final class Router: @unchecked Sendable {
     }
 
     func reroute(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
-        if let retirement = lifecycle.retirement {
+        if let retirement = core.lifecycle.retirement {
             origin.fail(retirement)
         } else {
             parking.wait(bytes, item: item, origin: origin)
@@ -372,8 +336,8 @@ final class Router: @unchecked Sendable {
     }
 
     func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
-        if let retirement = lifecycle.retirement { return origin.fail(retirement) }
-        groups.mayHaveMovingShards = true
+        if let retirement = core.lifecycle.retirement { return origin.fail(retirement) }
+        core.groups.mayHaveMovingShards = true
         parking.hold(bytes, item: item, origin: origin)
     }
 
@@ -381,10 +345,10 @@ final class Router: @unchecked Sendable {
 
     /// Puts the requests that were forwarded in this turn into the outbox.
     func sendForwarded() {
-        let filled = proxies.takeFilled(leaders.leader(of:)) {
-            cluster.connected[$0]?.featureLevel ?? 0 >= FeatureLevel.orderedWrites
+        let filled = proxies.takeFilled(core.leaders.leader(of:)) {
+            core.cluster.connected[$0]?.featureLevel ?? 0 >= FeatureLevel.orderedWrites
         }
-        for (node, requests) in filled { outbox.add(.requests(requests), to: node) }
+        for (node, requests) in filled { core.outbox.add(.requests(requests), to: node) }
     }
 
     /// Holds back a client's new writes until the group has answered or sent back every write already forwarded for
@@ -410,19 +374,20 @@ final class Router: @unchecked Sendable {
             for (origin, item) in proxies.takeReturned(replies.id) {
                 proxies.bytes(replies.id, item).withUnsafeBytes { parking.wait($0, item: item, origin: origin) }
             }
-            if cluster.routesByPlacement, parking.parkedCount(.leader) + parking.parkedCount(.shard) > parkedBefore {
+            if core.cluster.routesByPlacement, parking.parkedCount(.leader) + parking.parkedCount(.shard) > parkedBefore
+            {
                 refuser = proxies.destination(of: replies.id)
             }
             proxies.forgetIfDone(replies.id)
         } catch {
-            log.warning("cannot decode the replies to forwarded requests", metadata: ["error": "\(error)"])
+            core.log.warning("cannot decode the replies to forwarded requests", metadata: ["error": "\(error)"])
             failProxied(replies.id, because: "the leader's answer could not be read")
         }
         guard let refuser else { return releaseFollowing() }
         expectRefusals(from: refuser.group)
         releaseFollowing()
         // If the new leader is already known, the returned requests need not wait for a tick.
-        if let leader = leaders.reachableLeader(of: refuser.group), leader != refuser.node { retryWaiting() }
+        if let leader = core.leaders.reachableLeader(of: refuser.group), leader != refuser.node { retryWaiting() }
     }
 
     private func answered(_ id: UInt64, _ position: UInt64, _ reply: borrowing Reply, readAt: ReadPosition?) {
@@ -448,12 +413,13 @@ final class Router: @unchecked Sendable {
                 readAt: readAt
             )
         } else if reply.error?.code == .tooLarge && item.operation == .get
-            || reply.error?.code == .unknownOutcome && !item.isWrite && clock.monotonicNanoseconds < origin.deadline
+            || reply.error?.code == .unknownOutcome && !item.isWrite
+                && core.clock.monotonicNanoseconds < origin.deadline
         {
             // Retry in two cases: a GET whose reply was too large to send with the rest of its batch, and a read that
             // the leader treated as a write.
             proxies.bytes(id, item).withUnsafeBytes { route($0, item: item, origin: origin, isRetry: true) }
-            turnEnd.ask()
+            core.turnEnd.ask()
         } else if reply.error?.code == .moving {
             proxies.bytes(id, item).withUnsafeBytes { parking.hold($0, item: item, origin: origin) }
         } else if let bytes = reply.value?.count, bytes >= ReplyBudget.chargedBytesMin, !item.isWrite, let memory {
@@ -545,7 +511,7 @@ final class Router: @unchecked Sendable {
 
     /// Records leader changes, so that new writes cannot overtake writes still pending at the former leaders.
     func noteNewLeaders(of changed: [GroupID]) {
-        if cluster.routesByPlacement { sendForwarded() }
-        for group in changed { proxies.leaderChanged(of: group, to: leaders.leader(of: group)) }
+        if core.cluster.routesByPlacement { sendForwarded() }
+        for group in changed { proxies.leaderChanged(of: group, to: core.leaders.leader(of: group)) }
     }
 }

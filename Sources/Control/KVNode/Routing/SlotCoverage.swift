@@ -54,10 +54,12 @@ final class SlotCoverage: ReplySink, @unchecked Sendable {
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
         let (covered, end) = (Int(reply.integer), Int(tag))
-        if reply.error == nil, covered > 0, covered < end, !router.settings.plantedBugs.contains(.coversByShardNumber) {
+        if reply.error == nil, covered > 0, covered < end,
+            !router.core.settings.plantedBugs.contains(.coversByShardNumber)
+        {
             replies.expectAnother()
             // Defer the new request, because this reply may arrive while an entry is being applied.
-            router.home.execute { self.send([covered], end: end) }
+            router.core.home.execute { self.send([covered], end: end) }
         }
         if reply.error?.code ?? .unknownOutcome == .unknownOutcome { effect.isPossible = true }
         replies.complete(tag, reply)

@@ -13,47 +13,29 @@ import KVService
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ScanCursors: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let home: any Scheduler
-    private let clock: any Clock
-    private let turnEnd: TurnEnd
-    private let scanPositions: ScanPositions
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
+    private let core: NodeCore
     private let router: Router
 
-    init(
-        _ context: NodeContext,
-        _ scanPositions: ScanPositions,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ router: Router
-    ) {
-        settings = context.settings
-        home = context.home
-        clock = context.clock
-        turnEnd = context.turnEnd
-        self.scanPositions = scanPositions
-        self.lifecycle = lifecycle
-        self.cluster = cluster
+    init(_ core: NodeCore, _ router: Router) {
+        self.core = core
         self.router = router
     }
 
-    var ownScanPositions: ScanPositions? { scanPositions }
+    var ownScanPositions: ScanPositions? { core.scanPositions }
 
     func keepScanPosition(_ key: [UInt8], after previous: UInt64) -> UInt64 {
-        scanPositions.keep(key, after: previous)
+        core.scanPositions.keep(key, after: previous)
     }
 
     func scanPosition(
         _ cursor: UInt64,
         completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void
     ) {
-        if let known = scanPositions.find(cursor) { return completion(.success(known)) }
-        home.perform { [self] in
-            guard !ScanPositions.isOf(cursor, settings.node),
-                let target = cluster.connected.keys.ordered().first(where: { ScanPositions.isOf(cursor, $0) }),
-                router.forwardedCount < settings.proxiedRequestsMax
+        if let known = core.scanPositions.find(cursor) { return completion(.success(known)) }
+        core.home.perform { [self] in
+            guard !ScanPositions.isOf(cursor, core.settings.node),
+                let target = core.cluster.connected.keys.ordered().first(where: { ScanPositions.isOf(cursor, $0) }),
+                router.forwardedCount < core.settings.proxiedRequestsMax
             else { return completion(.failure(ScanPositions.expired)) }
             ask(target, forCursor: cursor, sink: PositionReply(completion))
         }
@@ -64,7 +46,7 @@ final class ScanCursors: @unchecked Sendable {
         var batch = RequestBatch()
         ScanPositions.bytes(of: cursor).withUnsafeBytes { batch.get($0, tag: 0) }
         guard let item = batch.items.first else { return }
-        let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
+        let deadline = core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds
         batch.bytes.withUnsafeBytes { bytes in
             let request = RoutedRequest(bytes: bytes, item: item, shard: ShardID(0), epoch: Epoch(0))
             router.forwardLookup(
@@ -73,7 +55,7 @@ final class ScanCursors: @unchecked Sendable {
                 to: target
             )
         }
-        turnEnd.ask()
+        core.turnEnd.ask()
     }
 
     /// Answers another node's cursor lookups and roll calls.
@@ -86,8 +68,10 @@ final class ScanCursors: @unchecked Sendable {
                 let cursor = (try? Request(view)).flatMap { ScanPositions.cursor(in: $0.key) }
                 // Ignore the roll call if this node is about to stop, so that the caller does not count it towards a
                 // quorum.
-                if cursor == RollCall.cursor, lifecycle.shutdown.isImminent || lifecycle.retirement != nil { continue }
-                guard let key = cursor.flatMap(scanPositions.find) else {
+                if cursor == RollCall.cursor, core.lifecycle.shutdown.isImminent || core.lifecycle.retirement != nil {
+                    continue
+                }
+                guard let key = cursor.flatMap(core.scanPositions.find) else {
                     proxy.complete(item.tag, .failed(ScanPositions.expired))
                     continue
                 }

@@ -21,44 +21,16 @@ final class Scans: @unchecked Sendable {
     /// The number of bytes to reserve for each row of a scan, excluding the row's value.
     private static let usualKeyBytes = 128
 
-    let settings: NodeSettings
-    let environment: NodeEnvironment
-    let home: any Scheduler
-    let clock: any Clock
-    let groups: HostedGroups
-    let lifecycle: Lifecycle
-    let cluster: ClusterView
-    let calls: PeerCalls
-    let leaders: LeaderDirectory
-    private let host: GroupHost
+    let core: NodeCore
     private let memory: MemoryGate?
     private let router: Router
     /// The queries that workers are reading, by number; a worker removes its query before it answers.
     private let running = Mutex<[UInt64: FindingsCompletion]>([:])
     private var lastNumber: UInt64 = 0
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ groups: HostedGroups,
-        _ memory: MemoryGate?,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls,
-        _ leaders: LeaderDirectory,
-        _ router: Router
-    ) {
-        settings = context.settings
-        environment = context.environment
-        home = context.home
-        clock = context.clock
-        self.host = host
-        self.groups = groups
+    init(_ core: NodeCore, _ memory: MemoryGate?, _ router: Router) {
+        self.core = core
         self.memory = memory
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.calls = calls
-        self.leaders = leaders
         self.router = router
     }
 
@@ -70,7 +42,7 @@ final class Scans: @unchecked Sendable {
             return query(request, request.consistency, in: request.slots) { completion($0.map(\.page)) }
         }
         let keyBytes = min(max(request.limit, 1), ScanRequest.limitMax) * Self.usualKeyBytes
-        home.perform { [self] in
+        core.home.perform { [self] in
             guard memory.hold(bytes: request.start.count) else { return completion(.failure(MemoryGate.overloaded)) }
             memory.reservePage(of: request.keysOnly ? keyBytes : ScanRequest.pageBytesMax) { [self] reserved in
                 memory.release(bytes: request.start.count)
@@ -101,23 +73,24 @@ final class Scans: @unchecked Sendable {
         until deadline: UInt64? = nil,
         _ completion: @escaping FindingsCompletion
     ) {
-        home.perform { [self] in
-            let ranges = cluster.shardMap.ranges
+        core.home.perform { [self] in
+            let ranges = core.cluster.shardMap.ranges
             let shards = ranges.shards.filter { slots?.overlaps(ranges.slots(of: $0)) ?? true }
             var query = ShardQuery(scan: scan, consistency: consistency, shards: shards, censusPrefix: censusPrefix)
             for shard in shards { query.markedSlots[shard] = ranges.markedSlots(of: shard) }
-            let deadline = deadline ?? clock.monotonicNanoseconds + settings.shardWaitNanoseconds
+            let deadline = deadline ?? core.clock.monotonicNanoseconds + core.settings.shardWaitNanoseconds
             // After a split, start over with the new shards.
             let finish: FindingsCompletion = { [self] result in
                 guard case .failure(let error) = result, error.code == .moving else { return completion(result) }
-                _ = home.schedule(afterNanoseconds: ScatteredQuery.retryNanoseconds) { [self] in
-                    guard clock.monotonicNanoseconds < deadline || cluster.shardMap.shardCount != ranges.count else {
+                _ = core.home.schedule(afterNanoseconds: ScatteredQuery.retryNanoseconds) { [self] in
+                    guard core.clock.monotonicNanoseconds < deadline || core.cluster.shardMap.shardCount != ranges.count
+                    else {
                         return completion(result)
                     }
                     self.query(scan, censusPrefix: censusPrefix, consistency, in: slots, until: deadline, completion)
                 }
             }
-            guard cluster.routesByPlacement || groups.data.contains(where: \.defersReads) else {
+            guard core.cluster.routesByPlacement || core.groups.data.contains(where: \.defersReads) else {
                 return readAllShards(query, finish)
             }
             ScatteredQuery(query, at: self, finish).beginRound()
@@ -128,8 +101,8 @@ final class Scans: @unchecked Sendable {
     private func readAllShards(_ query: ShardQuery, _ completion: @escaping FindingsCompletion) {
         read(query, pinAllShards) { [self] result in
             guard case .failure = result else { return completion(result) }
-            home.perform { [self] in
-                guard groups.data.contains(where: { $0.avoidDisk() }) else { return completion(result) }
+            core.home.perform { [self] in
+                guard core.groups.data.contains(where: { $0.avoidDisk() }) else { return completion(result) }
                 ScatteredQuery(query, at: self, completion).beginRound()
             }
         }
@@ -144,8 +117,8 @@ final class Scans: @unchecked Sendable {
 
     /// Ends the queries whose workers wait for the disk, so that they are repeated at other nodes.
     func releaseHungQueries() {
-        guard host.disk.failure == .readsHang,
-            let error = groups.data.first(where: \.defersReads)?.diskError(.unavailable)
+        guard core.host.disk.failure == .readsHang,
+            let error = core.groups.data.first(where: \.defersReads)?.diskError(.unavailable)
         else { return }
         let queries = running.withLock { exchange(&$0, with: [:]) }
         for number in queries.keys.ordered() { queries[number]?(.failure(error)) }
@@ -153,7 +126,7 @@ final class Scans: @unchecked Sendable {
 
     /// Runs a job that needs no disk on a worker, or immediately if the disk may be blocking all workers.
     func compute(_ job: @escaping @Sendable () -> Void) {
-        if host.disk.failure == .readsHang { job() } else { environment.scanners.submit(job) }
+        if core.host.disk.failure == .readsHang { job() } else { core.environment.scanners.submit(job) }
     }
 
     // MARK: Reading
@@ -169,15 +142,15 @@ final class Scans: @unchecked Sendable {
         isRepeat: Bool = false,
         _ completion: @escaping FindingsCompletion
     ) {
-        if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
-        let shown = isRepeat || query.consistency == .stale ? 0 : host.clock.wallMilliseconds
+        if let retirement = core.lifecycle.retirement { return completion(.failure(retirement)) }
+        let shown = isRepeat || query.consistency == .stale ? 0 : core.host.clock.wallMilliseconds
         pin(query) { [self] pinned in
             let shards: [PinnedShard<Tablet>]
             do throws(ServiceError) { shards = try pinned.get() } catch { return completion(.failure(error)) }
             lastNumber += 1
             let number = lastNumber
             running.withLock { $0[number] = completion }
-            environment.scanners.submit { [self] in
+            core.environment.scanners.submit { [self] in
                 var clock = ScanClock(now: shown - min(shown, query.overdueMilliseconds))
                 let result = Result { try query.run(over: shards, clock: &clock) }
                 guard running.withLock({ $0.removeValue(forKey: number) != nil }) else { return }
@@ -196,20 +169,20 @@ final class Scans: @unchecked Sendable {
     ///
     /// If the leader also finds that the key has expired, it writes the current time to the log.
     private func logTime(for overdue: [ShardID: [UInt8]], _ completion: @escaping @Sendable () -> Void) {
-        home.perform { [self] in
+        core.home.perform { [self] in
             var asked: Set<GroupID> = []
             var batch = RequestBatch()
             // One read per group is enough, because all shards of a group share the same logged time.
             for (shard, key) in overdue.ordered(by: { $0.key < $1.key })
-            where asked.insert(cluster.shardMap.owner(of: shard).group).inserted {
+            where asked.insert(core.cluster.shardMap.owner(of: shard).group).inserted {
                 key.withUnsafeBytes { batch.head($0, tag: UInt64(shard.rawValue)) }
             }
-            router.submit(batch, to: ShardReplies(count: asked.count) { [self] _ in home.perform(completion) })
+            router.submit(batch, to: ShardReplies(count: asked.count) { [self] _ in core.home.perform(completion) })
         }
     }
 
     private func pinShards(of group: GroupReplica) -> [PinnedShard<Tablet>] {
-        (groups.shardMachine(of: group.id)?.pin() ?? []).map { shard in
+        (core.groups.shardMachine(of: group.id)?.pin() ?? []).map { shard in
             var shard = shard
             shard.millisecondsAhead = group.millisecondsAhead
             return shard
@@ -220,7 +193,7 @@ final class Scans: @unchecked Sendable {
     private func canAnswer(_ query: ShardQuery, from shard: PinnedShard<Tablet>) -> Bool {
         !shard.mark.flags.contains(.frozen)
             && (shard.mark.slots == query.markedSlots[shard.shard]
-                || settings.plantedBugs.contains(.coversByShardNumber))
+                || core.settings.plantedBugs.contains(.coversByShardNumber))
     }
 
     // MARK: With placement
@@ -230,29 +203,31 @@ final class Scans: @unchecked Sendable {
     /// This is safe even with a stale shard map. A shard is frozen before it moves, so a tablet that is still unfrozen
     /// after a read barrier has all of the shard's data.
     private func pinAvailableShards(_ query: ShardQuery, _ completion: @escaping @Sendable (Pinned) -> Void) {
-        let wanted = Set(query.shards.filter { $0.rawValue < cluster.shardMap.shardCount })
-        let owners = Set(wanted.map { cluster.shardMap.owner(of: $0).group }).ordered().compactMap { groups[$0] }
-            .filter(
-                cluster.mayRead
-            )
+        let wanted = Set(query.shards.filter { $0.rawValue < core.cluster.shardMap.shardCount })
+        let owners = Set(wanted.map { core.cluster.shardMap.owner(of: $0).group }).ordered().compactMap {
+            core.groups[$0]
+        }
+        .filter(
+            core.cluster.mayRead
+        )
         let pin: ParallelBarriers.Completion = { [self] passed, failure in
-            let found = passed.filter(cluster.mayRead).flatMap { group in
+            let found = passed.filter(core.cluster.mayRead).flatMap { group in
                 pinShards(of: group).filter {
                     wanted.contains($0.shard) && canAnswer(query, from: $0)
-                        && cluster.shardMap.owner(of: $0.shard) == .init(group: group.id, epoch: $0.mark.epoch)
+                        && core.cluster.shardMap.owner(of: $0.shard) == .init(group: group.id, epoch: $0.mark.epoch)
                 }
             }
             if let failure, found.isEmpty { completion(.failure(failure)) } else { completion(.success(found)) }
         }
         guard query.consistency != .stale else { return pin(owners, nil) }
-        ParallelBarriers.wait(for: owners, nanoseconds: settings.leaderWaitNanoseconds, on: home, pin)
+        ParallelBarriers.wait(for: owners, nanoseconds: core.settings.leaderWaitNanoseconds, on: core.home, pin)
     }
 
     // MARK: Without placement
 
     private func pinAllShards(_ query: ShardQuery, _ completion: @escaping @Sendable (Pinned) -> Void) {
         // Wait for a barrier in every data group, because a lagging replica may not know that a shard has moved away.
-        groups.barrier(query.consistency == .stale ? [] : groups.data) { [self] error in
+        core.groups.barrier(query.consistency == .stale ? [] : core.groups.data) { [self] error in
             completion(error.map { .failure($0) } ?? pinNewestTablets(for: query))
         }
     }
@@ -261,10 +236,10 @@ final class Scans: @unchecked Sendable {
         let wanted = Set(query.shards)
         func rank(_ mark: TabletMark) -> (UInt64, Int) { (mark.epoch.rawValue, mark.flags.contains(.frozen) ? 0 : 1) }
         var newest: [ShardID: PinnedShard<Tablet>] = [:]
-        for group in groups.data {
+        for group in core.groups.data {
             if let error = group.quarantineError { return .failure(error) }
             guard group.stopReason == nil else {
-                return .failure(ServiceError(.unavailable, "group \(group.id) stopped on node \(settings.node)"))
+                return .failure(ServiceError(.unavailable, "group \(group.id) stopped on node \(core.settings.node)"))
             }
             for shard in pinShards(of: group) where wanted.contains(shard.shard) {
                 if let other = newest[shard.shard], rank(other.mark) > rank(shard.mark) { continue }
@@ -274,7 +249,7 @@ final class Scans: @unchecked Sendable {
         // Skip frozen tablets. The shard's new group may have newer writes, and its tablet may not be on this node yet.
         let serving = newest.values.filter { canAnswer(query, from: $0) }.ordered { $0.shard < $1.shard }
         guard serving.count == wanted.count else {
-            let text = "node \(settings.node) does not hold every shard now, since some are moving; try again"
+            let text = "node \(core.settings.node) does not hold every shard now, since some are moving; try again"
             return .failure(ServiceError(.moving, text))
         }
         return .success(serving)

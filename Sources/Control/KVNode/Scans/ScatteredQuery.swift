@@ -40,7 +40,7 @@ final class ScatteredQuery: @unchecked Sendable {
 
     /// Asks for the shards that have not been read yet.
     func beginRound() {
-        if let retirement = scans.lifecycle.retirement { return completion(.failure(retirement)) }
+        if let retirement = scans.core.lifecycle.retirement { return completion(.failure(retirement)) }
         var assigned: [NodeID: [ShardID]] = [:]
         for shard in missing.ordered() {
             if let source = source(of: shard) { assigned[source, default: []].append(shard) }
@@ -49,29 +49,31 @@ final class ScatteredQuery: @unchecked Sendable {
         openAnswers = assigned.count
         for (source, shards) in assigned.ordered(by: { $0.key < $1.key }) {
             ask(source, query.part(shards, isShortened: isShortened)) { [self] result in
-                scans.home.perform { [self] in note(result) }
+                scans.core.home.perform { [self] in note(result) }
             }
         }
     }
 
     /// The node to ask for a shard; the first attempt prefers this node, and retries prefer the leader.
     private func source(of shard: ShardID) -> NodeID? {
-        let group = scans.cluster.shardMap.owner(of: shard).group
-        let (leader, isRetry) = (scans.leaders.reachableLeader(of: group), deadline != nil)
+        let group = scans.core.cluster.shardMap.owner(of: shard).group
+        let (leader, isRetry) = (scans.core.leaders.reachableLeader(of: group), deadline != nil)
         if let leader, isRetry { return leader }
         guard leader != nil || query.consistency == .stale else { return nil }
-        if scans.groups[group].map(scans.cluster.mayRead) == true { return scans.settings.node }
-        return query.consistency == .stale ? scans.leaders.staleSource(of: group, isRetry: isRetry) ?? leader : leader
+        if scans.core.groups[group].map(scans.core.cluster.mayRead) == true { return scans.core.settings.node }
+        return query.consistency == .stale
+            ? scans.core.leaders.staleSource(of: group, isRetry: isRetry) ?? leader : leader
     }
 
     private func ask(_ source: NodeID, _ part: ShardQuery, _ answered: @escaping Scans.FindingsCompletion) {
-        guard source != scans.settings.node else { return scans.readAvailableShards(part, answered) }
+        guard source != scans.core.settings.node else { return scans.readAvailableShards(part, answered) }
         let topic: PeerTopic = part.censusPrefix == nil ? .shardQuery : .census
-        scans.calls.call(source, topic, part.encoded, timeoutNanoseconds: Self.silenceNanosecondsMax) { [self] result in
+        scans.core.calls.call(source, topic, part.encoded, timeoutNanoseconds: Self.silenceNanosecondsMax) {
+            [self] result in
             if case .failure(let error) = result, error.code == .badRequest, part.censusPrefix == [] {
                 // Older versions have only database 0, so ask them for their total key count instead.
                 let total = ShardQuery(scan: nil, consistency: part.consistency, shards: part.shards)
-                return scans.home.perform { [self] in ask(source, total, answered) }
+                return scans.core.home.perform { [self] in ask(source, total, answered) }
             }
             scans.compute {
                 let findings: Result<ShardFindings, ServiceError> = result.flatMap { payload in
@@ -98,20 +100,20 @@ final class ScatteredQuery: @unchecked Sendable {
 
     private func endRound() {
         guard let shard = missing.min() else { return finish() }
-        guard missing.allSatisfy({ scans.cluster.shardMap.ranges.matches(query.markedSlots[$0], of: $0) }) else {
+        guard missing.allSatisfy({ scans.core.cluster.shardMap.ranges.matches(query.markedSlots[$0], of: $0) }) else {
             return completion(.failure(.shardIsMoving(shard)))
         }
-        let now = scans.clock.monotonicNanoseconds
-        let deadline = deadline ?? now + scans.settings.shardWaitNanoseconds
+        let now = scans.core.clock.monotonicNanoseconds
+        let deadline = deadline ?? now + scans.core.settings.shardWaitNanoseconds
         self.deadline = deadline
         guard now < deadline, failure?.code != .overloaded else {
-            let group = scans.cluster.shardMap.owner(of: shard).group
-            let hasLeader = scans.leaders.reachableLeader(of: group) != nil
+            let group = scans.core.cluster.shardMap.owner(of: shard).group
+            let hasLeader = scans.core.leaders.reachableLeader(of: group) != nil
             return completion(
-                .failure(hasLeader ? failure ?? .shardIsMoving(shard) : scans.leaders.noLeaderError(of: group))
+                .failure(hasLeader ? failure ?? .shardIsMoving(shard) : scans.core.leaders.noLeaderError(of: group))
             )
         }
-        _ = scans.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in beginRound() }
+        _ = scans.core.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in beginRound() }
     }
 
     private func finish() {
@@ -120,7 +122,8 @@ final class ScatteredQuery: @unchecked Sendable {
             let (findings, isCutShort) = query.merge(parts)
             guard isCutShort, isShortened else { return completion(.success(findings)) }
             // Retry with the full row limit, because the keys are spread unevenly (for example, they share a hash tag).
-            scans.home.perform { [self] in ScatteredQuery(query, at: scans, isShortened: false, completion).beginRound()
+            scans.core.home.perform { [self] in
+                ScatteredQuery(query, at: scans, isShortened: false, completion).beginRound()
             }
         }
     }

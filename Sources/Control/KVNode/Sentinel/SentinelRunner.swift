@@ -17,15 +17,7 @@ final class SentinelRunner: SentinelService, @unchecked Sendable {
     /// An unchanged notice is repeated after this many ticks.
     private static let ticksPerNotice = 2
 
-    private let settings: NodeSettings
-    private let home: any Scheduler
-    private let clock: any Clock
-    private let log: Logger
-    private let controller: ControllerStateMachine
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let calls: PeerCalls
-    private let leaders: LeaderDirectory
+    private let core: NodeCore
     private let contactWatch: ContactWatch
     private let readinessWatch: ReadinessWatch
 
@@ -39,46 +31,29 @@ final class SentinelRunner: SentinelService, @unchecked Sendable {
     /// The queries that wait for the next master; the listener's limit on commands in flight bounds their number.
     private var waiters: [@Sendable (SentinelView) -> Void] = []
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ calls: PeerCalls,
-        _ leaders: LeaderDirectory,
-        _ contactWatch: ContactWatch,
-        _ readinessWatch: ReadinessWatch
-    ) {
-        settings = context.settings
-        home = context.home
-        clock = context.clock
-        log = context.log
-        self.controller = controller
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.calls = calls
-        self.leaders = leaders
+    init(_ core: NodeCore, _ contactWatch: ContactWatch, _ readinessWatch: ReadinessWatch) {
+        self.core = core
         self.contactWatch = contactWatch
         self.readinessWatch = readinessWatch
         // A node notices within two election timeouts that it is cut off. The patience must be longer: by the time that
         // such a node gives up on the master, it then knows that it is not ready, and does not name itself.
-        let election = UInt64(context.settings.group.electionTicks) * context.settings.group.tickNanoseconds
+        let election = UInt64(core.settings.group.electionTicks) * core.settings.group.tickNanoseconds
         let patience = max(500_000_000, 2 * election) + 3 * Self.tickNanoseconds
         own = OwnAvailability(patienceNanoseconds: patience)
-        choice = MasterChoice(own: context.settings.node, patienceNanoseconds: patience)
-        currentView = SentinelView(cluster: context.identity.cluster)
+        choice = MasterChoice(own: core.settings.node, patienceNanoseconds: patience)
+        currentView = SentinelView(cluster: core.identity.cluster)
         currentView.patienceMilliseconds = patience / 1_000_000
     }
 
     func start(_ observer: any SentinelObserver) {
-        home.perform { [self] in
+        core.home.perform { [self] in
             self.observer = observer
             tick(0)
         }
     }
 
     func view(isForClient: Bool, completion: @escaping @Sendable (SentinelView) -> Void) {
-        home.perform { [self] in
+        core.home.perform { [self] in
             if isForClient { hasClients = true }
             waiters.append(completion)
             update()
@@ -87,7 +62,7 @@ final class SentinelRunner: SentinelService, @unchecked Sendable {
 
     func receive(_ notice: SentinelNotice, from node: NodeID) {
         if notice.hasClients { hasClients = true }
-        if choice.hear(notice, from: node, now: clock.monotonicNanoseconds) { updateSoon() }
+        if choice.hear(notice, from: node, now: core.clock.monotonicNanoseconds) { updateSoon() }
     }
 
     func peerDisconnected(_ node: NodeID) {
@@ -98,7 +73,7 @@ final class SentinelRunner: SentinelService, @unchecked Sendable {
     /// Decides again after the current event, instead of at the next tick.
     func updateSoon() {
         guard observer != nil, !exchange(&isUpdateDue, with: true) else { return }
-        home.execute { [self] in
+        core.home.execute { [self] in
             isUpdateDue = false
             update()
         }
@@ -106,12 +81,12 @@ final class SentinelRunner: SentinelService, @unchecked Sendable {
 
     private func tick(_ number: Int) {
         update(repeatsNotice: number % Self.ticksPerNotice == 0)
-        guard !lifecycle.isStopping else { return }
-        _ = home.schedule(afterNanoseconds: Self.tickNanoseconds) { [weak self] in self?.tick(number + 1) }
+        guard !core.lifecycle.isStopping else { return }
+        _ = core.home.schedule(afterNanoseconds: Self.tickNanoseconds) { [weak self] in self?.tick(number + 1) }
     }
 
     private func update(repeatsNotice: Bool = false) {
-        let now = clock.monotonicNanoseconds
+        let now = core.clock.monotonicNanoseconds
         let addresses = sentinelAddresses
         own.note(health, now: now)
         choice.decide(members: addresses.map(\.id), leader: leader, ownAvailability: own.availability, now: now)
@@ -119,10 +94,12 @@ final class SentinelRunner: SentinelService, @unchecked Sendable {
         let notice = SentinelNotice(availability: own.availability, master: choice.master, hasClients: hasClients)
         if exchange(&sentNotice, with: notice) != notice || repeatsNotice {
             let payload = notice.encoded
-            for member in addresses where member.id != settings.node { calls.tell(member.id, .sentinel, payload) }
+            for member in addresses where member.id != core.settings.node {
+                core.calls.tell(member.id, .sentinel, payload)
+            }
         }
         publishView(of: addresses)
-        if !choice.isChoosing || lifecycle.isStopping {
+        if !choice.isChoosing || core.lifecycle.isStopping {
             for waiter in exchange(&waiters, with: []) { waiter(currentView) }
         }
         if let dismissal = own.takeDismissal(knowsMaster: choice.master != nil, now: now), hasClients {
@@ -144,7 +121,10 @@ final class SentinelRunner: SentinelService, @unchecked Sendable {
         }
         guard view != currentView else { return }
         if view.masterID != currentView.masterID {
-            log.info("the sentinel's master changed", metadata: ["master": "\(view.masterID?.description ?? "none")"])
+            core.log.info(
+                "the sentinel's master changed",
+                metadata: ["master": "\(view.masterID?.description ?? "none")"]
+            )
         }
         currentView = view
         observer?.viewChanged(to: view)
@@ -156,25 +136,26 @@ final class SentinelRunner: SentinelService, @unchecked Sendable {
 
     /// The members that have a sentinel, in the order of their ids.
     private var sentinelAddresses: [Addresses] {
-        cluster.members.keys.ordered().compactMap { id -> Addresses? in
-            let addresses = cluster.addresses(of: id)
+        core.cluster.members.keys.ordered().compactMap { id -> Addresses? in
+            let addresses = core.cluster.addresses(of: id)
             guard let resp = addresses["resp"], let sentinel = addresses["resp_sentinel"] else { return nil }
             return (id, resp, sentinel)
         }
     }
 
     /// The leader of shard 0, which also coordinates the requests that span groups.
-    private var leader: NodeID? { leaders.reachableLeader(of: cluster.shardMap.owner(of: ShardID(0)).group) }
+    private var leader: NodeID? { core.leaders.reachableLeader(of: core.cluster.shardMap.owner(of: ShardID(0)).group) }
 
     private var health: OwnAvailability.Health {
-        let stored = controller.state.nodes[settings.node]
+        let stored = core.controller.state.nodes[core.settings.node]
         let lacksLeader =
-            lifecycle.isRetired || !cluster.reachesController || readinessWatch.lacksLeader || contactWatch.isCutOff
+            core.lifecycle.isRetired || !core.cluster.reachesController || readinessWatch.lacksLeader
+            || contactWatch.isCutOff
         return OwnAvailability.Health(
             isReady: readinessWatch.isReady && !lacksLeader,
             lacksLeader: lacksLeader,
             isDrained: stored?.isDraining == true || stored?.isLeaving == true,
-            isStopping: lifecycle.shutdown.phase != .running
+            isStopping: core.lifecycle.shutdown.phase != .running
         )
     }
 }

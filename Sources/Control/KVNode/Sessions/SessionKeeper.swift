@@ -16,22 +16,22 @@ final class SessionKeeper: @unchecked Sendable {
     /// A renewal fails if a group has no leader; the attempts together span most of the session's lifetime.
     private static let attemptsMax = 5
 
-    private let home: any Scheduler
-    private let groups: HostedGroups
-    private let cluster: ClusterView
+    private let core: NodeCore
     private let router: Router
     private var inFlightCount = 0
 
-    init(_ context: NodeContext, _ groups: HostedGroups, _ cluster: ClusterView, _ router: Router) {
-        (home, self.groups, self.cluster, self.router) = (context.home, groups, cluster, router)
+    init(_ core: NodeCore, _ router: Router) {
+        self.core = core
+        self.router = router
     }
 
     /// How long the node may sleep, in nanoseconds.
-    func timeUntilDue(at now: UInt64) -> UInt64 { max(now, groups.sessionActivity.firstDue) - now }
+    func timeUntilDue(at now: UInt64) -> UInt64 { max(now, core.groups.sessionActivity.firstDue) - now }
 
     func tick(now: UInt64) {
-        let activity = groups.sessionActivity
-        let limit = activity.firstDue > now ? 0 : max(1, Self.requestsMax / cluster.allShards.count) - inFlightCount
+        let activity = core.groups.sessionActivity
+        let limit =
+            activity.firstDue > now ? 0 : max(1, Self.requestsMax / core.cluster.allShards.count) - inFlightCount
         for var renewal in activity.takeDue(at: now, limit: limit) {
             if let shard = renewal.shard, !renewal.isDeferred, !leads(shard) {
                 renewal.isDeferred = true
@@ -44,20 +44,20 @@ final class SessionKeeper: @unchecked Sendable {
 
     /// A replica can apply the writes of a new shard before this node's map has that shard.
     private func leads(_ shard: ShardID) -> Bool {
-        groups.sorted.contains {
-            $0.isLeader && groups.shardMachine(of: $0.id)?.machine(of: shard)?.isReleased == false
+        core.groups.sorted.contains {
+            $0.isLeader && core.groups.shardMachine(of: $0.id)?.machine(of: shard)?.isReleased == false
         }
     }
 
     private func send(_ renewal: SessionActivity.Renewal) {
         inFlightCount += 1
         router.submit(.keepSession(renewal.session)) { [self] result in
-            home.perform { [self] in
+            core.home.perform { [self] in
                 inFlightCount -= 1
                 guard case .failure = result, renewal.attemptCount + 1 < Self.attemptsMax else { return }
                 var retry = renewal
                 (retry.shard, retry.attemptCount) = (nil, renewal.attemptCount + 1)
-                groups.sessionActivity.add(retry, after: renewal.lifeMilliseconds / 8)
+                core.groups.sessionActivity.add(retry, after: renewal.lifeMilliseconds / 8)
             }
         }
     }

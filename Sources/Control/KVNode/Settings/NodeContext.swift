@@ -2,7 +2,7 @@ import KVEnvironment
 import KVReplication
 import Logging
 
-/// The settings, identity and schedulers that any component may use; it gives no access to other components.
+/// The settings, identity and schedulers from which the parts of `NodeCore` are built.
 struct NodeContext {
     let settings: NodeSettings
     /// The identity with which the node was opened.

@@ -18,16 +18,7 @@ final class Backups: @unchecked Sendable {
         "a shard is moving between groups or splitting, so no snapshot can be taken; try again when that has finished"
     )
 
-    private let settings: NodeSettings
-    private let identity: NodeIdentity
-    private let environment: NodeEnvironment
-    private let home: any Scheduler
-    private let clock: any Clock
-    private let log: Logger
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
+    private let core: NodeCore
 
     private var openBackups = OpenBackups()
     /// The last cluster state that was read, with its encoding.
@@ -35,23 +26,8 @@ final class Backups: @unchecked Sendable {
     /// Scheduled backups ask several times a second, so this cache avoids encoding all users each time.
     private var lastRead = (state: SavedClusterState(), bytes: SavedClusterState().encoded)
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView
-    ) {
-        settings = context.settings
-        identity = context.identity
-        environment = context.environment
-        home = context.home
-        clock = context.clock
-        log = context.log
-        self.controller = controller
-        self.groups = groups
-        self.lifecycle = lifecycle
-        self.cluster = cluster
+    init(_ core: NodeCore) {
+        self.core = core
     }
 
     // MARK: Capturing
@@ -61,7 +37,7 @@ final class Backups: @unchecked Sendable {
         of wanted: [GroupID]?,
         completion: @escaping @Sendable (Result<HeldSnapshot, ServiceError>) -> Void
     ) {
-        home.perform { [self] in
+        core.home.perform { [self] in
             if let refusal = backupRefusal(consistency, wanted) { return completion(.failure(refusal)) }
             guard openBackups.hasRoom else {
                 let text = "\(OpenBackups.countMax) snapshots are already open for backups; wait for a backup to finish"
@@ -75,7 +51,7 @@ final class Backups: @unchecked Sendable {
             let replicas = replicasToBackUp(wanted)
             guard consistency == .current else { return capture(replicas, consistency, finish) }
             // Wait for a read barrier first, because a follower may be far behind without knowing it.
-            groups.barrier(replicas) { [self] error in
+            core.groups.barrier(replicas) { [self] error in
                 if let error = error ?? backupRefusal(consistency, wanted) { return finish(.failure(error)) }
                 // Fail if the set of replicas has changed, because a new replica missed the barrier and may be behind.
                 guard replicasToBackUp(wanted).elementsEqual(replicas, by: ===) else {
@@ -87,28 +63,28 @@ final class Backups: @unchecked Sendable {
     }
 
     private func replicasToBackUp(_ wanted: [GroupID]?) -> [GroupReplica] {
-        groups.data.filter { cluster.isServing($0.id) && wanted?.contains($0.id) != false }
+        core.groups.data.filter { core.cluster.isServing($0.id) && wanted?.contains($0.id) != false }
     }
 
     /// Returns the reason why the groups in `wanted` cannot be backed up now, or nil if they can.
     ///
     /// Passing nil for `wanted` selects all groups.
     private func backupRefusal(_ consistency: BackupConsistency, _ wanted: [GroupID]?) -> ServiceError? {
-        if let retirement = lifecycle.retirement { return retirement }
-        for id in wanted ?? Set(cluster.shardMap.owners.map(\.group)).ordered() {
-            guard id != .controller, let group = groups[id] else {
+        if let retirement = core.lifecycle.retirement { return retirement }
+        for id in wanted ?? Set(core.cluster.shardMap.owners.map(\.group)).ordered() {
+            guard id != .controller, let group = core.groups[id] else {
                 let text =
-                    "node \(settings.node) holds no shards of group \(id); 'kvctl snapshot save' of this release reads each"
+                    "node \(core.settings.node) holds no shards of group \(id); 'kvctl snapshot save' of this release reads each"
                     + " group from a node that has it, so check that such a node is running"
                 return ServiceError(.unavailable, text)
             }
-            guard group.shardsToBackUp(by: cluster.shardMap, isStale: consistency == .stale) != nil else {
+            guard group.shardsToBackUp(by: core.cluster.shardMap, isStale: consistency == .stale) != nil else {
                 return Self.shardIsMoving
             }
             if consistency == .fenced, !group.hasAppliedItsTerm {
                 let text =
-                    "a fenced snapshot needs a node that leads every group, but node \(settings.node) does not lead group \(id):"
-                    + " run 'kvctl member transfer-leader --to \(settings.node)'"
+                    "a fenced snapshot needs a node that leads every group, but node \(core.settings.node) does not lead group \(id):"
+                    + " run 'kvctl member transfer-leader --to \(core.settings.node)'"
                 return ServiceError(.notLeader, text, leader: group.leaderNode)
             }
         }
@@ -123,19 +99,19 @@ final class Backups: @unchecked Sendable {
         _ consistency: BackupConsistency,
         _ completion: @escaping @Sendable (Result<HeldSnapshot, ServiceError>) -> Void
     ) {
-        let id = hexadecimal(environment.randomness.next())
+        let id = hexadecimal(core.environment.randomness.next())
         let gathering = BackupGathering(count: replicas.count) { [self] results in
             completion(finishBackup(id, isFenced: consistency == .fenced, results))
         }
         for group in replicas {
             let term = group.term
-            let owned = group.shardsToBackUp(by: cluster.shardMap, isStale: consistency == .stale) ?? []
+            let owned = group.shardsToBackUp(by: core.cluster.shardMap, isStale: consistency == .stale) ?? []
             let rounds: [ShardID: RoundID]
             do { rounds = try group.lastRounds() } catch {
                 gathering.add(group.id, .failure(error))
                 continue
             }
-            group.backup(named: "backup-\(id)", on: environment.background) { [self] made in
+            group.backup(named: "backup-\(id)", on: core.environment.background) { [self] made in
                 let result = Result { try keep(made.get(), owned, rounds, of: group, for: id) }
                 guard consistency == .fenced, case .success(let part) = result else {
                     return gathering.add(group.id, result)
@@ -163,14 +139,14 @@ final class Backups: @unchecked Sendable {
         of group: GroupReplica,
         for id: String
     ) throws(FileError) -> CapturedGroup {
-        let isPlaced = controller.state.placement != nil
+        let isPlaced = core.controller.state.placement != nil
         var folder = checkpoint.folder
         if isPlaced {
-            let parent = settings.dataDirectory + "/" + OpenBackups.folderName
+            let parent = core.settings.dataDirectory + "/" + OpenBackups.folderName
             folder = "\(parent)/\(id)-\(group.id)"
             do {
-                try environment.fileSystem.createDirectory(parent)
-                try environment.fileSystem.rename(checkpoint.folder, to: folder)
+                try core.environment.fileSystem.createDirectory(parent)
+                try core.environment.fileSystem.rename(checkpoint.folder, to: folder)
             } catch {
                 removeBackupFolders([checkpoint.folder])
                 throw error
@@ -206,21 +182,21 @@ final class Backups: @unchecked Sendable {
             removeBackupFolders(found.values.map(\.folder))
             return .failure(ServiceError(.unavailable, "cannot take a snapshot: \(error)"))
         }
-        openBackups.add(id, found.mapValues(\.folder), now: clock.monotonicNanoseconds)
-        log.info("made a snapshot for a backup", metadata: ["snapshot": "\(id)"])
-        let (ranges, tablets) = (cluster.shardMap.ranges, found.values.flatMap(\.description.tablets))
+        openBackups.add(id, found.mapValues(\.folder), now: core.clock.monotonicNanoseconds)
+        core.log.info("made a snapshot for a backup", metadata: ["snapshot": "\(id)"])
+        let (ranges, tablets) = (core.cluster.shardMap.ranges, found.values.flatMap(\.description.tablets))
         let hasSplits = !ranges.splits.isEmpty || tablets.contains { $0.slots != nil }
         return .success(
             HeldSnapshot(
                 id: id,
-                cluster: identity.cluster,
-                node: settings.node,
-                incarnation: identity.incarnation,
+                cluster: core.identity.cluster,
+                node: core.settings.node,
+                incarnation: core.identity.incarnation,
                 shardCount: tablets.map { Int($0.shard) + 1 }.reduce(ranges.count, max),
                 initialShardCount: hasSplits ? ranges.initialCount : nil,
                 isFenced: isFenced,
                 groups: found.values.map(\.description).ordered { $0.group < $1.group },
-                replicas: controller.state.placement?.replicas
+                replicas: core.controller.state.placement?.replicas
             )
         )
     }
@@ -234,7 +210,7 @@ final class Backups: @unchecked Sendable {
         count: Int,
         completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void
     ) {
-        home.perform { [self] in
+        core.home.perform { [self] in
             // The path is untrusted, so accept only the form group/shard/file.
             let parts = path.split(separator: "/", omittingEmptySubsequences: false)
             guard parts.count == 3, let group = UInt32(parts[0]), let shard = UInt32(parts[1]), !parts[2].isEmpty,
@@ -250,13 +226,13 @@ final class Backups: @unchecked Sendable {
                     )
                 )
             }
-            guard let folder = openBackups.folder(id, GroupID(group), now: clock.monotonicNanoseconds) else {
+            guard let folder = openBackups.folder(id, GroupID(group), now: core.clock.monotonicNanoseconds) else {
                 let text =
-                    "node \(settings.node) holds no snapshot \(id) of group \(group): it was closed or has expired; start the backup again"
+                    "node \(core.settings.node) holds no snapshot \(id) of group \(group): it was closed or has expired; start the backup again"
                 return completion(.failure(ServiceError(.notFound, text)))
             }
-            let (fileSystem, file) = (environment.fileSystem, "\(folder)/\(shard)/\(parts[2])")
-            environment.background.submit {
+            let (fileSystem, file) = (core.environment.fileSystem, "\(folder)/\(shard)/\(parts[2])")
+            core.environment.background.submit {
                 do throws(FileError) {
                     completion(.success(try Self.read(file, fileSystem, offset, count)))
                 } catch {
@@ -294,7 +270,7 @@ final class Backups: @unchecked Sendable {
     }
 
     func endBackup(_ id: String, completion: @escaping @Sendable (ServiceError?) -> Void) {
-        home.perform { [self] in
+        core.home.perform { [self] in
             // An unknown id is not an error, because the client may be retrying after a lost answer.
             removeBackupFolders(openBackups.remove(id) ?? [])
             completion(nil)
@@ -307,8 +283,8 @@ final class Backups: @unchecked Sendable {
         bytesMax: Int,
         completion: @escaping @Sendable (Result<LogPiece, ServiceError>) -> Void
     ) {
-        home.perform { [self] in
-            guard group != .controller, let replica = groups[group] else {
+        core.home.perform { [self] in
+            guard group != .controller, let replica = core.groups[group] else {
                 return completion(.failure(ServiceError(.notFound, "this node holds no shards of group \(group)")))
             }
             guard index > 0, (1...OpenBackups.pieceBytesMax).contains(bytesMax) else {
@@ -345,17 +321,17 @@ final class Backups: @unchecked Sendable {
     }
 
     func readClusterState(isStale: Bool, completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void) {
-        home.perform { [self] in
-            if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
+        core.home.perform { [self] in
+            if let retirement = core.lifecycle.retirement { return completion(.failure(retirement)) }
             // Refuse until this node has group 0's state. A node that has just joined would otherwise report a cluster
             // without users.
-            guard controller.state.cluster != nil, let replica = groups[.controller] else {
-                let text = "node \(settings.node) does not know the cluster's users and settings yet; try again"
+            guard core.controller.state.cluster != nil, let replica = core.groups[.controller] else {
+                let text = "node \(core.settings.node) does not know the cluster's users and settings yet; try again"
                 return completion(.failure(ServiceError(.unavailable, text)))
             }
             let answer: @Sendable (ServiceError?) -> Void = { [self] error in
                 if let error { return completion(.failure(error)) }
-                let state = controller.savedState
+                let state = core.controller.savedState
                 if state != lastRead.state { lastRead = (state, state.encoded) }
                 completion(.success(lastRead.bytes))
             }
@@ -364,13 +340,13 @@ final class Backups: @unchecked Sendable {
     }
 
     /// Deletes the backup snapshots that have not been read for too long.
-    func expireBackups() { removeBackupFolders(openBackups.takeIdle(now: clock.monotonicNanoseconds)) }
+    func expireBackups() { removeBackupFolders(openBackups.takeIdle(now: core.clock.monotonicNanoseconds)) }
 
     private func removeBackupFolders(_ folders: [String]) {
         guard !folders.isEmpty else { return }
-        let fileSystem = environment.fileSystem
+        let fileSystem = core.environment.fileSystem
         // Ignore errors, because leftover folders are removed the next time the node starts.
-        environment.background.submit { for folder in folders { try? fileSystem.removeTree(folder) } }
+        core.environment.background.submit { for folder in folders { try? fileSystem.removeTree(folder) } }
     }
 }
 

@@ -11,52 +11,31 @@ import KVShard
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class TabletJobs: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let environment: NodeEnvironment
-    private let home: any Scheduler
-    private let controller: ControllerStateMachine
-    private let groups: HostedGroups
-    private let storage: NodeStorage
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
+    private let core: NodeCore
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ storage: NodeStorage,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView
-    ) {
-        settings = context.settings
-        environment = context.environment
-        home = context.home
-        self.controller = controller
-        self.groups = groups
-        self.storage = storage
-        self.lifecycle = lifecycle
-        self.cluster = cluster
+    init(_ core: NodeCore) {
+        self.core = core
     }
 
     func compact(
         _ shard: ShardID?,
         completion: @escaping @Sendable (Result<[CompactedShard], ServiceError>) -> Void
     ) {
-        home.perform { [self] in
-            if let retirement = lifecycle.retirement { return completion(.failure(retirement)) }
-            guard storage.beginManualCompaction() else {
+        core.home.perform { [self] in
+            if let retirement = core.lifecycle.retirement { return completion(.failure(retirement)) }
+            guard core.storage.beginManualCompaction() else {
                 return completion(
                     .failure(
                         ServiceError(.overloaded, "a manual compaction is already running; wait until it has finished")
                     )
                 )
             }
-            let chosen = groups.data.flatMap { group in
+            let chosen = core.groups.data.flatMap { group in
                 group.tablets.filter { shard == nil || $0.shard == shard }.map { (group: group.id, hosted: $0) }
             }
             if let shard, chosen.isEmpty {
-                storage.endManualCompaction()
-                return completion(.failure(ServiceError(.notFound, "node \(settings.node) has no shard \(shard)")))
+                core.storage.endManualCompaction()
+                return completion(.failure(ServiceError(.notFound, "node \(core.settings.node) has no shard \(shard)")))
             }
             compactNext(ArraySlice(chosen), [], completion)
         }
@@ -67,19 +46,19 @@ final class TabletJobs: @unchecked Sendable {
         _ done: [CompactedShard],
         _ completion: @escaping @Sendable (Result<[CompactedShard], ServiceError>) -> Void
     ) {
-        guard let next = rest.first, !lifecycle.isStopping else {
-            storage.endManualCompaction()
-            return completion(rest.isEmpty ? .success(done) : .failure(lifecycle.stoppingError))
+        guard let next = rest.first, !core.lifecycle.isStopping else {
+            core.storage.endManualCompaction()
+            return completion(rest.isEmpty ? .success(done) : .failure(core.lifecycle.stoppingError))
         }
         let tablet = next.hosted.tablet
         let before = tablet.statistics.bytesPerLevel.reduce(0, +)
         tablet.flush()
         tablet.compactAll { [weak self] result in
             guard let self else { return completion(.failure(ServiceError(.unavailable, "the node has stopped"))) }
-            home.perform { [self] in
+            core.home.perform { [self] in
                 switch result {
                 case .failure(let error):
-                    storage.endManualCompaction()
+                    core.storage.endManualCompaction()
                     let text = "cannot compact group \(next.group) shard \(next.hosted.shard): \(error)"
                     completion(.failure(ServiceError(error.isNoSpace ? .diskFull : .unavailable, text)))
                 case .success:
@@ -96,13 +75,13 @@ final class TabletJobs: @unchecked Sendable {
     }
 
     func digest(completion: @escaping @Sendable (Result<[TabletDigest], ServiceError>) -> Void) {
-        home.perform { [self] in
-            let state = controller.state
+        core.home.perform { [self] in
+            let state = core.controller.state
             let isSpread =
                 state.placement != nil && state.dataGroups.contains { state.nodes(of: $0).count < state.nodes.count }
-            let shardCount = isSpread ? cluster.shardMap.shardCount : nil
-            let pinned = groups.data.map { group in
-                let shards = groups.shardMachine(of: group.id)?.pin() ?? []
+            let shardCount = isSpread ? core.cluster.shardMap.shardCount : nil
+            let pinned = core.groups.data.map { group in
+                let shards = core.groups.shardMachine(of: group.id)?.pin() ?? []
                 return (
                     group: group.id,
                     // A released tablet is empty, because its shard has moved to another group.
@@ -110,7 +89,7 @@ final class TabletJobs: @unchecked Sendable {
                     replicas: isSpread ? state.nodes(of: group.id).count : nil
                 )
             }
-            environment.scanners.submit {
+            core.environment.scanners.submit {
                 do {
                     let digests = try pinned.flatMap { group, shards, replicas in
                         try shards.map { shard in

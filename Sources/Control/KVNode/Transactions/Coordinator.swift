@@ -19,11 +19,7 @@ final class Coordinator {
     /// How many request timeouts a job's passes may take; all other jobs and its slots' requests wait meanwhile.
     private static let timeoutsPerJobMax: UInt64 = 12
 
-    private let context: NodeContext
-    private let host: GroupHost
-    private let groups: HostedGroups
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
+    private let core: NodeCore
     private let router: Router
     private let calls: RoundCalls
     private let finisher: Finisher
@@ -39,18 +35,11 @@ final class Coordinator {
     private var hints = PageHints()
     private(set) var counters = TransactionCounters()
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ groups: HostedGroups,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ router: Router,
-        _ calls: RoundCalls
-    ) {
-        (self.context, self.host, self.groups, self.lifecycle) = (context, host, groups, lifecycle)
-        (self.cluster, self.router, self.calls) = (cluster, router, calls)
-        finisher = Finisher(context, cluster, calls)
+    init(_ core: NodeCore, _ router: Router, _ calls: RoundCalls) {
+        self.core = core
+        self.router = router
+        self.calls = calls
+        finisher = Finisher(core, calls)
     }
 
     var waitingCount: Int { queue.count }
@@ -58,16 +47,16 @@ final class Coordinator {
 
     func isRunning(_ id: RoundID) -> Bool {
         guard case .running(let round) = phase else { return false }
-        return round.id == id && !context.settings.plantedBugs.contains(.abortsWhileDeciding)
+        return round.id == id && !core.settings.plantedBugs.contains(.abortsWhileDeciding)
     }
 
-    private var timeoutNanoseconds: UInt64 { context.settings.group.requestTimeoutNanoseconds }
+    private var timeoutNanoseconds: UInt64 { core.settings.group.requestTimeoutNanoseconds }
 
     /// The deadline of a job that begins to wait for a round now.
-    private var nextDeadline: UInt64 { context.clock.monotonicNanoseconds + timeoutNanoseconds / 4 * 3 }
+    private var nextDeadline: UInt64 { core.clock.monotonicNanoseconds + timeoutNanoseconds / 4 * 3 }
 
-    private var ownGroup: GroupReplica? { groups[cluster.shardMap.owner(of: .ofCoordinator).group] }
-    private var isLeading: Bool { ownGroup?.isLeader == true && !lifecycle.isStopping }
+    private var ownGroup: GroupReplica? { core.groups[core.cluster.shardMap.owner(of: .ofCoordinator).group] }
+    private var isLeading: Bool { ownGroup?.isLeader == true && !core.lifecycle.isStopping }
 
     // MARK: Jobs
 
@@ -75,7 +64,7 @@ final class Coordinator {
     ///
     /// Returns false if a member is too old for transactions across groups.
     func passOn(_ request: RoutedRequest, origin: Origin) -> Bool {
-        guard cluster.hasCoordinator else { return false }
+        guard core.cluster.hasCoordinator else { return false }
         var batch = RequestBatch()
         batch.coordinate(request.bytes, like: request.item, tag: origin.tag)
         router.routeAdmitted(batch, to: origin.sink)
@@ -91,20 +80,20 @@ final class Coordinator {
             let text = "\(queue.count) requests across groups are already waiting; try again, or reduce the load"
             return origin.fail(ServiceError(.overloaded, text))
         }
-        let keys = KnownKeys(inner, host.programRunner)
+        let keys = KnownKeys(inner, core.host.programRunner)
         // End the job before the request times out, so that its client and the requests that wait for its locks get a
         // definite answer.
         let margin = min(origin.deadline, timeoutNanoseconds / 4)
-        let shards = Set(keys.all.lazy.map { [map = cluster.shardMap] in map.shard(of: $0.slot) })
+        let shards = Set(keys.all.lazy.map { [map = core.cluster.shardMap] in map.shard(of: $0.slot) })
         queue.add(
             Job(
                 request: Array(inner),
                 item: request.item,
                 origin: origin,
                 keys: keys,
-                seed: host.randomness.next(),
+                seed: core.host.randomness.next(),
                 deadline: origin.deadline - margin,
-                lastDeadline: context.clock.monotonicNanoseconds + Self.timeoutsPerJobMax * timeoutNanoseconds,
+                lastDeadline: core.clock.monotonicNanoseconds + Self.timeoutsPerJobMax * timeoutNanoseconds,
                 shards: shards
             )
         )
@@ -115,7 +104,7 @@ final class Coordinator {
         guard !isIdle else { return }
         calls.review()
         if case .running(let round) = phase {
-            let settings = context.settings.group
+            let settings = core.settings.group
             round.review(patienceNanoseconds: UInt64(settings.electionTicks) * settings.tickNanoseconds, now: now)
         }
         if case .running(let round) = phase, now >= lastSignOfLife + timeoutNanoseconds / 8 {
@@ -154,21 +143,21 @@ final class Coordinator {
         guard case .idle = phase else { return }
         guard var id = lastRound else { return beginGeneration() }
         var inputs = RoundWork.Inputs(
-            locate: cluster.shardLocator,
-            limits: context.settings.group.atomicLimits,
-            time: host.clock.wallMilliseconds,
-            secret: host.randomness.next()
+            locate: core.cluster.shardLocator,
+            limits: core.settings.group.atomicLimits,
+            time: core.host.clock.wallMilliseconds,
+            secret: core.host.randomness.next()
         )
-        (inputs.hints, inputs.plantedBugs) = (hints, context.settings.plantedBugs)
+        (inputs.hints, inputs.plantedBugs) = (hints, core.settings.plantedBugs)
         inputs.shortage = ownGroup?.diskShortage
         let work = RoundWork(inputs)
         let canRun = { [finisher] (job: Job) in finisher.silentGroup(among: job.shards) == nil }
-        let now = context.clock.monotonicNanoseconds
+        let now = core.clock.monotonicNanoseconds
         if exchange(&silentGroups, with: finisher.silentGroups) != silentGroups { queue.reconsiderSkipped() }
         let jobs = queue.takeRound(for: work) { $0.deadline > now && canRun($0) }
         guard !jobs.isEmpty else { return }
         id.counter += 1
-        let round = TransactionRound(id, jobs, work, cluster.shardMap.ranges, host, calls, canRun: canRun) {
+        let round = TransactionRound(id, jobs, work, core.cluster.shardMap.ranges, core.host, calls, canRun: canRun) {
             [weak self] in
             self?.ended($0, $1)
         }
@@ -179,7 +168,7 @@ final class Coordinator {
     private func beginGeneration() {
         phase = .beginning
         let command = RoundCommand(RoundID(generation: newestGeneration), .begin)
-        let deadline = context.clock.monotonicNanoseconds + context.settings.leaderWaitNanoseconds
+        let deadline = core.clock.monotonicNanoseconds + core.settings.leaderWaitNanoseconds
         calls.send(command, to: .ofCoordinator, repeatingUntil: deadline) { [weak self] answer in
             guard let self else { return }
             phase = .idle
@@ -189,13 +178,13 @@ final class Coordinator {
             case .failure(let error):
                 for job in queue.take(where: { _ in true }) { job.origin.fail(error.withoutEffect) }
             }
-            context.turnEnd.ask()
+            core.turnEnd.ask()
         }
     }
 
     private func ended(_ round: TransactionRound, _ ending: TransactionRound.Ending) {
         phase = .idle
-        context.turnEnd.ask()
+        core.turnEnd.ask()
         counters.passes += UInt64(round.passCount)
         counters.fetchedBytes += UInt64(round.work.fetchedBytes)
         queue.putBack(round.deferred)

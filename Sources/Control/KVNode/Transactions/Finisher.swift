@@ -30,24 +30,24 @@ final class Finisher {
         }
     }
 
-    private let context: NodeContext
-    private let cluster: ClusterView
+    private let core: NodeCore
     private let calls: RoundCalls
     /// The shards whose silence made the coordinator abandon a round, and whose `finish` call has not ended yet.
     private var silentShards: Set<ShardID> = []
 
-    init(_ context: NodeContext, _ cluster: ClusterView, _ calls: RoundCalls) {
-        (self.context, self.cluster, self.calls) = (context, cluster, calls)
+    init(_ core: NodeCore, _ calls: RoundCalls) {
+        self.core = core
+        self.calls = calls
     }
 
     var silentGroups: Set<GroupID> {
-        silentShards.isEmpty ? [] : Set(silentShards.map { cluster.shardMap.owner(of: $0).group })
+        silentShards.isEmpty ? [] : Set(silentShards.map { core.cluster.shardMap.owner(of: $0).group })
     }
 
     /// A silent group that owns one of the shards; nil if there is none.
     func silentGroup(among shards: Set<ShardID>) -> GroupID? {
         guard !silentShards.isEmpty else { return nil }
-        return shards.map { cluster.shardMap.owner(of: $0).group }.filter(silentGroups.contains).min()
+        return shards.map { core.cluster.shardMap.owner(of: $0).group }.filter(silentGroups.contains).min()
     }
 
     func commit(_ round: TransactionRound, _ result: RoundWork.PassResult) {
@@ -72,11 +72,11 @@ final class Finisher {
     }
 
     private func finish(_ round: RoundID, _ writes: WriteSet?, in shard: ShardID, then next: @escaping () -> Void) {
-        let deadline = context.clock.monotonicNanoseconds + context.settings.group.requestTimeoutNanoseconds / 5 * 3
-        calls.send(RoundCommand(round, .finish(writes)), to: shard, repeatingUntil: deadline) { [context] answer in
-            if case .failure(let error) = answer { context.log.noteFailed(round, in: shard, error) }
+        let deadline = core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds / 5 * 3
+        calls.send(RoundCommand(round, .finish(writes)), to: shard, repeatingUntil: deadline) { [core] answer in
+            if case .failure(let error) = answer { core.log.noteFailed(round, in: shard, error) }
             next()
-            context.turnEnd.ask()
+            core.turnEnd.ask()
         }
     }
 }

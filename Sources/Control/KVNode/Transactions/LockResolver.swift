@@ -18,15 +18,15 @@ final class LockResolver {
     /// How long a round may keep a shard locked before the shard's leader asks shard 0 for the round's outcome.
     private static let patienceNanoseconds: UInt64 = 50_000_000
 
-    private let context: NodeContext
-    private let groups: HostedGroups
+    private let core: NodeCore
     private let calls: RoundCalls
     private var watches: [ShardID: Watch] = [:]
     /// The number of shards that this node has unlocked in place of a coordinator.
     private(set) var resolvedCount: UInt64 = 0
 
-    init(_ context: NodeContext, _ groups: HostedGroups, _ calls: RoundCalls) {
-        (self.context, self.groups, self.calls) = (context, groups, calls)
+    init(_ core: NodeCore, _ calls: RoundCalls) {
+        self.core = core
+        self.calls = calls
     }
 
     var isIdle: Bool { watches.isEmpty }
@@ -38,7 +38,7 @@ final class LockResolver {
 
     func tick(now: UInt64) {
         var former = exchange(&watches, with: [:])
-        for group in groups.roster.awake where group.isLeader {
+        for group in core.groups.roster.awake where group.isLeader {
             for (shard, round) in group.heldLocks {
                 let known = former[shard]?.round == round ? former.removeValue(forKey: shard) : nil
                 watches[shard] = known ?? Watch(round: round, since: now)
@@ -51,7 +51,7 @@ final class LockResolver {
     }
 
     private func resolve(_ round: RoundID, in shard: ShardID) {
-        guard calls.canAddress(shard), !context.settings.plantedBugs.contains(.neverResolves) else { return }
+        guard calls.canAddress(shard), !core.settings.plantedBugs.contains(.neverResolves) else { return }
         send(RoundCommand(round, .resolve(shard)), to: .ofCoordinator, for: shard) { [self] reply in
             let writes = try reply.value?.withUnsafeBytes { try RoundRows.decode($0).writes }
             send(RoundCommand(round, .finish(writes)), to: shard, for: shard) { [self] _ in resolvedCount += 1 }
@@ -67,7 +67,7 @@ final class LockResolver {
     ) {
         let call = calls.send(command, to: target, repeatingUntil: .max) { [self] answer in
             watches[shard]?.call = nil
-            do { try next(answer.get()) } catch { context.log.noteFailed(command.round, in: shard, error) }
+            do { try next(answer.get()) } catch { core.log.noteFailed(command.round, in: shard, error) }
         }
         watches[shard]?.call = call
     }

@@ -21,22 +21,21 @@ final class RoundCalls: @unchecked Sendable {
         var leader: NodeID?
     }
 
-    private let context: NodeContext
-    private let cluster: ClusterView
-    private let leaders: LeaderDirectory
+    private let core: NodeCore
     private let router: Router
     private var open: [UInt64: Call] = [:]
     private var lastID: UInt64 = 0
     private var arrived: [(id: UInt64, attempt: Int, answer: Answer)] = []
 
-    init(_ context: NodeContext, _ cluster: ClusterView, _ leaders: LeaderDirectory, _ router: Router) {
-        (self.context, self.cluster, self.leaders, self.router) = (context, cluster, leaders, router)
+    init(_ core: NodeCore, _ router: Router) {
+        self.core = core
+        self.router = router
     }
 
     var isIdle: Bool { open.isEmpty }
 
     /// Whether this node's map has the shard; a local replica may already have a split that the map lacks.
-    func canAddress(_ shard: ShardID) -> Bool { cluster.owner(of: shard) != nil }
+    func canAddress(_ shard: ShardID) -> Bool { core.cluster.owner(of: shard) != nil }
 
     /// Sends a step, and returns an id for `cancel`; `completion` never runs within this call.
     ///
@@ -48,7 +47,7 @@ final class RoundCalls: @unchecked Sendable {
         repeatingUntil deadline: UInt64?,
         _ completion: @escaping (Answer) -> Void
     ) -> UInt64 {
-        let slot = Slot(rawValue: UInt16(cluster.shardMap.slots(of: shard).lowerBound))
+        let slot = Slot(rawValue: UInt16(core.cluster.shardMap.slots(of: shard).lowerBound))
         lastID += 1
         open[lastID] = Call(batch: command.batch(in: slot), shard: shard, deadline: deadline, completion: completion)
         attempt(lastID)
@@ -61,7 +60,7 @@ final class RoundCalls: @unchecked Sendable {
     ///
     /// The former leader may never answer.
     func review() {
-        let now = context.clock.monotonicNanoseconds
+        let now = core.clock.monotonicNanoseconds
         for id in open.keys.ordered() {
             guard let call = open[id], let deadline = call.deadline else { continue }
             if now >= deadline {
@@ -78,7 +77,9 @@ final class RoundCalls: @unchecked Sendable {
         while let id = open.keys.min() { end(id, .failure(error)) }
     }
 
-    private func leader(of shard: ShardID) -> NodeID? { leaders.leader(of: cluster.shardMap.owner(of: shard).group) }
+    private func leader(of shard: ShardID) -> NodeID? {
+        core.leaders.leader(of: core.cluster.shardMap.owner(of: shard).group)
+    }
 
     private func attempt(_ id: UInt64) {
         guard var call = open[id] else { return }
@@ -89,17 +90,17 @@ final class RoundCalls: @unchecked Sendable {
         }
         // Use the standard request timeout, because the requests in one log entry or peer message share a single
         // deadline.
-        let deadline = context.clock.monotonicNanoseconds + context.settings.group.requestTimeoutNanoseconds
+        let deadline = core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds
         let origin = Origin(sink: sink, tag: 0, deadline: deadline, arrival: router.takeArrivals(1))
         call.batch.bytes.withUnsafeBytes { router.route($0, item: call.batch.items[0], origin: origin) }
-        context.turnEnd.ask()
+        core.turnEnd.ask()
     }
 
     /// Defers handling an answer, because the answer may arrive while an entry is being applied.
     private func receive(_ arrival: (id: UInt64, attempt: Int, answer: Answer)) {
         arrived.append(arrival)
         guard arrived.count == 1 else { return }
-        context.home.execute { [self] in
+        core.home.execute { [self] in
             for (id, attempt, answer) in exchange(&arrived, with: []) { judge(answer, to: id, attempt: attempt) }
         }
     }
@@ -107,7 +108,7 @@ final class RoundCalls: @unchecked Sendable {
     private func judge(_ answer: Answer, to id: UInt64, attempt number: Int) {
         guard let call = open[id] else { return }
         guard call.deadline != nil, !Self.isFinal(answer) else { return end(id, answer) }
-        _ = context.home.schedule(afterNanoseconds: 1_000_000 << UInt64(min(number, 5))) { [weak self] in
+        _ = core.home.schedule(afterNanoseconds: 1_000_000 << UInt64(min(number, 5))) { [weak self] in
             if self?.open[id]?.attempts == number { self?.attempt(id) }
         }
     }

@@ -34,41 +34,32 @@ final class BigKeyFinder: @unchecked Sendable {
     private static let waitersMax = 8
     private static let prefixesMax = 16_384
 
-    private let context: NodeContext
-    private let controller: ControllerStateMachine
-    private let cluster: ClusterView
-    private let leaders: LeaderDirectory
+    private let core: NodeCore
     private let services: ClusterServices
     private var scans: [Scan] = []
     private var startedCount = 0
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ cluster: ClusterView,
-        _ leaders: LeaderDirectory,
-        _ services: ClusterServices
-    ) {
-        (self.context, self.controller, self.cluster) = (context, controller, cluster)
-        (self.leaders, self.services) = (leaders, services)
+    init(_ core: NodeCore, _ services: ClusterServices) {
+        self.core = core
+        self.services = services
     }
 
     func start(_ query: SpaceQuery, completion: @escaping Completion) {
         // Make room by dropping a finished or abandoned scan. The client of a running scan asks again about once per
         // `turnNanoseconds`, so a scan without a request for three such periods counts as abandoned.
-        let now = context.clock.monotonicNanoseconds
+        let now = core.clock.monotonicNanoseconds
         if scans.count == Self.scansMax,
             let idle = scans.firstIndex(where: { $0.plan.isFinished || now - $0.askedAt > 3 * Self.turnNanoseconds })
         {
             scans.remove(at: idle)
         }
         guard scans.count < Self.scansMax else {
-            let text = "node \(context.settings.node) is already running \(scans.count) scans; wait until one has ended"
+            let text = "node \(core.settings.node) is already running \(scans.count) scans; wait until one has ended"
             return completion(.failure(ServiceError(.overloaded, text)))
         }
         startedCount += 1
-        let id = "\(context.settings.node)-\(context.clock.wallMilliseconds)-\(startedCount)"
-        scans.append(Scan(id: id, query, ScanPlan(cluster.shardMap.ranges)))
+        let id = "\(core.settings.node)-\(core.clock.wallMilliseconds)-\(startedCount)"
+        scans.append(Scan(id: id, query, ScanPlan(core.cluster.shardMap.ranges)))
         resume(id, completion: completion)
     }
 
@@ -77,10 +68,10 @@ final class BigKeyFinder: @unchecked Sendable {
         guard scan.waiters.count < Self.waitersMax else {
             return completion(.failure(ServiceError(.overloaded, "too many requests wait for this scan; try again")))
         }
-        scan.askedAt = context.clock.monotonicNanoseconds
+        scan.askedAt = core.clock.monotonicNanoseconds
         scan.waiters.append(completion)
         if scan.timer == nil {
-            scan.timer = context.home.schedule(afterNanoseconds: Self.turnNanoseconds) { [self] in endTurn(of: scan) }
+            scan.timer = core.home.schedule(afterNanoseconds: Self.turnNanoseconds) { [self] in endTurn(of: scan) }
         }
         advance(scan)
     }
@@ -88,8 +79,8 @@ final class BigKeyFinder: @unchecked Sendable {
     func forgetIdleScans(at now: UInt64) { scans.removeAll { now >= $0.askedAt + Self.keptNanoseconds } }
 
     private func unknown(_ id: String) -> ServiceError {
-        if let node = UInt64(id.prefix { $0 != "-" }).map({ NodeID($0) }), node != context.settings.node,
-            cluster.members[node] != nil
+        if let node = UInt64(id.prefix { $0 != "-" }).map({ NodeID($0) }), node != core.settings.node,
+            core.cluster.members[node] != nil
         {
             let text = "node \(node), which runs the scan, cannot be reached; start a new scan"
             return ServiceError(.notLeader, text, leader: node)
@@ -100,19 +91,20 @@ final class BigKeyFinder: @unchecked Sendable {
     private func advance(_ scan: Scan) {
         guard !scan.waiters.isEmpty else { return }
         var known: [GroupID: ScanPlan.Replicas] = [:]
-        scan.plan.follow(cluster.shardMap.ranges)
+        scan.plan.follow(core.cluster.shardMap.ranges)
         let ranges = scan.plan.ranges
-        let steps = scan.plan.assign(at: context.clock.monotonicNanoseconds) { shard in
-            let group = cluster.shardMap.owner(of: shard).group
+        let steps = scan.plan.assign(at: core.clock.monotonicNanoseconds) { shard in
+            let group = core.cluster.shardMap.owner(of: shard).group
             let replicas =
-                known[group] ?? .init(nodes: controller.state.nodes(of: group), leader: leaders.leader(of: group))
+                known[group]
+                ?? .init(nodes: core.controller.state.nodes(of: group), leader: core.leaders.leader(of: group))
             known[group] = replicas
             return replicas
         }
         for step in steps {
             let question = SpaceStep(step.shard, scan.query, from: step.cursor).encoded
             services.call(UsageFormat.bigService, on: step.node, question) { [self] answer in
-                context.environment.scanners.submit { [self] in take(answer, to: step, in: ranges, of: scan) }
+                core.environment.scanners.submit { [self] in take(answer, to: step, in: ranges, of: scan) }
             }
         }
         if scan.plan.isFinished { endTurn(of: scan) }
@@ -135,7 +127,7 @@ final class BigKeyFinder: @unchecked Sendable {
         if case .success(let piece) = piece {
             scan.tally.withLock { $0.add(piece.tally, keysMax: scan.query.topCount, prefixesMax: Self.prefixesMax) }
         }
-        context.home.execute { [self, next = piece.map(\.next)] in
+        core.home.execute { [self, next = piece.map(\.next)] in
             switch next {
             case .success(let next): scan.plan.stepped(step.shard, to: next)
             case .failure(let error):
@@ -148,7 +140,7 @@ final class BigKeyFinder: @unchecked Sendable {
 
     private func endTurn(of scan: Scan) {
         scan.timer.take()?.cancel()
-        context.environment.scanners.submit { [plan = scan.plan, waiters = exchange(&scan.waiters, with: [])] in
+        core.environment.scanners.submit { [plan = scan.plan, waiters = exchange(&scan.waiters, with: [])] in
             let report = BigKeys(scan.id, scan.tally.withLock { $0 }, plan, count: scan.query.topCount)
             for waiter in waiters { waiter(.success(report)) }
         }

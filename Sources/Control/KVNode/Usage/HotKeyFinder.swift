@@ -28,23 +28,22 @@ final class HotKeyFinder: @unchecked Sendable {
     private static let roundsMax = 16
 
     let sampler: TrafficSampler
-    private let context: NodeContext
-    private let cluster: ClusterView
-    private let leaders: LeaderDirectory
+    private let core: NodeCore
     private let services: ClusterServices
     private var roundCount = 0
 
-    init(_ context: NodeContext, _ cluster: ClusterView, _ leaders: LeaderDirectory, _ services: ClusterServices) {
-        (self.context, self.cluster, self.leaders, self.services) = (context, cluster, leaders, services)
-        sampler = TrafficSampler(seed: context.settings.node.rawValue) { [clock = context.clock] in
+    init(_ core: NodeCore, _ services: ClusterServices) {
+        self.core = core
+        self.services = services
+        sampler = TrafficSampler(seed: core.settings.node.rawValue) { [clock = core.clock] in
             clock.monotonicNanoseconds
         }
     }
 
     func answer(_ question: [UInt8], reply: @escaping ClusterService.Completion) throws(DecodingError) {
         let seconds = try UsageFormat.windowSeconds(in: question)
-        let (log, now, map) = (sampler.log, context.clock.monotonicNanoseconds, cluster.shardMap)
-        context.environment.errands.submit {
+        let (log, now, map) = (sampler.log, core.clock.monotonicNanoseconds, core.cluster.shardMap)
+        core.environment.errands.submit {
             reply(.success(NodeTraffic(log, seconds: seconds, now: now, shard: map.shard(of:)).encoded))
         }
     }
@@ -55,13 +54,13 @@ final class HotKeyFinder: @unchecked Sendable {
             return completion(.failure(ServiceError(.overloaded, text)))
         }
         roundCount += 1
-        let (round, nodes) = (Search(), Set(cluster.members.keys).union([context.settings.node]).ordered())
+        let (round, nodes) = (Search(), Set(core.cluster.members.keys).union([core.settings.node]).ordered())
         let end: @Sendable () -> Void = { [self] in
             guard exchange(&round.isOpen, with: false) else { return }
             roundCount -= 1
             merge(round.answers, of: nodes, query, completion)
         }
-        let timer = context.home.schedule(afterNanoseconds: Self.patienceNanoseconds, end)
+        let timer = core.home.schedule(afterNanoseconds: Self.patienceNanoseconds, end)
         for node in nodes {
             services.call(UsageFormat.hotService, on: node, UsageFormat.question(windowSeconds: query.windowSeconds)) {
                 round.answers[node] = $0
@@ -78,12 +77,14 @@ final class HotKeyFinder: @unchecked Sendable {
         _ query: HotQuery,
         _ completion: @escaping Completion
     ) {
-        let map = cluster.shardMap
-        let owners = cluster.allShards.reduce(into: [ShardID: (group: GroupID, leader: NodeID?)]()) { owners, shard in
+        let map = core.cluster.shardMap
+        let owners = core.cluster.allShards.reduce(into: [ShardID: (group: GroupID, leader: NodeID?)]()) {
+            owners,
+            shard in
             let group = map.owner(of: shard).group
-            owners[shard] = (group, leaders.leader(of: group))
+            owners[shard] = (group, core.leaders.leader(of: group))
         }
-        context.environment.errands.submit {
+        core.environment.errands.submit {
             var (traffic, missing) = (NodeTraffic(), [HotKeys.MissingNode]())
             traffic.windowMilliseconds = UInt64(query.windowSeconds) * 1_000
             for node in nodes {

@@ -9,8 +9,7 @@ import KVService
 ///
 /// SENDABLE: touched on the home scheduler only; the methods of `UsageService` hop there.
 final class KeyUsage: UsageService, @unchecked Sendable {
-    private let context: NodeContext
-    private let cluster: ClusterView
+    private let core: NodeCore
     private let services: ClusterServices
     private let router: Router
     private let alarms: Alarms
@@ -18,21 +17,14 @@ final class KeyUsage: UsageService, @unchecked Sendable {
     private let big: BigKeyFinder
     private let reader: SpaceReader
 
-    init(
-        _ context: NodeContext,
-        _ controller: ControllerStateMachine,
-        _ groups: HostedGroups,
-        _ cluster: ClusterView,
-        _ leaders: LeaderDirectory,
-        _ services: ClusterServices,
-        _ router: Router,
-        _ alarms: Alarms
-    ) {
-        (self.context, self.cluster, self.services) = (context, cluster, services)
-        (self.router, self.alarms) = (router, alarms)
-        hot = HotKeyFinder(context, cluster, leaders, services)
-        big = BigKeyFinder(context, controller, cluster, leaders, services)
-        reader = SpaceReader(context, groups, cluster)
+    init(_ core: NodeCore, _ services: ClusterServices, _ router: Router, _ alarms: Alarms) {
+        self.core = core
+        self.services = services
+        self.router = router
+        self.alarms = alarms
+        hot = HotKeyFinder(core, services)
+        big = BigKeyFinder(core, services)
+        reader = SpaceReader(core)
     }
 
     /// Any thread may use the sampler.
@@ -60,21 +52,21 @@ final class KeyUsage: UsageService, @unchecked Sendable {
         big.forgetIdleScans(at: now)
         router.slotLoad.review(at: now)
         let text = router.slotLoad.finding.map {
-            "slot \($0.slot) of shard \(cluster.shardMap.shard(of: $0.slot)) causes \($0.percent)% of this node's load,"
+            "slot \($0.slot) of shard \(core.cluster.shardMap.shard(of: $0.slot)) causes \($0.percent)% of this node's load,"
                 + " which more nodes cannot relieve: run 'kvctl hot' to find its keys and clients"
         }
         alarms.setHostAlarm(.hotSlot, text)
     }
 
     func hotKeys(_ query: HotQuery, completion: @escaping HotKeyFinder.Completion) {
-        context.home.perform { [self] in hot.find(query, completion: completion) }
+        core.home.perform { [self] in hot.find(query, completion: completion) }
     }
 
     func bigKeys(_ query: SpaceQuery, completion: @escaping BigKeyFinder.Completion) {
-        context.home.perform { [self] in big.start(query, completion: completion) }
+        core.home.perform { [self] in big.start(query, completion: completion) }
     }
 
     func bigKeys(continuing scan: String, completion: @escaping BigKeyFinder.Completion) {
-        context.home.perform { [self] in big.resume(scan, completion: completion) }
+        core.home.perform { [self] in big.resume(scan, completion: completion) }
     }
 }

@@ -18,14 +18,12 @@ final class SpaceReader: @unchecked Sendable {
     private static let waitingMax = 16
     private static let restNanosecondsMax: UInt64 = 1_000_000_000
 
-    private let context: NodeContext
-    private let groups: HostedGroups
-    private let cluster: ClusterView
+    private let core: NodeCore
     private var waiting: Deque<(step: SpaceStep, reply: ClusterService.Completion)> = []
     private var isBusy = false
 
-    init(_ context: NodeContext, _ groups: HostedGroups, _ cluster: ClusterView) {
-        (self.context, self.groups, self.cluster) = (context, groups, cluster)
+    init(_ core: NodeCore) {
+        self.core = core
     }
 
     func answer(_ question: [UInt8], reply: @escaping ClusterService.Completion) throws(DecodingError) {
@@ -41,11 +39,11 @@ final class SpaceReader: @unchecked Sendable {
         isBusy = !waiting.isEmpty
         guard let (step, reply) = waiting.popFirst() else { return }
         pin(step.shard) { [self] pinned in
-            context.environment.background.submit { [self] in
-                let start = context.clock.monotonicNanoseconds
+            core.environment.background.submit { [self] in
+                let start = core.clock.monotonicNanoseconds
                 reply(pinned.flatMap { Self.run(step, in: $0) })
-                let rest = min(context.clock.monotonicNanoseconds - start, Self.restNanosecondsMax)
-                _ = context.home.schedule(afterNanoseconds: rest) { [weak self] in self?.startNext() }
+                let rest = min(core.clock.monotonicNanoseconds - start, Self.restNanosecondsMax)
+                _ = core.home.schedule(afterNanoseconds: rest) { [weak self] in self?.startNext() }
             }
         }
     }
@@ -64,13 +62,13 @@ final class SpaceReader: @unchecked Sendable {
         _ completion: @escaping @Sendable (Result<PinnedShard<Tablet>, ServiceError>) -> Void
     ) {
         let absent = ServiceError(.moving, "the shard has no complete replica there; try again")
-        guard shard.rawValue < cluster.shardMap.shardCount,
-            let group = groups[cluster.shardMap.owner(of: shard).group], cluster.mayRead(group)
+        guard shard.rawValue < core.cluster.shardMap.shardCount,
+            let group = core.groups[core.cluster.shardMap.owner(of: shard).group], core.cluster.mayRead(group)
         else { return completion(.failure(absent)) }
         group.barrier { [self, id = group.id] error in
             if let error { return completion(.failure(error)) }
             // A frozen tablet lacks the writes that the shard's next group may have taken.
-            let pinned = groups.shardMachine(of: id)?.pin().first {
+            let pinned = core.groups.shardMachine(of: id)?.pin().first {
                 $0.shard == shard && $0.mark.flags.isDisjoint(with: [.frozen, .released])
             }
             completion(pinned.map { .success($0) } ?? .failure(absent))

@@ -37,18 +37,18 @@ final class BlockedClient: @unchecked Sendable {
         (self.request, self.waits, self.since, self.completion, claim) = (
             request, waits, since, completion, request.claim
         )
-        let now = waits.clock.monotonicNanoseconds
+        let now = waits.core.clock.monotonicNanoseconds
         arrivedAt = now
         deadline = request.timeoutMilliseconds.map { now + min($0, 1 << 42) * 1_000_000 } ?? .max
         session = waits.router.openSession(until: deadline)
     }
 
-    private var now: UInt64 { waits.clock.monotonicNanoseconds }
+    private var now: UInt64 { waits.core.clock.monotonicNanoseconds }
 
     func begin() {
         // If the cluster's feature level is too low for blocking commands, first send a harmless write that requires
         // the higher level. This makes the router raise the level, or report why it cannot.
-        if waits.cluster.featureLevel < FeatureLevel.applications {
+        if waits.core.cluster.featureLevel < FeatureLevel.applications {
             settle(Array(request.sources.prefix(1)), since: now)
         } else {
             sweep()
@@ -69,17 +69,17 @@ final class BlockedClient: @unchecked Sendable {
         // Defer `recover`, because it submits a write and the caller may be applying an entry.
         session.beginStep()
         recall()
-        waits.home.execute { [self] in recover() }
+        waits.core.home.execute { [self] in recover() }
     }
 
     /// Fails the command if any of its keys belongs to one of the given groups.
     ///
     /// A command that arrived recently is not failed until it has waited the usual time for a leader.
     func giveUp(ifWaitingFor lost: Set<GroupID>) {
-        guard completion != nil, now - arrivedAt >= waits.settings.leaderWaitNanoseconds,
-            let group = request.sources.map({ waits.cluster.group(of: $0.key) }).first(where: lost.contains)
+        guard completion != nil, now - arrivedAt >= waits.core.settings.leaderWaitNanoseconds,
+            let group = request.sources.map({ waits.core.cluster.group(of: $0.key) }).first(where: lost.contains)
         else { return }
-        dismiss(because: outcome(after: waits.messages.isCutOff ? .cutOff : session.noLeaderError(of: group)))
+        dismiss(because: outcome(after: waits.core.messages.isCutOff ? .cutOff : session.noLeaderError(of: group)))
     }
 
     /// Abandons the pending call if it was sent to a node that is no longer the leader.
@@ -96,9 +96,9 @@ final class BlockedClient: @unchecked Sendable {
     /// Tries to pop from the keys in their order; if a single group owns all keys, also blocks there.
     private func sweep() {
         guard !isWithdrawn else { return finish(.success(nil)) }
-        if let retirement = waits.lifecycle.retirement { return finish(.failure(retirement)) }
-        let group = waits.cluster.group(of: request.sources[0].key)
-        let first: Part = (group, Array(request.sources.prefix { waits.cluster.group(of: $0.key) == group }))
+        if let retirement = waits.core.lifecycle.retirement { return finish(.failure(retirement)) }
+        let group = waits.core.cluster.group(of: request.sources[0].key)
+        let first: Part = (group, Array(request.sources.prefix { waits.core.cluster.group(of: $0.key) == group }))
         guard first.sources.count < request.sources.count else {
             return take(from: first, mayHold: true) { $0.now >= $0.deadline ? $0.finish(.success(nil)) : $0.sweep() }
         }
@@ -120,7 +120,7 @@ final class BlockedClient: @unchecked Sendable {
 
     private func take(fromFirstOf positions: ArraySlice<Int>) {
         guard let source = positions.first.map({ request.sources[$0] }) else { return awaitSignal() }
-        take(from: (waits.cluster.group(of: source.key), [source]), mayHold: false) {
+        take(from: (waits.core.cluster.group(of: source.key), [source]), mayHold: false) {
             $0.take(fromFirstOf: positions.dropFirst())
         }
     }
@@ -132,7 +132,7 @@ final class BlockedClient: @unchecked Sendable {
     private func awaitSignal() {
         guard !isWithdrawn, now < deadline else { return finish(.success(nil)) }
         session.beginStep()
-        let map = waits.cluster.shardMap
+        let map = waits.core.cluster.shardMap
         let parts = Dictionary(grouping: request.sources) { map.locate(Slot(key: $0.key)).group }.ordered {
             $0.key < $1.key
         }
@@ -212,7 +212,7 @@ final class BlockedClient: @unchecked Sendable {
         if !hasWaited { order.flags.insert(.isFirst) }
         if request.endsWithProbeError { order.flags.insert(.endsWithProbeError) }
         atRisk = flags.contains(.signals) ? [] : part.sources.filter(\.consumes)
-        return (.wait, order.encoded, hold * 1_000_000 + 2 * waits.settings.group.requestTimeoutNanoseconds)
+        return (.wait, order.encoded, hold * 1_000_000 + 2 * waits.core.settings.group.requestTimeoutNanoseconds)
     }
 
     // MARK: Failures
@@ -229,7 +229,7 @@ final class BlockedClient: @unchecked Sendable {
             session.beginStep()
             session.later { self.sweep() }
         } else {
-            settle(waits.settings.plantedBugs.contains(.retryPopsSecondKey) ? [atRisk[0]] : atRisk, since: now)
+            settle(waits.core.settings.plantedBugs.contains(.retryPopsSecondKey) ? [atRisk[0]] : atRisk, since: now)
         }
     }
 
@@ -240,14 +240,14 @@ final class BlockedClient: @unchecked Sendable {
     private func settle(_ sources: [BlockingRequest.Source], since began: UInt64) {
         session.beginStep()
         var (batch, asked) = (RequestBatch(), Set<Int>())
-        let isByShard = waits.settings.plantedBugs.contains(.settlesByShard)
+        let isByShard = waits.core.settings.plantedBugs.contains(.settlesByShard)
         for slot in sources.map({ Slot(key: $0.key) }) {
-            let place = isByShard ? Int(waits.cluster.shardMap.shard(of: slot).rawValue) : Int(slot.rawValue)
+            let place = isByShard ? Int(waits.core.cluster.shardMap.shard(of: slot).rawValue) : Int(slot.rawValue)
             guard asked.insert(place).inserted else { continue }
             batch.settle(claim, as: Reply(.absent), in: slot, tag: UInt64(batch.items.count))
         }
         let sink = GatheringSink(count: batch.items.count) { [self, step = session.step] results in
-            waits.home.perform { [self] in if step == session.step { settled(results, sources, since: began) } }
+            waits.core.home.perform { [self] in if step == session.step { settled(results, sources, since: began) } }
         }
         waits.router.submit(batch, to: sink)
     }
@@ -269,10 +269,10 @@ final class BlockedClient: @unchecked Sendable {
             return isStuckAcrossGroups ? finish(.failure(Self.stuck)) : sweep()
         }
         guard !atRisk.isEmpty else { return finish(.failure(failure)) }
-        guard failure.isPassing, !isTooLate(since: began), waits.lifecycle.retirement == nil else {
+        guard failure.isPassing, !isTooLate(since: began), waits.core.lifecycle.retirement == nil else {
             return abandon(because: failure)
         }
-        if isWithdrawn, now - began >= waits.settings.leaderWaitNanoseconds {
+        if isWithdrawn, now - began >= waits.core.settings.leaderWaitNanoseconds {
             answer(.failure(outcome(after: failure)))
         }
         session.later { self.settle(sources, since: began) }
@@ -283,8 +283,8 @@ final class BlockedClient: @unchecked Sendable {
     /// Such a command must end. While the destination's group is down, the source's leader would keep offering the
     /// element, and every attempt to move it would fail.
     private var isStuckAcrossGroups: Bool {
-        now > deadline && now - deadline >= waits.settings.leaderWaitNanoseconds
-            && waits.cluster.spansGroups(take: request.sources[0].take)
+        now > deadline && now - deadline >= waits.core.settings.leaderWaitNanoseconds
+            && waits.core.cluster.spansGroups(take: request.sources[0].take)
     }
 
     private static let stuck = ServiceError(
@@ -303,11 +303,11 @@ final class BlockedClient: @unchecked Sendable {
     private func putBack(_ batch: RequestBatch, since began: UInt64) {
         let sink = GatheringSink(count: 1) { [self] results in
             guard case .failure(let error) = results[0] else { return }
-            waits.home.perform { [self] in
-                if error.isPassing, !isTooLate(since: began), waits.lifecycle.retirement == nil {
+            waits.core.home.perform { [self] in
+                if error.isPassing, !isTooLate(since: began), waits.core.lifecycle.retirement == nil {
                     return session.later { self.putBack(batch, since: began) }
                 }
-                waits.log.warning(
+                waits.core.log.warning(
                     "cannot put back an element that was popped for a blocked client; it may be lost",
                     metadata: ["error": "\(error.message)"]
                 )

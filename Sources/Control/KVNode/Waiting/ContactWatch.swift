@@ -8,62 +8,47 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ContactWatch: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let log: Logger
-    private let messages: MessageHub
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let leaders: LeaderDirectory
+    private let core: NodeCore
     private let waits: Waits
     private let changeServer: ChangeServer
 
     private var contact = LeaderContact()
 
-    init(
-        _ context: NodeContext,
-        _ messages: MessageHub,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ leaders: LeaderDirectory,
-        _ waits: Waits,
-        _ changeServer: ChangeServer
-    ) {
-        settings = context.settings
-        log = context.log
-        self.messages = messages
-        self.lifecycle = lifecycle
-        self.cluster = cluster
-        self.leaders = leaders
+    init(_ core: NodeCore, _ waits: Waits, _ changeServer: ChangeServer) {
+        self.core = core
         self.waits = waits
         self.changeServer = changeServer
     }
 
-    var isCutOff: Bool { messages.isCutOff }
+    var isCutOff: Bool { core.messages.isCutOff }
 
     func followContact(_ now: UInt64) {
-        guard !lifecycle.isStopping else { return }
-        func isLeaderless(_ group: GroupID) -> Bool { lifecycle.isRetired || leaders.reachableLeader(of: group) == nil }
-        var leaderless = cluster.servingGroups.filter(isLeaderless)
+        guard !core.lifecycle.isStopping else { return }
+        func isLeaderless(_ group: GroupID) -> Bool {
+            core.lifecycle.isRetired || core.leaders.reachableLeader(of: group) == nil
+        }
+        var leaderless = core.cluster.servingGroups.filter(isLeaderless)
         if isLeaderless(.controller) { leaderless.insert(.controller) }
         contact.note(
             leaderless: leaderless,
-            dataGroupCount: cluster.servingGroups.count,
-            reachesMajority: cluster.members.keys.count(where: cluster.isReachable) * 2 > cluster.members.count,
+            dataGroupCount: core.cluster.servingGroups.count,
+            reachesMajority: core.cluster.members.keys.count(where: core.cluster.isReachable) * 2
+                > core.cluster.members.count,
             now: now,
-            patienceNanoseconds: 3 * settings.group.silenceNanoseconds
+            patienceNanoseconds: 3 * core.settings.group.silenceNanoseconds
         )
         if contact.isCutOff != isCutOff {
             if contact.isCutOff {
-                log.notice("no contact with the leaders: subscribers and waiting clients are sent away")
+                core.log.notice("no contact with the leaders: subscribers and waiting clients are sent away")
             } else {
-                log.notice("in contact with the leaders again")
+                core.log.notice("in contact with the leaders again")
             }
-            messages.note(isCutOff: contact.isCutOff)
+            core.messages.note(isCutOff: contact.isCutOff)
         }
         guard !contact.lostGroups.isEmpty else { return }
         waits.giveUp(ifWaitingFor: contact.lostGroups)
         // End watches only if this node is in a minority partition. Otherwise, a peer that reaches the leader can still
         // supply the changes.
-        if contact.isInMinority { changeServer.endWatches(with: lifecycle.retirement ?? .cutOff) }
+        if contact.isInMinority { changeServer.endWatches(with: core.lifecycle.retirement ?? .cutOff) }
     }
 }

@@ -66,7 +66,7 @@ final class ElementCounter: @unchecked Sendable {
         guard sources.count >= Self.keysMin, let command = CollectionCommand(ofProbe: sources[0].probe),
             command == .llen || command == .zcard || command == .xready
         else { return read(sources.map(\.probe), .linearizable, completion: completion) }
-        let (query, map) = (Query(sources, isOfStreams: command == .xready, completion), router.cluster.shardMap)
+        let (query, map) = (Query(sources, isOfStreams: command == .xready, completion), router.core.cluster.shardMap)
         let parts = Dictionary(grouping: sources.indices) { map.locate(query.slots[$0]).group }
             .filter { readableReplica(of: $0.key) != nil }
         guard !parts.isEmpty else { return readRest(of: query) }
@@ -94,7 +94,7 @@ final class ElementCounter: @unchecked Sendable {
         guard let batch = RequestBatch(waiting: probes, consistency) else {
             return completion(probes.map { _ in .failure(.malformedWait) })
         }
-        let sink = GatheringSink(count: probes.count) { [self, home = router.home] results in
+        let sink = GatheringSink(count: probes.count) { [self, home = router.core.home] results in
             let counts = results.map { $0.map { Int(clamping: (try? CollectionResult($0))?.integer ?? 0) } }
             home.perform { [self] in
                 for position in probes.indices where notesIdleStreams && (try? counts[position].get()) == 0 {
@@ -113,17 +113,17 @@ final class ElementCounter: @unchecked Sendable {
     }
 
     private func readableReplica(of id: GroupID) -> GroupReplica? {
-        router.groups[id].flatMap { router.cluster.mayRead($0) ? $0 : nil }
+        router.core.groups[id].flatMap { router.core.cluster.mayRead($0) ? $0 : nil }
     }
 
     private func beginBarrier(in id: GroupID, for parts: [Part]) {
         lastNumber += 1
-        let (number, home) = (lastNumber, router.home)
+        let (number, home) = (lastNumber, router.core.home)
         let timer = home.schedule(afterNanoseconds: Self.patienceNanoseconds) { [weak self] in
             self?.endBarrier(number, in: id, passedBy: nil)
         }
         barriers[id] = Barrier(number: number, timer: timer, parts: parts)
-        guard let group = router.groups[id] else { return }
+        guard let group = router.core.groups[id] else { return }
         group.barrier { [weak self, weak group] error in
             // Defer the work, because the replica cannot begin a barrier while it completes one.
             home.execute { [weak self, weak group] in
@@ -144,8 +144,8 @@ final class ElementCounter: @unchecked Sendable {
     }
 
     private func findEmptyKeys(of part: Part, in id: GroupID) {
-        guard let shards = router.groups.shardMachine(of: id) else { return }
-        let (query, map) = (part.query, router.cluster.shardMap)
+        guard let shards = router.core.groups.shardMachine(of: id) else { return }
+        let (query, map) = (part.query, router.core.cluster.shardMap)
         for position in part.positions {
             let slot = query.slots[position]
             let (shard, owner, epoch) = map.locate(slot)

@@ -14,13 +14,7 @@ final class WaitServer: @unchecked Sendable {
     /// order.
     private static let gatheringNanoseconds: UInt64 = 250_000_000
 
-    private let settings: NodeSettings
-    private let home: any Scheduler
-    private let clock: any Clock
-    private let host: GroupHost
-    private let groups: HostedGroups
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
+    private let core: NodeCore
     private let router: Router
     private let counter: ElementCounter
 
@@ -33,21 +27,8 @@ final class WaitServer: @unchecked Sendable {
     private var gathered: [(ticket: WaitQueues.Ticket, sources: [BlockingRequest.Source])] = []
     private var isCarryingOut = false
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ groups: HostedGroups,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ router: Router
-    ) {
-        settings = context.settings
-        home = context.home
-        clock = context.clock
-        self.host = host
-        self.groups = groups
-        self.lifecycle = lifecycle
-        self.cluster = cluster
+    init(_ core: NodeCore, _ router: Router) {
+        self.core = core
         self.router = router
         counter = ElementCounter(router)
     }
@@ -56,9 +37,9 @@ final class WaitServer: @unchecked Sendable {
         guard leadsKeys(of: order), !waitQueues.isOutdated(order) else {
             return reply(.success(WaitAnswer.elsewhere.encoded))
         }
-        waitQueues.plantedBugs = settings.plantedBugs
+        waitQueues.plantedBugs = core.settings.plantedBugs
         let ticket = waitQueues.add(order, from: node)
-        let timer = home.schedule(afterNanoseconds: order.holdMilliseconds * 1_000_000) { [weak self] in
+        let timer = core.home.schedule(afterNanoseconds: order.holdMilliseconds * 1_000_000) { [weak self] in
             self?.changeWaits { $0.end(ticket, with: .nothing, isTimeUp: true) }
         }
         openOrders[ticket] = (reply, timer)
@@ -96,7 +77,7 @@ final class WaitServer: @unchecked Sendable {
     /// Notes that this node has begun or ceased to lead a group.
     func waitersFollow(_ group: GroupReplica) {
         if group.isLeader, group.id != .controller {
-            gatheredAt = clock.monotonicNanoseconds + Self.gatheringNanoseconds
+            gatheredAt = core.clock.monotonicNanoseconds + Self.gatheringNanoseconds
         }
         dismissMisplacedWaiters()
     }
@@ -110,10 +91,11 @@ final class WaitServer: @unchecked Sendable {
     }
 
     private func leadsKeys(of order: WaitOrder) -> Bool {
-        guard !lifecycle.isStopping, let group = groups[order.group], group.isLeader, group.stopReason == nil else {
+        guard !core.lifecycle.isStopping, let group = core.groups[order.group], group.isLeader, group.stopReason == nil
+        else {
             return false
         }
-        let map = cluster.shardMap
+        let map = core.cluster.shardMap
         return order.sources.allSatisfy { map.locate(Slot(key: $0.key)).group == order.group }
     }
 
@@ -128,7 +110,7 @@ final class WaitServer: @unchecked Sendable {
     private func carryOutWaits() {
         guard !isCarryingOut else { return }
         isCarryingOut = true
-        defer { (isCarryingOut, host.hasWaiters) = (false, !waitQueues.isEmpty) }
+        defer { (isCarryingOut, core.host.hasWaiters) = (false, !waitQueues.isEmpty) }
         while case let effects = waitQueues.takeEffects(), !effects.isEmpty {
             for effect in effects { carryOut(effect) }
         }
@@ -137,14 +119,14 @@ final class WaitServer: @unchecked Sendable {
     private func carryOut(_ effect: WaitQueues.Effect) {
         switch effect {
         case .look(let ticket, let sources):
-            let now = clock.monotonicNanoseconds
+            let now = core.clock.monotonicNanoseconds
             guard now < gatheredAt || !gathered.isEmpty else { return look(ticket, sources) }
             gathered.append((ticket, sources))
             guard gathered.count == 1 else { return }
-            _ = home.schedule(afterNanoseconds: gatheredAt - now) { [weak self] in self?.lookForGathered() }
+            _ = core.home.schedule(afterNanoseconds: gatheredAt - now) { [weak self] in self?.lookForGathered() }
         case .probe(let id):
             counter.read([id.probe], .stale) { [self] counts in
-                let hasLocks = groups[cluster.group(of: id.key)]?.heldLocks.isEmpty == false
+                let hasLocks = core.groups[core.cluster.group(of: id.key)]?.heldLocks.isEmpty == false
                 changeWaits { $0.probed(id, counts[0], hasLocks: hasLocks) }
             }
         case .take(let ticket, let request, let claim): take(ticket, request, as: claim)
@@ -153,7 +135,7 @@ final class WaitServer: @unchecked Sendable {
             open.timer.cancel()
             open.reply(answer.map(\.encoded))
         case .keepPlace(let ticket):
-            _ = home.schedule(afterNanoseconds: WaitQueues.placeNanoseconds) { [weak self] in
+            _ = core.home.schedule(afterNanoseconds: WaitQueues.placeNanoseconds) { [weak self] in
                 self?.changeWaits { $0.end(ticket, with: .nothing) }
             }
         }
@@ -179,10 +161,10 @@ final class WaitServer: @unchecked Sendable {
         }
         if let claim {
             batch.claimLast(claim)
-            if cluster.spansGroups(take: request), cluster.hasCoordinator { batch.coordinateLast() }
+            if core.cluster.spansGroups(take: request), core.cluster.hasCoordinator { batch.coordinateLast() }
         }
         let sink = GatheringSink(count: 1) { [self] results in
-            home.perform { [self] in changeWaits { $0.taken(ticket, results[0]) } }
+            core.home.perform { [self] in changeWaits { $0.taken(ticket, results[0]) } }
         }
         router.submit(batch, to: sink)
     }

@@ -9,37 +9,16 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class Waits: @unchecked Sendable {
-    let settings: NodeSettings
-    let home: any Scheduler
-    let clock: any Clock
-    let log: Logger
-    let messages: MessageHub
-    let lifecycle: Lifecycle
-    let cluster: ClusterView
+    let core: NodeCore
     let router: Router
     let counter: ElementCounter
-    private let host: GroupHost
 
     private var clients: [UInt64: BlockedClient] = [:]
     /// The time at which the most recently blocked client began to wait, in microseconds since 1970.
     private var latestSince: UInt64 = 0
 
-    init(
-        _ context: NodeContext,
-        _ host: GroupHost,
-        _ messages: MessageHub,
-        _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
-        _ router: Router
-    ) {
-        settings = context.settings
-        home = context.home
-        clock = context.clock
-        log = context.log
-        self.host = host
-        self.messages = messages
-        self.lifecycle = lifecycle
-        self.cluster = cluster
+    init(_ core: NodeCore, _ router: Router) {
+        self.core = core
         self.router = router
         counter = ElementCounter(router)
     }
@@ -48,21 +27,21 @@ final class Waits: @unchecked Sendable {
         _ request: BlockingRequest,
         completion: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void
     ) {
-        home.perform { [self] in
+        core.home.perform { [self] in
             guard (1...BlockingRequest.sourcesMax).contains(request.sources.count),
                 clients[request.claim.client] == nil
             else {
                 let text = "a client can wait for one command with 1 to \(BlockingRequest.sourcesMax) keys"
                 return completion(.failure(ServiceError(.badRequest, text)))
             }
-            latestSince = max(latestSince + 1, host.clock.wallMilliseconds * 1_000)
+            latestSince = max(latestSince + 1, core.host.clock.wallMilliseconds * 1_000)
             let client = BlockedClient(request, at: self, since: latestSince, completion)
             clients[request.claim.client] = client
             client.begin()
         }
     }
 
-    func withdraw(_ client: UInt64) { home.perform { [self] in clients[client]?.withdraw() } }
+    func withdraw(_ client: UInt64) { core.home.perform { [self] in clients[client]?.withdraw() } }
 
     func dismiss(_ claim: ClaimStamp, because error: ServiceError) {
         let job: @Sendable () -> Void = { [self] in
@@ -72,7 +51,7 @@ final class Waits: @unchecked Sendable {
         }
         // If the client is not registered yet, its command may have come from another thread and still be in the
         // scheduler's queue. In that case, queue this job behind the command.
-        if home.isCurrent, clients[claim.client] != nil { job() } else { home.execute(job) }
+        if core.home.isCurrent, clients[claim.client] != nil { job() } else { core.home.execute(job) }
     }
 
     /// This node's blocked clients, in a repeatable order.

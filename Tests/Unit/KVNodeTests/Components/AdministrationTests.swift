@@ -13,50 +13,11 @@ struct AdministrationTests {
 
     init() throws {
         bench = try ComponentBench()
-        let (context, host, controller) = (bench.context, bench.parts.host, bench.parts.controller)
-        let (groups, lifecycle, cluster) = (bench.groups, bench.lifecycle, bench.cluster)
-        let (router, calls, client) = (bench.makeRouter(), bench.calls, bench.controllerClient)
-        let snapshots = SnapshotCoordinator(host: host, workers: host.readers, fileSystem: host.fileSystem)
-        let reports = Reports(
-            context,
-            host,
-            controller,
-            groups,
-            HealthReports(),
-            snapshots,
-            lifecycle,
-            cluster,
-            calls,
-            router
-        )
-        let positions = ScanPositions(node: NodeID(1), capacity: 1, random: 0)
-        let cursors = ScanCursors(context, positions, lifecycle, cluster, router)
-        let quorum = QuorumCheck(context, controller, groups, lifecycle, cluster, cursors, reports)
-        let list = MemberList(context, controller, bench.peers, cluster, reports)
-        let runner = PlacementRunner(
-            context,
-            host,
-            controller,
-            groups,
-            lifecycle,
-            cluster,
-            calls,
-            client,
-            reports,
-            list
-        )
-        administration = Administration(
-            context,
-            controller,
-            groups,
-            lifecycle,
-            cluster,
-            client,
-            reports,
-            quorum,
-            list,
-            runner
-        )
+        let (core, router) = (bench.core, bench.makeRouter())
+        let reports = Reports(core, router)
+        let quorum = QuorumCheck(core, ScanCursors(core, router), reports)
+        let list = MemberList(core, reports)
+        administration = Administration(core, reports, quorum, list, PlacementRunner(core, reports, list))
     }
 
     @Test func `the configured members are listed before the cluster has formed`() {

@@ -12,16 +12,7 @@ struct ChangeServerTests {
 
     init() throws {
         bench = try ComponentBench()
-        let reader = ChangeReader(
-            bench.context,
-            bench.parts.controller,
-            bench.groups,
-            bench.lifecycle,
-            bench.cluster,
-            bench.calls,
-            bench.leaders
-        )
-        server = ChangeServer(bench.context, nil, bench.lifecycle, bench.cluster, reader)
+        server = ChangeServer(bench.core, nil, ChangeReader(bench.core))
         bench.elect(NodeID(2))
         server.changes(ChangeQuery(.all, from: .now), completion: page.take)
         bench.run()

@@ -7,21 +7,13 @@ import Logging
 
 @testable import KVNode
 
-/// The basic components of node 1 in a three-node cluster, without a `Node` or running replicas.
+/// The core of node 1 in a three-node cluster, without a `Node` or running replicas.
 ///
-/// The tests act as the peers.
+/// The tests act as the core.peers.
 struct ComponentBench {
     let world = SimulatedWorld(seed: 1)
     let transport = RecordingTransport()
-    let groups = HostedGroups()
-    let peers = Peers(idleNanoseconds: 1_000_000_000)
-    let parts: NodeParts
-    let context: NodeContext
-    let lifecycle: Lifecycle
-    let cluster: ClusterView
-    let calls: PeerCalls
-    let leaders: LeaderDirectory
-    let controllerClient: ControllerClient
+    let core: NodeCore
     let parking: RequestParking
 
     init() throws {
@@ -41,63 +33,37 @@ struct ComponentBench {
             randomness: world.randomness
         )
         let log = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-        parts = try NodeOpener(settings: settings, environment: environment, log: log).open()
-        parts.host.outbox.attach(transport)
-        context = NodeContext(
-            settings: settings,
-            identity: parts.identityStore.identity,
-            environment: environment,
-            log: log,
-            turnEnd: parts.host.turnEnd
-        )
-        lifecycle = Lifecycle(context, participation: Participation(context.identity, hasSeenElection: false))
-        cluster = ClusterView(context, parts.controller, groups, peers, initialShardMap: parts.initialShardMap)
-        calls = PeerCalls(context, parts.host.outbox, lifecycle, cluster, firstID: 0)
-        leaders = LeaderDirectory(context, parts.controller, groups, cluster, calls)
-        controllerClient = ControllerClient(context, parts.controller, groups, lifecycle, cluster, calls)
-        parking = RequestParking(context, parts.controller, cluster, leaders)
-        cluster.followPlacements()
+        let parts = try NodeOpener(settings: settings, environment: environment, log: log).open()
+        core = NodeCore(settings: settings, environment: environment, log: log, parts: parts)
+        core.outbox.attach(transport)
+        parking = RequestParking(core)
+        core.cluster.followPlacements()
     }
 
-    func makeRouter() -> Router {
-        Router(
-            context,
-            parts.host.outbox,
-            parts.controller,
-            groups,
-            nil,
-            lifecycle,
-            cluster,
-            calls,
-            leaders,
-            controllerClient,
-            parking,
-            firstID: 0
-        )
-    }
+    func makeRouter() -> Router { Router(core, nil, parking) }
 
     func connect(_ node: NodeID) {
-        var settings = context.settings
+        var settings = core.settings
         settings.node = node
-        peers.noteConnected(DataDirectory.joinHello(settings, context.identity))
+        core.peers.noteConnected(DataDirectory.joinHello(settings, core.identity))
     }
 
     /// Connects a peer that claims to lead group 1.
     func elect(_ node: NodeID, term: Term = 1) {
         connect(node)
-        _ = leaders.replaceClaims(of: node, with: LeaderClaims([GroupID(1): term]))
+        _ = core.leaders.replaceClaims(of: node, with: LeaderClaims([GroupID(1): term]))
     }
 
     /// Lets time pass, and hands the queued messages to the transport.
     func run(for duration: Duration = .milliseconds(1)) {
         world.run(for: duration)
-        parts.host.outbox.flush { _, _ in }
+        core.outbox.flush { _, _ in }
     }
 
     /// Replies to the most recently sent peer call.
     func answer(_ payload: [UInt8]) {
         for case (let node, .call(let call)) in transport.sent.suffix(1) {
-            calls.receive(PeerCall(.answer, id: call.id, topic: call.topic, payload: payload), from: node)
+            core.calls.receive(PeerCall(.answer, id: call.id, topic: call.topic, payload: payload), from: node)
         }
         run()
     }

@@ -14,19 +14,19 @@ import Testing
 struct LifetimeTests {
     @Test func `a forwarded request can be answered after its node was released`() throws {
         let bench = try ComponentBench()
-        let context = bench.context
+        let core = bench.core
         var (batch, payload) = (RequestBatch(), [UInt8]())
         Array("key".utf8).withUnsafeBytes { batch.get($0, tag: 0) }
         ProxyFormat.append(batch.items[0], of: batch, to: &payload)
-        var settings = context.settings
+        var settings = core.settings
         (settings.members, settings.dataDirectory) = ([settings.members[0]], "/single")
         let replica: GroupReplica
         weak var server: ProxyServer?
         do {
-            let node = try Node.open(settings, environment: context.environment, log: context.log)
+            let node = try Node.open(settings, environment: core.environment, log: core.log)
             node.start(bench.transport)
             bench.run(for: .seconds(3))
-            (replica, server) = (try #require(node.hostedReplica(of: GroupID(1))), node.proxyServer)
+            (replica, server) = (try #require(node.hostedReplica(of: GroupID(1))), node.requests.proxyServer)
             node.receive([.requests(ProxiedRequests(id: 1, group: GroupID(1), payload: payload))], from: NodeID(2))
         }
         try #require(server != nil)
@@ -36,15 +36,15 @@ struct LifetimeTests {
     @Test func `the inspection for a recovery reads the log while it holds the directory's lock`() throws {
         let bench = try ComponentBench()
         let disk = LockWatchingFileSystem()
-        var (settings, environment) = (bench.context.settings, bench.context.environment)
+        var (settings, environment) = (bench.core.settings, bench.core.environment)
         (settings.members, environment.fileSystem) = ([settings.members[0]], disk.base)
-        let node = try Node.open(settings, environment: environment, log: bench.context.log)
+        let node = try Node.open(settings, environment: environment, log: bench.core.log)
         node.start(bench.transport)
         withExtendedLifetime(node) { bench.run(for: .seconds(3)) }
         disk.base.endProcess()
 
         environment.fileSystem = disk
-        _ = try Node.inspectForRecovery(settings, environment: environment, log: bench.context.log)
+        _ = try Node.inspectForRecovery(settings, environment: environment, log: bench.core.log)
         #expect(disk.openedAfterUnlock == [])
     }
 }

@@ -5,24 +5,11 @@ import Testing
 
 struct MembershipTests {
     private let bench: ComponentBench
-    private let health = HealthReports()
     private let membership: Membership
 
     init() throws {
         bench = try ComponentBench()
-        membership = Membership(
-            bench.context,
-            bench.parts.host.outbox,
-            bench.parts.controller,
-            bench.parts.identityStore,
-            bench.groups,
-            bench.peers,
-            health,
-            bench.lifecycle,
-            bench.cluster,
-            bench.calls,
-            bench.parking
-        )
+        membership = Membership(bench.core, bench.parking)
     }
 
     @Test func `a founder takes part only after it has met all other founders`() {
@@ -30,7 +17,7 @@ struct MembershipTests {
             bench.connect(peer)
             membership.formIfComplete()
             bench.run()
-            return bench.lifecycle.isFormed
+            return bench.core.lifecycle.isFormed
         }
         #expect(formed == [false, true])
     }
@@ -38,7 +25,7 @@ struct MembershipTests {
     @Test func `a removed node stops serving, raises an alarm and stores its removal`() {
         membership.peerSaysRemoved(NodeID(2), reason: "test")
         bench.run()
-        #expect(bench.lifecycle.isRetired && bench.parts.identityStore.identity.isRemoved)
-        #expect(health.eventAlarms.map(\.alarm) == [.removed])
+        #expect(bench.core.lifecycle.isRetired && bench.core.identityStore.identity.isRemoved)
+        #expect(bench.core.health.eventAlarms.map(\.alarm) == [.removed])
     }
 }

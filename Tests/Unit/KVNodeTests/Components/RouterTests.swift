@@ -31,7 +31,7 @@ struct RouterTests {
     @Test func `a read waits for a leader, and goes to the next one if the connection is lost`() {
         #expect(bench.transport.sent.isEmpty)
         elect(NodeID(2), term: 1)
-        _ = bench.peers.noteDisconnected(NodeID(2))
+        _ = bench.core.peers.noteDisconnected(NodeID(2))
         router.failProxies(to: NodeID(2))
         elect(NodeID(3), term: 2)
         #expect(bench.transport.sent.map(\.node) == [NodeID(2), NodeID(3)])
@@ -41,7 +41,7 @@ struct RouterTests {
     @Test(arguments: [(900, false), (1_100, true)])
     func `a request fails after a second without a leader`(milliseconds: Int, hasFailed: Bool) {
         bench.run(for: .milliseconds(milliseconds))
-        router.expireRequests(at: bench.context.clock.monotonicNanoseconds)
+        router.expireRequests(at: bench.core.clock.monotonicNanoseconds)
         #expect(reply.error?.code == (hasFailed ? .noLeader : nil))
     }
 }

@@ -15,11 +15,11 @@ struct WaitsTests {
         bench = try ComponentBench()
         let voters = [ReplicaID(1): NodeID(1)]
         let plan = ControllerCommand.Plan(
-            cluster: bench.context.identity.cluster,
+            cluster: bench.core.identity.cluster,
             featureLevel: UInt32(FeatureLevel.applications),
             nodes: [NodeID(1): ["peer": "node1:7400"]],
             groups: [.controller: voters, GroupID(1): voters],
-            shardMap: bench.cluster.shardMap
+            shardMap: bench.core.cluster.shardMap
         )
         let entry = Entry(
             index: 1,
@@ -29,16 +29,9 @@ struct WaitsTests {
             checksum: 0,
             payload: ControllerCommand.initialize(plan).encoded
         )
-        _ = try bench.parts.controller.apply(entry, wantsReplies: false) { _, _ in }
-        bench.cluster.noteFeatureLevel()
-        waits = Waits(
-            bench.context,
-            bench.parts.host,
-            MessageHub(keyspaceFlags: []),
-            bench.lifecycle,
-            bench.cluster,
-            bench.makeRouter()
-        )
+        _ = try bench.core.controller.apply(entry, wantsReplies: false) { _, _ in }
+        bench.core.cluster.noteFeatureLevel()
+        waits = Waits(bench.core, bench.makeRouter())
     }
 
     private func block(milliseconds: UInt64? = nil) -> Captured<OwnedReply?, ServiceError> {

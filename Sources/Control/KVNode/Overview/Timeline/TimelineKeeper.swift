@@ -15,8 +15,7 @@ final class TimelineKeeper: TimelineService, @unchecked Sendable {
     /// The maximum number of peers that one exchange tries; a peer that runs an older release refuses the call.
     private static let attemptsMax = 4
 
-    private let context: NodeContext
-    private let lifecycle: Lifecycle
+    private let core: NodeCore
     private let services: any ClusterService
     private let reader: FactReader
 
@@ -30,14 +29,16 @@ final class TimelineKeeper: TimelineService, @unchecked Sendable {
     private var asked: Set<NodeID> = []
     private var rotation: Int
 
-    init(_ context: NodeContext, _ lifecycle: Lifecycle, _ services: any ClusterService, _ reader: FactReader) {
-        (self.context, self.lifecycle, self.services, self.reader) = (context, lifecycle, services, reader)
-        timeline = Timeline(run: context.settings.process, node: context.settings.node)
-        finder = EventFinder(node: context.settings.node)
-        rotation = Int(context.settings.process % 1_024)
+    init(_ core: NodeCore, _ services: any ClusterService, _ reader: FactReader) {
+        self.core = core
+        self.services = services
+        self.reader = reader
+        timeline = Timeline(run: core.settings.process, node: core.settings.node)
+        finder = EventFinder(node: core.settings.node)
+        rotation = Int(core.settings.process % 1_024)
     }
 
-    private var now: UInt64 { context.clock.wallMilliseconds }
+    private var now: UInt64 { core.clock.wallMilliseconds }
 
     /// Starts to record.
     ///
@@ -47,15 +48,15 @@ final class TimelineKeeper: TimelineService, @unchecked Sendable {
         record(
             TimelineEvent(
                 .node,
-                "Node \(context.settings.node) started, with version \(context.settings.softwareVersion)."
+                "Node \(core.settings.node) started, with version \(core.settings.softwareVersion)."
             )
         )
-        context.home.perform { [self] in scheduleTick(certificateExpiry) }
+        core.home.perform { [self] in scheduleTick(certificateExpiry) }
     }
 
     /// Adds an event, and immediately shares it, because this node may be about to stop.
     func record(_ event: TimelineEvent) {
-        context.home.perform { [self] in
+        core.home.perform { [self] in
             timeline.add([Timeline.Event(event: event)], at: now)
             exchange()
         }
@@ -65,8 +66,8 @@ final class TimelineKeeper: TimelineService, @unchecked Sendable {
     private func scheduleTick(_ certificateExpiry: @escaping @Sendable () -> UInt64?) {
         let margin = Self.tickMilliseconds / 10
         let delay = Self.tickMilliseconds - (now + margin) % Self.tickMilliseconds + margin
-        _ = context.home.schedule(afterNanoseconds: delay * 1_000_000) { [self] in
-            guard !lifecycle.isStopping else { return }
+        _ = core.home.schedule(afterNanoseconds: delay * 1_000_000) { [self] in
+            guard !core.lifecycle.isStopping else { return }
             tick(certificateExpiresAt: certificateExpiry())
             scheduleTick(certificateExpiry)
         }
@@ -116,7 +117,7 @@ final class TimelineKeeper: TimelineService, @unchecked Sendable {
     // MARK: Reading
 
     func traffic(since: UInt64, completion: @escaping @Sendable ([TrafficSample]) -> Void) {
-        context.home.perform { [self] in
+        core.home.perform { [self] in
             // Omit an interval until all nodes' samples have had time to arrive, or the chart would dip at its end. The
             // number of nodes that know a sample at least doubles with each tick, so the delay grows with the logarithm
             // of the cluster's size.
@@ -128,10 +129,10 @@ final class TimelineKeeper: TimelineService, @unchecked Sendable {
     }
 
     func events(completion: @escaping @Sendable ([TimelineEvent]) -> Void) {
-        context.home.perform { [self] in completion(timeline.events) }
+        core.home.perform { [self] in completion(timeline.events) }
     }
 
     func notes(completion: @escaping @Sendable ([NodeID: NodeNote]) -> Void) {
-        context.home.perform { [self] in completion(timeline.notes) }
+        core.home.perform { [self] in completion(timeline.notes) }
     }
 }

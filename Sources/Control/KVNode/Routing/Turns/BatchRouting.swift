@@ -26,7 +26,7 @@ struct BatchRouting {
     private var submitsWrites = false
 
     init(_ router: Router, after wait: EarlierWait? = nil) {
-        (self.router, slots) = (router, router.cluster.slots)
+        (self.router, slots) = (router, router.core.cluster.slots)
         (deadline, barriers) = (wait?.deadline ?? router.newDeadline, wait?.barriers ?? [])
     }
 
@@ -40,7 +40,7 @@ struct BatchRouting {
             if submitsWrites, let group { submitWrites(&rest, in: bytes, to: sink, &arrival, asLeaderOf: group) }
             guard let item = rest.popFirst() else { return }
             let (request, owner) = slots.address(item.request(in: bytes), item)
-            if owner != id { (id, group) = (owner, router.groups[owner]) }
+            if owner != id { (id, group) = (owner, router.core.groups[owner]) }
             let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: arrival)
             arrival &+= 1
             let barrier = barriers.first { $0.group == owner }

@@ -19,20 +19,20 @@ final class TurnRouter: @unchecked Sendable {
     var counters: DirectReadCounters { router.directReads }
 
     func submit(_ turn: TurnBatch, from loop: any ConnectionLoop) {
-        if router.home.isCurrent {
+        if router.core.home.isCurrent {
             route(turn, from: loop)
         } else {
-            router.home.execute { self.route(turn, from: loop) }
+            router.core.home.execute { self.route(turn, from: loop) }
         }
     }
 
     private func route(_ turn: TurnBatch, from loop: any ConnectionLoop) {
         if turn.hasWrites { routeWrites(of: turn) }
         if turn.hasReads {
-            let isWorthViews = turn.requests.items.count >= router.settings.directReadsMin || !loop.isCurrent
+            let isWorthViews = turn.requests.items.count >= router.core.settings.directReadsMin || !loop.isCurrent
             if isWorthViews { beginReads(of: turn, on: loop) } else { routeReads(of: turn) }
         }
-        router.turnEnd.ask()
+        router.core.turnEnd.ask()
     }
 
     // MARK: Writes
@@ -68,11 +68,11 @@ final class TurnRouter: @unchecked Sendable {
 
     /// Asks the local replicas for views, and routes the reads that cannot have one.
     private func beginReads(of turn: TurnBatch, on loop: any ConnectionLoop) {
-        let plan = planner.plan(turn, by: router.cluster.slots)
+        let plan = planner.plan(turn, by: router.core.cluster.slots)
         let reads = DirectReads(turn, plan, loop, deadline: router.newDeadline)
         let isAccepted = plan.groups.indices.map { requestView(for: reads, ofGroup: $0) }
         for (group, cost) in zip(plan.groups, reads.count(groups: isAccepted, in: &router.slotLoad)) {
-            if let replica = router.groups[group.id], replica.isLeader { replica.servedCost &+= cost }
+            if let replica = router.core.groups[group.id], replica.isLeader { replica.servedCost &+= cost }
         }
         guard plan.hasRoutedReads || isAccepted.contains(false) else { return }
         let hasNoView = { (number: Int?) in number.map { !isAccepted[$0] } ?? true }
@@ -81,7 +81,7 @@ final class TurnRouter: @unchecked Sendable {
 
     private func requestView(for reads: DirectReads, ofGroup number: Int) -> Bool {
         let needed = reads.plan.groups[number]
-        guard let group = router.groups[needed.id] else { return false }
+        guard let group = router.core.groups[needed.id] else { return false }
         var first = reads.turn.requests.items[needed.firstPosition]
         if !needed.mayUseLease { first.consistency = .linearizable }
         let route = reads.turn.requests.withRequest(first) { router.route(ofRead: $0, first, at: group) }
@@ -89,7 +89,7 @@ final class TurnRouter: @unchecked Sendable {
         let request = ViewRequest(
             readCount: needed.readCount,
             deadline: reads.deadline,
-            sample: (reads.turn.requests, first, router.cluster.slots.locate(first.slot).shard)
+            sample: (reads.turn.requests, first, router.core.cluster.slots.locate(first.slot).shard)
         ) { [weak self] in self?.take($0, for: reads, ofGroup: number) }
         return group.submit(request, mayUseLease: needed.mayUseLease)
     }
@@ -102,7 +102,7 @@ final class TurnRouter: @unchecked Sendable {
             reads.addViews(ofGroup: number, after: barrier, publish)
         case .withdrawn:
             // Route in a later job, because the replica is in the middle of a change.
-            router.home.execute { [router] in
+            router.core.home.execute { [router] in
                 let wait = EarlierWait(deadline: reads.deadline)
                 reads.forEachBatch(ofGroups: isThisGroup) { router.routeReads($0, to: $1, after: wait) }
             }
@@ -119,9 +119,9 @@ final class TurnRouter: @unchecked Sendable {
     func endTurn() {
         guard !published.isEmpty else { return }
         let limits = ViewReader.Limits(
-            turnBytesMax: router.settings.group.readBytesMax,
+            turnBytesMax: router.core.settings.group.readBytesMax,
             budget: router.replyBudget,
-            overtakesRoutedReads: router.settings.plantedBugs.contains(.viewOvertakesRoutedRead)
+            overtakesRoutedReads: router.core.settings.plantedBugs.contains(.viewOvertakesRoutedRead)
         )
         // A slow round can release the reads of many turns, which together must not stall the home scheduler.
         var homeCost = 0
@@ -138,7 +138,7 @@ final class TurnRouter: @unchecked Sendable {
 
     /// Routes the reads that a connection's thread could not answer; may be called on any thread.
     func resume(_ batches: [(batch: RequestBatch, sink: any ReplySink)], after wait: EarlierWait) {
-        router.home.perform { [router] in
+        router.core.home.perform { [router] in
             for (batch, sink) in batches { router.routeReads(batch, to: sink, after: wait) }
         }
     }
