@@ -13,13 +13,14 @@ import Testing
         var rounds = ReportRounds()
         let members = [NodeID(1), NodeID(2)]
         _ = rounds.enqueue {}
-        let first = rounds.begin(asking: members)
+        let first = rounds.begin()
         let accepted = (0..<2_000).count { _ in rounds.enqueue {} }
-        let early = rounds.begin(asking: members)
-        let called = members.map { rounds.take(NodeReport(), from: $0, ranges: nil, now: 0)?.count }
-        let next = rounds.begin(asking: members)
+        let early = rounds.begin()
+        let reports = [members[0]: NodeReport(), members[1]: NodeReport()]
+        let called = rounds.end(with: reports, asked: members, ranges: nil, now: 0)
+        let next = rounds.begin()
         #expect([first, early, next] == [true, false, true])
-        #expect(called == [nil, 1] && accepted == 1_024)
+        #expect(called.count == 1 && accepted == 1_024)
         #expect([14, 15].map { rounds.observations(now: $0 * second).nodes.count } == [2, 0])
     }
 

@@ -1,4 +1,5 @@
 import KVBase
+import KVRequests
 import KVService
 import Testing
 
@@ -7,6 +8,8 @@ import Testing
 @Suite struct SummaryRoundsTests {
     private let second: UInt64 = 1_000_000_000
     private let peers = [NodeID(2), NodeID(3)]
+    private let refused = Result<[UInt8], ServiceError>.failure(ServiceError(.unavailable, "an older version"))
+    private let summary = Result<[UInt8], ServiceError>.success(NodeSummary().encoded)
 
     @Test func `callers share a round, and the next one begins only after a pause`() {
         var rounds = SummaryRounds()
@@ -14,8 +17,7 @@ import Testing
         #expect(rounds.begin(among: peers, now: 9 * second) == [])
         let held = (0..<300).count { _ in rounds.hold {} }
         #expect(held == 256)
-        #expect(rounds.take(.refused, from: peers[0]).count == 0)
-        #expect(rounds.take(.refused, from: peers[1]).count == 256)
+        #expect(rounds.end(with: peers.map { ($0, refused) }).count == 256)
         #expect(rounds.begin(among: peers, now: second + second / 4) == [])
         let isHeld = rounds.hold {}
         #expect(!isHeld)
@@ -28,7 +30,7 @@ import Testing
         for number in 1...UInt64(4) {
             let asked = rounds.begin(among: all, now: number * second)
             #expect(asked.count == 32)
-            for peer in asked { _ = rounds.take(.summary(NodeSummary()), from: peer) }
+            _ = rounds.end(with: asked.map { ($0, summary) })
             reached.formUnion(asked)
         }
         #expect(reached == Set(all))
@@ -39,11 +41,10 @@ import Testing
     @Test func `a peer is silent from a timeout until its next answer, but an older version is not`() {
         var rounds = SummaryRounds()
         var silence: [Bool?] = []
-        for (number, answer) in [SummaryRounds.Answer.timedOut, .summary(NodeSummary()), .timedOut, .refused]
-            .enumerated()
-        {
+        let timedOut = Result<[UInt8], ServiceError>.failure(ServiceError(.timeout, "late"))
+        for (number, answer) in [timedOut, summary, timedOut, refused].enumerated() {
             _ = rounds.begin(among: [peers[0]], now: UInt64(number + 1) * second)
-            _ = rounds.take(answer, from: peers[0])
+            _ = rounds.end(with: [(peers[0], answer)])
             silence.append(rounds.known[peers[0]]?.isSilent)
         }
         #expect(silence == [true, false, true, false])

@@ -15,7 +15,6 @@ package import KVService
 package final class RuleChanges: @unchecked Sendable {
     package typealias Completion = @Sendable (Result<Int, ServiceError>) -> Void
 
-    private static let retryNanoseconds: UInt64 = 50_000_000
     /// How long the answer waits for a node that is slow to apply the change.
     private static let patienceNanoseconds: UInt64 = 1_000_000_000
 
@@ -46,40 +45,20 @@ package final class RuleChanges: @unchecked Sendable {
                     return completion(.failure(error))
                 }
             }
-            send(
-                command.encoded,
-                until: core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds,
-                completion
-            )
+            send(command.encoded, completion)
         }
     }
 
-    private func send(_ payload: [UInt8], until deadline: UInt64, _ completion: @escaping Completion) {
-        if let retirement = core.lifecycle.retirement { return completion(.failure(retirement)) }
-        // If no leader is reachable, call this node itself, which then returns an error that explains the problem.
-        let leader = core.cluster.controllerLeader.flatMap { core.calls.canCall($0) ? $0 : nil } ?? core.settings.node
-        let timeout = core.settings.group.requestTimeoutNanoseconds + 2 * Self.patienceNanoseconds
-        core.calls.call(leader, .userChange, payload, timeoutNanoseconds: timeout) { [self] answer in
-            do {
-                let count = try ByteReader.decode(answer.get()) { reader throws(DecodingError) in
-                    try reader.readVarint(as: Int.self)
-                }
-                completion(.success(count))
-            } catch {
-                let failure = error as? ServiceError ?? ServiceError(.unknownOutcome, "an unreadable answer: \(error)")
-                // Do not retry a command that may have been applied: a repeated ACL SETUSER would add its selectors
-                // twice.
-                if [.timeout, .unavailable].contains(failure.code) {
-                    let text = "the users may or may not have been changed; check with ACL LIST (\(failure.message))"
-                    return completion(.failure(ServiceError(.unknownOutcome, text)))
-                }
-                guard [.notLeader, .noLeader, .overloaded].contains(failure.code),
-                    core.clock.monotonicNanoseconds < deadline, !core.lifecycle.isStopping
-                else { return completion(.failure(failure)) }
-                _ = core.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
-                    send(payload, until: deadline, completion)
-                }
-            }
+    private func send(_ payload: [UInt8], _ completion: @escaping Completion) {
+        // A repeated ACL SETUSER would add its selectors twice.
+        core.controllerClient.sendToLeader(
+            .userChange,
+            .harmful(advice: "the users may or may not have been changed; check with ACL LIST"),
+            timeoutNanoseconds: core.settings.group.requestTimeoutNanoseconds + 2 * Self.patienceNanoseconds
+        ) {
+            ControllerClient.Attempt(payload) { completion(.success(try ByteReader.decodeVarint($0))) }
+        } failed: {
+            completion(.failure($0))
         }
     }
 
@@ -99,8 +78,8 @@ package final class RuleChanges: @unchecked Sendable {
         guard outcome == .applied else { return reply(.success(count)) }
         // Use the older single-user command if possible, because it works at every feature level.
         if case .removeUsers = command, removed.count == 1 { command = .removeUser(removed[0]) }
-        if let feature = command.requiredFeature, core.controller.state.featureLevel < feature.level {
-            group.proposeControl(try core.cluster.rise(to: UInt32(feature.level), for: feature.name).encoded)
+        if let feature = command.requiredFeature {
+            try core.controllerClient.raiseFeatureLevel(to: feature.level, for: feature.name, in: group)
         }
         users.change(command) { [self, count] error in
             if let error { return reply(.failure(error)) }
@@ -113,20 +92,14 @@ package final class RuleChanges: @unchecked Sendable {
         var index: [UInt8] = []
         index.append(varint: core.controller.appliedIndex)
         let peers = core.cluster.connected.keys.ordered()
-        guard !peers.isEmpty else { return completion() }
-        // SENDABLE: calls complete on the home scheduler.
-        nonisolated(unsafe) var remaining = peers.count
-        for peer in peers {
-            core.calls.call(peer, .usersApplied, index, timeoutNanoseconds: Self.patienceNanoseconds) { _ in
-                remaining -= 1
-                if remaining == 0 { completion() }
-            }
+        core.calls.callAll(peers, .usersApplied, index, timeoutNanoseconds: Self.patienceNanoseconds) { _ in
+            completion()
         }
     }
 
     /// Replies once this node has applied group 0's log up to the index in `payload`.
     func awaitIndex(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
-        let index = try ByteReader.decode(payload) { reader throws(DecodingError) in try reader.readVarint() }
+        let index: LogIndex = try ByteReader.decodeVarint(payload)
         core.lifecycle.wait(until: core.clock.monotonicNanoseconds + Self.patienceNanoseconds) { [self] in
             core.controller.appliedIndex >= index
         } then: {

@@ -31,7 +31,7 @@ final class UserAdministration: @unchecked Sendable {
             if let refusal = lockOut(by: command) { return completion(refusal) }
             let (action, subject) = command.summary
             core.log.info("changing users", metadata: ["action": "\(action)", "subject": "\(subject)"])
-            let deadline = core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds
+            let deadline = core.requestDeadline
             group.proposeControl(
                 command.encoded,
                 origin: Origin(sink: CallbackSink { completion($0.error) }, tag: 0, deadline: deadline)

@@ -16,6 +16,11 @@ extension ByteReader {
         }
     }
 
+    /// Decodes a payload that consists of one varint.
+    static func decodeVarint<Number: FixedWidthInteger>(_ payload: [UInt8]) throws(DecodingError) -> Number {
+        try decode(payload) { reader throws(DecodingError) in try reader.readVarint(as: Number.self) }
+    }
+
     /// Reads a varint that must fit in `Number`.
     mutating func readVarint<Number: FixedWidthInteger>(as type: Number.Type) throws(DecodingError) -> Number {
         let (start, value) = (offset, try readVarint())

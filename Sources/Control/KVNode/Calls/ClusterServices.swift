@@ -2,13 +2,12 @@ import KVBase
 import KVEnvironment
 import KVRequests
 import KVService
-import Synchronization
 
 /// Lets other modules of the server call their counterparts on other nodes, and observe or change group 0's records.
 ///
 /// SENDABLE: touched on the home scheduler only; the methods of `ClusterService` hop there.
 final class ClusterServices: ClusterService, @unchecked Sendable {
-    private typealias Answers = [NodeID: Result<[UInt8], ServiceError>]
+    typealias Answers = [NodeID: Result<[UInt8], ServiceError>]
 
     private let core: NodeCore
     private let records: RecordKeeper
@@ -41,30 +40,32 @@ final class ClusterServices: ClusterService, @unchecked Sendable {
     func add(_ service: String, with handler: @escaping Handler) { handlers[service] = handler }
 
     func call(_ service: String, on node: NodeID, _ question: [UInt8], completion: @escaping Completion) {
-        var payload: [UInt8] = []
-        payload.append(lengthPrefixed: Array(service.utf8))
-        payload.append(lengthPrefixed: question)
-        core.home.perform { [self, payload] in core.calls.call(node, .service, payload, completion: completion) }
+        let payload = Self.payload(service, question)
+        core.home.perform { [self] in core.calls.call(node, .service, payload, completion: completion) }
     }
 
+    func callAll(_ service: String, _ question: [UInt8], completion: @escaping @Sendable (Answers) -> Void) {
+        core.home.perform { [self] in callAll(service, question, patienceNanoseconds: nil, completion: completion) }
+    }
+
+    /// Like `callAll`, but omits the nodes that are late, and must be called on the home scheduler.
     func callAll(
         _ service: String,
         _ question: [UInt8],
-        completion: @escaping @Sendable ([NodeID: Result<[UInt8], ServiceError>]) -> Void
+        patienceNanoseconds patience: UInt64?,
+        completion: @escaping @Sendable (Answers) -> Void
     ) {
-        core.home.perform { [self] in
-            let nodes = Set(core.cluster.members.keys).union([core.settings.node]).ordered()
-            let answers = Mutex(Answers())
-            for node in nodes {
-                call(service, on: node, question) { answer in
-                    let all = answers.withLock { answers in
-                        answers[node] = answer
-                        return answers
-                    }
-                    if all.count == nodes.count { completion(all) }
-                }
-            }
+        let payload = Self.payload(service, question)
+        core.calls.callAll(core.cluster.membersAndSelf, .service, payload, patienceNanoseconds: patience) {
+            completion($0.reduce(into: [:]) { $0[$1.node] = $1.answer })
         }
+    }
+
+    private static func payload(_ service: String, _ question: [UInt8]) -> [UInt8] {
+        var payload: [UInt8] = []
+        payload.append(lengthPrefixed: Array(service.utf8))
+        payload.append(lengthPrefixed: question)
+        return payload
     }
 
     /// Passes a question to its service, on the home scheduler.

@@ -21,7 +21,7 @@ final class PeerCalls: @unchecked Sendable {
     private static let pendingIntervalNanoseconds: UInt64 = 1_000_000_000
 
     private let settings: NodeSettings
-    private let home: any Scheduler
+    let home: any Scheduler
     private let log: Logger
     private let turnEnd: TurnEnd
     private let outbox: Outbox

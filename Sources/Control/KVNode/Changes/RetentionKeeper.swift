@@ -76,32 +76,12 @@ final class RetentionKeeper: @unchecked Sendable {
         var order: [UInt8] = []
         for limit in limits ?? [0, 0] { order.append(varint: limit) }
         core.home.perform { [self, order] in
-            sendRetention(
-                order,
-                until: core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds,
-                completion
-            )
-        }
-    }
-
-    private func sendRetention(
-        _ order: [UInt8],
-        until deadline: UInt64,
-        _ completion: @escaping ChangeService.ChangeStatusCompletion
-    ) {
-        if let retirement = core.lifecycle.retirement { return completion(.failure(retirement)) }
-        core.calls.call(core.cluster.controllerLeader ?? core.settings.node, .retention, order) { [self] answer in
-            do {
-                let generation = try ByteReader.decode(answer.get()) { reader throws(DecodingError) in
-                    try reader.readVarint()
+            core.controllerClient.sendToLeader(.retention, .harmless) { [self] in
+                ControllerClient.Attempt(order) { [self] in
+                    awaitRetention(try ByteReader.decodeVarint($0), since: core.clock.monotonicNanoseconds, completion)
                 }
-                awaitRetention(generation, since: core.clock.monotonicNanoseconds, completion)
-            } catch {
-                let failure = error as? ServiceError ?? ServiceError(.internalError, "an unreadable answer: \(error)")
-                guard failure.isRetryable, core.clock.monotonicNanoseconds < deadline, !core.lifecycle.isStopping else {
-                    return completion(.failure(failure))
-                }
-                retryRetention { [self] in sendRetention(order, until: deadline, completion) }
+            } failed: {
+                completion(.failure($0))
             }
         }
     }
@@ -119,11 +99,7 @@ final class RetentionKeeper: @unchecked Sendable {
         }
         // Turning off a stream that was never on must not raise the feature level.
         guard milliseconds > 0 || core.controller.state.retention.generation > 0 else { return answer() }
-        if core.controller.state.featureLevel < FeatureLevel.changes {
-            control.proposeControl(
-                try core.cluster.rise(to: UInt32(FeatureLevel.changes), for: "the change stream").encoded
-            )
-        }
+        try core.controllerClient.raiseFeatureLevel(to: FeatureLevel.changes, for: "the change stream", in: control)
         core.log.notice(
             "setting the retention of changes",
             metadata: ["milliseconds": "\(milliseconds)", "bytes": "\(bytes)"]
@@ -228,15 +204,8 @@ final class RetentionKeeper: @unchecked Sendable {
         let nodes =
             [core.settings.node]
             + core.cluster.connected.filter { $0.value.featureLevel >= FeatureLevel.changes }.keys.ordered()
-        let answers = Mutex<[HistoryReport?]>([])
-        for node in nodes {
-            core.calls.call(node, .histories, [], timeoutNanoseconds: Self.historyReportNanoseconds) { answer in
-                let all = answers.withLock {
-                    $0.append(try? HistoryReport(decoding: answer.get()))
-                    return $0
-                }
-                if all.count == nodes.count { completion(all.compactMap { $0 }) }
-            }
+        core.calls.callAll(nodes, .histories, [], timeoutNanoseconds: Self.historyReportNanoseconds) { answers in
+            completion(answers.compactMap { try? HistoryReport(decoding: $0.answer.get()) })
         }
     }
 }

@@ -58,6 +58,9 @@ final class ClusterView: @unchecked Sendable {
 
     var connected: [NodeID: PeerHello] { peers.connected }
 
+    /// The members in the order of their ids, including this node even if it is not a member yet.
+    var membersAndSelf: [NodeID] { Set(members.keys).union([settings.node]).ordered() }
+
     /// Whether a request can be sent to a node now.
     func isConnected(_ node: NodeID) -> Bool { connected[node] != nil }
 

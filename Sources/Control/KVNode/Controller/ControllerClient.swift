@@ -8,13 +8,13 @@ import KVRequests
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ControllerClient: @unchecked Sendable {
-    private let settings: NodeSettings
-    private let clock: any Clock
+    let settings: NodeSettings
+    let clock: any Clock
     private let controller: ControllerStateMachine
     private let groups: HostedGroups
-    private let lifecycle: Lifecycle
-    private let cluster: ClusterView
-    private let calls: PeerCalls
+    let lifecycle: Lifecycle
+    let cluster: ClusterView
+    let calls: PeerCalls
 
     private var sentFacts = RepeatFilter()
     private var proposedFacts = RepeatFilter()
@@ -82,6 +82,14 @@ final class ControllerClient: @unchecked Sendable {
             command.encoded,
             origin: Origin(sink: CallbackSink { completion($0.error) }, tag: 0, deadline: deadline)
         )
+    }
+
+    /// Proposes to raise the cluster's feature level to `level`, if it is lower.
+    ///
+    /// - Throws: if a member is not known to support `feature`.
+    func raiseFeatureLevel(to level: UInt8, for feature: String, in group: GroupReplica) throws(ServiceError) {
+        guard controller.state.featureLevel < level else { return }
+        group.proposeControl(try cluster.rise(to: UInt32(level), for: feature).encoded)
     }
 
     /// Why group 0 cannot accept changes now, as far as this node knows.

@@ -14,17 +14,12 @@ final class RecordKeeper: @unchecked Sendable {
         let notify: @Sendable ([UInt8]) -> Void
     }
 
-    private static let retryNanoseconds: UInt64 = 20_000_000
-
     private let core: NodeCore
     private var observers: [Observer] = []
 
     init(_ core: NodeCore) {
         self.core = core
     }
-
-    private var now: UInt64 { core.clock.monotonicNanoseconds }
-    private var patienceNanoseconds: UInt64 { core.settings.group.requestTimeoutNanoseconds }
 
     // MARK: Observers
 
@@ -49,35 +44,26 @@ final class RecordKeeper: @unchecked Sendable {
     func change(
         _ name: String,
         _ edit: @escaping @Sendable ([UInt8]) throws -> [UInt8],
-        until deadline: UInt64? = nil,
         _ completion: @escaping @Sendable (ServiceError?) -> Void
     ) {
-        if let retirement = core.lifecycle.retirement { return completion(retirement) }
-        let (old, deadline) = (core.controller.state.records[name], deadline ?? now + patienceNanoseconds)
-        let bytes: [UInt8]
-        do { bytes = try edit(old.bytes) } catch {
-            return completion(error as? ServiceError ?? ServiceError(.badRequest, "\(error)"))
-        }
-        guard bytes.count <= ControllerFormat.recordBytesMax else {
-            let text = "'\(name)' would take \(bytes.count) bytes, and the limit is \(ControllerFormat.recordBytesMax)"
-            return completion(ServiceError(.tooLarge, text))
-        }
-        let order = ControllerCommand.recordSet(name, bytes, base: old.version)
-        core.calls.call(core.cluster.controllerLeader ?? core.settings.node, .record, order.encoded) { [self] answer in
-            switch answer {
-            case .success:
-                core.lifecycle.wait(until: now + patienceNanoseconds) { [self] in
+        core.controllerClient.sendToLeader(.record, .harmless) { [self] in
+            let old = core.controller.state.records[name]
+            let bytes = try edit(old.bytes)
+            guard bytes.count <= ControllerFormat.recordBytesMax else {
+                let limit = ControllerFormat.recordBytesMax
+                throw ServiceError(.tooLarge, "'\(name)' would take \(bytes.count) bytes, and the limit is \(limit)")
+            }
+            let order = ControllerCommand.recordSet(name, bytes, base: old.version)
+            return ControllerClient.Attempt(order.encoded) { [self] _ in
+                core.lifecycle.wait(until: core.requestDeadline) { [self] in
                     core.controller.state.records[name].version > old.version || bytes == old.bytes
                 } then: { [self] in
                     publish()
                     completion(nil)
                 }
-            case .failure(let error):
-                guard error.isRetryable, now < deadline, !core.lifecycle.isStopping else { return completion(error) }
-                _ = core.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
-                    change(name, edit, until: deadline, completion)
-                }
             }
+        } failed: {
+            completion($0)
         }
     }
 
@@ -96,10 +82,8 @@ final class RecordKeeper: @unchecked Sendable {
         // An unchanged record is not logged. Use a read barrier instead to confirm that no newer leader has changed the
         // record.
         guard bytes != old.bytes else { return control.barrier(finish) }
-        if core.controller.state.featureLevel < FeatureLevel.operations {
-            let feature = "lasting settings and scheduled backups"
-            control.proposeControl(try core.cluster.rise(to: UInt32(FeatureLevel.operations), for: feature).encoded)
-        }
+        let feature = "lasting settings and scheduled backups"
+        try core.controllerClient.raiseFeatureLevel(to: FeatureLevel.operations, for: feature, in: control)
         core.controllerClient.order(order, control, finish)
     }
 }

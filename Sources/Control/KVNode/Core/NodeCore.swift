@@ -84,4 +84,7 @@ final class NodeCore: @unchecked Sendable {
         leaders = LeaderDirectory(context, controller, groups, cluster, calls)
         controllerClient = ControllerClient(context, controller, groups, lifecycle, cluster, calls)
     }
+
+    /// The deadline of a request that arrives now, in monotonic nanoseconds.
+    var requestDeadline: UInt64 { clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds }
 }

@@ -9,7 +9,6 @@ import KVService
 ///
 /// SENDABLE: touched on the home scheduler only; the methods of `EvictionService` hop there.
 final class EvictionOrders: EvictionService, @unchecked Sendable {
-    private static let retryNanoseconds: UInt64 = 20_000_000
     /// How long to wait for all nodes to follow new rules.
     ///
     /// A confirmation of the old rules expires within this time, even on a node whose clock runs 20 % slower.
@@ -38,36 +37,27 @@ final class EvictionOrders: EvictionService, @unchecked Sendable {
         _ edit: @escaping @Sendable (inout EvictionRules) -> Void,
         completion: @escaping @Sendable (ServiceError?) -> Void
     ) {
-        core.home.perform { [self] in
-            send(edit, until: now + core.settings.group.requestTimeoutNanoseconds, completion)
-        }
+        core.home.perform { [self] in send(edit, completion) }
     }
 
     private func send(
         _ edit: @escaping @Sendable (inout EvictionRules) -> Void,
-        until deadline: UInt64,
         _ completion: @escaping @Sendable (ServiceError?) -> Void
     ) {
-        if let retirement = core.lifecycle.retirement { return completion(retirement) }
-        var order = RulesOrder(base: setting.generation, rules: setting.rules)
-        edit(&order.rules)
         let patience = core.settings.group.requestTimeoutNanoseconds + Self.followNanoseconds
-        let leader = core.cluster.controllerLeader ?? core.settings.node
-        core.calls.call(leader, .evictionRules, order.encoded, timeoutNanoseconds: patience) { [self, order] answer in
-            switch answer {
-            case .success:
+        core.controllerClient.sendToLeader(.evictionRules, .harmless, timeoutNanoseconds: patience) { [self] in
+            var order = RulesOrder(base: setting.generation, rules: setting.rules)
+            edit(&order.rules)
+            return ControllerClient.Attempt(order.encoded) { [self, order] _ in
                 core.lifecycle.wait(until: now + patience) { [self] in
                     setting.generation > order.base || setting.rules == order.rules
                 } then: { [self] in
                     keeper.publish()
                     completion(nil)
                 }
-            case .failure(let error):
-                guard error.isRetryable, now < deadline, !core.lifecycle.isStopping else { return completion(error) }
-                _ = core.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
-                    send(edit, until: deadline, completion)
-                }
             }
+        } failed: {
+            completion($0)
         }
     }
 
@@ -85,11 +75,7 @@ final class EvictionOrders: EvictionService, @unchecked Sendable {
                 if let error { reply(.failure(error)) } else { answerWhenFollowed(order.base, reply) }
             }
         }
-        if core.controller.state.featureLevel < FeatureLevel.installations {
-            control.proposeControl(
-                try core.cluster.rise(to: UInt32(FeatureLevel.installations), for: "eviction").encoded
-            )
-        }
+        try core.controllerClient.raiseFeatureLevel(to: FeatureLevel.installations, for: "eviction", in: control)
         let generation = max(setting.generation + 1, core.host.clock.wallMilliseconds)
         core.controllerClient.order(.evictionSet(order.rules, generation: generation), control) { [self] error in
             if let error { return reply(.failure(error)) }

@@ -63,7 +63,7 @@ final class ProxyServer: @unchecked Sendable {
     }
 
     private func serve(_ batch: borrowing RequestBatch, for proxy: IncomingProxy) {
-        let deadline = core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds
+        let deadline = core.requestDeadline
         let (items, isPlaced, slots) = (batch.items, core.cluster.routesByPlacement, core.cluster.slots)
         let first = router.takeArrivals(items.count)
         let leading = core.groups[proxy.group].flatMap { $0.isLeader && !core.lifecycle.isStopping ? $0 : nil }

@@ -26,7 +26,7 @@ extension Router {
         guard let memory else { return true }
         let isLate =
             request.item.operation == .get && bytes > MemoryQueue.modestBytesMax
-            && core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds > origin.deadline
+            && core.requestDeadline > origin.deadline
                 &+ Self.queueNanosecondsMax
         guard let proxy = origin.sink as? IncomingProxy else {
             return memory.admitsReply(of: bytes, to: request.bytes, request.item, origin, mustQueue: isLate, at: self)

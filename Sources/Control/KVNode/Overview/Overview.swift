@@ -46,23 +46,17 @@ final class Overview: @unchecked Sendable {
             let ids = Set(core.cluster.members.keys)
             summaries.keep(where: ids.contains)
             let peers = ids.filter { $0 != core.settings.node && core.calls.canCall($0) }
-            for peer in summaries.begin(among: Array(peers), now: core.clock.monotonicNanoseconds) {
-                askForSummary(peer)
-            }
+            askForSummaries(summaries.begin(among: Array(peers), now: core.clock.monotonicNanoseconds))
             let answer: SummaryRounds.Waiter = { [self] in completion(describeCluster(knownLayout: knownLayout)) }
             if !summaries.hold(answer) { answer() }
         }
     }
 
-    private func askForSummary(_ peer: NodeID) {
-        core.calls.call(peer, .summary, [NodeSummary.version], timeoutNanoseconds: Self.summaryTimeoutNanoseconds) {
-            [self] result in
-            let answer: SummaryRounds.Answer =
-                switch result {
-                case .success(let payload): (try? .summary(NodeSummary(decoding: payload))) ?? .refused
-                case .failure(let error): error.code == .timeout ? .timedOut : .refused
-                }
-            for waiter in summaries.take(answer, from: peer) { waiter() }
+    private func askForSummaries(_ peers: [NodeID]) {
+        guard !peers.isEmpty else { return }
+        core.calls.callAll(peers, .summary, [NodeSummary.version], timeoutNanoseconds: Self.summaryTimeoutNanoseconds) {
+            [self] answers in
+            for waiter in summaries.end(with: answers) { waiter() }
         }
     }
 
@@ -75,7 +69,7 @@ final class Overview: @unchecked Sendable {
         for group in core.controller.state.groups.keys.ordered() {
             if let leader = core.leaders.reachableLeader(of: group) { led[leader, default: []].append(group) }
         }
-        overview.members = Set(core.cluster.members.keys).union([core.settings.node]).ordered().map { id in
+        overview.members = core.cluster.membersAndSelf.map { id in
             var member = describeMember(id)
             member.leads = led[id] ?? []
             return member

@@ -8,14 +8,6 @@ import KVService
 struct SummaryRounds {
     typealias Waiter = @Sendable () -> Void
 
-    /// The outcome of asking a peer for its summary.
-    enum Answer {
-        case summary(NodeSummary)
-        case timedOut
-        /// The connection was lost, or the peer runs an older version.
-        case refused
-    }
-
     /// The outcome of the last question to a peer.
     struct Known {
         var summary: NodeSummary?
@@ -32,37 +24,38 @@ struct SummaryRounds {
     /// The size of this node's data, cached because computing it visits every tablet.
     var ownSize: (bytes: UInt64, validUntil: UInt64) = (0, 0)
     private var begunAt: UInt64?
-    private var missingCount = 0
+    private var isAsking = false
     private var waiters: [Waiter] = []
 
     /// Starts a round if it is time, and returns the peers to ask, least recently asked first.
     mutating func begin(among peers: [NodeID], now: UInt64) -> [NodeID] {
-        guard missingCount == 0, begunAt.map({ now >= $0 + Self.pauseNanoseconds }) ?? true else { return [] }
+        guard !isAsking, begunAt.map({ now >= $0 + Self.pauseNanoseconds }) ?? true else { return [] }
         let ranked = peers.map { (known[$0]?.askedAt ?? 0, $0) }.ordered { $0 < $1 }
         let asked = ranked.prefix(Self.askedMax).map(\.1)
         for peer in asked { known[peer, default: Known(askedAt: now)].askedAt = now }
-        (begunAt, missingCount) = (now, asked.count)
+        (begunAt, isAsking) = (now, !asked.isEmpty)
         return asked
     }
 
     /// Queues a caller until the round ends; returns false if no round is running or the queue is full.
     mutating func hold(_ waiter: @escaping Waiter) -> Bool {
-        guard missingCount > 0, waiters.count < Self.waitersMax else { return false }
+        guard isAsking, waiters.count < Self.waitersMax else { return false }
         waiters.append(waiter)
         return true
     }
 
-    /// Records a peer's answer; if it was the last answer of the round, returns the waiting callers.
-    mutating func take(_ answer: Answer, from peer: NodeID) -> [Waiter] {
-        switch answer {
-        case .summary(let summary):
-            known[peer]?.summary = summary
-            known[peer]?.isSilent = false
-        case .timedOut: known[peer]?.isSilent = true
-        case .refused: known[peer] = known[peer].map { Known(askedAt: $0.askedAt) }
+    /// Records the peers' answers, and returns the waiting callers.
+    mutating func end(with answers: PeerAnswers) -> [Waiter] {
+        for (peer, answer) in answers {
+            if case .failure(let error) = answer, error.code == .timeout {
+                known[peer]?.isSilent = true
+            } else {
+                // There is no summary if the connection was lost, or if the peer runs an older version.
+                known[peer]?.summary = try? NodeSummary(decoding: answer.get())
+                known[peer]?.isSilent = false
+            }
         }
-        missingCount -= 1
-        guard missingCount == 0 else { return [] }
+        isAsking = false
         defer { waiters = [] }
         return waiters
     }

@@ -13,9 +13,7 @@ struct ReportRounds {
 
     private var latest = Observations()
     private var endedAt: UInt64 = 0
-    private var members: [NodeID] = []
-    private var answers: [NodeID: NodeReport] = [:]
-    private var missingCount = 0
+    /// The callers of the running round; empty if no round is running.
     private var waiting: [Waiter] = []
     private var queued: [Waiter] = []
 
@@ -32,23 +30,22 @@ struct ReportRounds {
 
     /// Starts a round if a caller is waiting and no round is running.
     ///
-    /// If the result is true, call `take` once for each member.
-    mutating func begin(asking members: [NodeID]) -> Bool {
-        guard missingCount == 0, !queued.isEmpty else { return false }
-        (self.members, missingCount, answers) = (members, members.count, [:])
+    /// If the result is true, ask the members and call `end`.
+    mutating func begin() -> Bool {
+        guard waiting.isEmpty, !queued.isEmpty else { return false }
         (waiting, queued) = (queued, [])
         return true
     }
 
-    /// Records a member's report, which is nil if the member did not answer.
-    ///
-    /// If this completes the round, returns the waiting callers.
-    mutating func take(_ report: NodeReport?, from node: NodeID, ranges: ShardRanges?, now: UInt64) -> [Waiter]? {
-        answers[node] = report
-        missingCount -= 1
-        guard missingCount == 0 else { return nil }
+    /// Records the reports of the members that answered, and returns the round's callers.
+    mutating func end(
+        with reports: [NodeID: NodeReport],
+        asked: [NodeID],
+        ranges: ShardRanges?,
+        now: UInt64
+    ) -> [Waiter] {
         latest = observations(now: now)
-        latest.note(answers, members: members, ranges: ranges, now: now)
+        latest.note(reports, members: asked, ranges: ranges, now: now)
         endedAt = now
         defer { waiting = [] }
         return waiting

@@ -52,20 +52,14 @@ final class Reports: @unchecked Sendable {
 
     private func beginRoundOfReports() {
         let asked = Set(core.controller.state.nodes.keys).union([core.settings.node]).ordered()
-        guard rounds.begin(asking: asked) else { return }
-        for node in asked {
-            core.calls.call(node, .report, [NodeReport.version], timeoutNanoseconds: Self.reportTimeoutNanoseconds) {
-                [self] answer in
-                let report = try? NodeReport(decoding: answer.get())
-                let ranges = core.controller.state.shardMap?.ranges
-                guard
-                    let waiters = rounds.take(report, from: node, ranges: ranges, now: core.clock.monotonicNanoseconds)
-                else {
-                    return
-                }
-                for waiter in waiters { waiter() }
-                beginRoundOfReports()
-            }
+        guard rounds.begin() else { return }
+        core.calls.callAll(asked, .report, [NodeReport.version], timeoutNanoseconds: Self.reportTimeoutNanoseconds) {
+            [self] answers in
+            var reports: [NodeID: NodeReport] = [:]
+            for (node, answer) in answers { reports[node] = try? NodeReport(decoding: answer.get()) }
+            let (ranges, now) = (core.controller.state.shardMap?.ranges, core.clock.monotonicNanoseconds)
+            for waiter in rounds.end(with: reports, asked: asked, ranges: ranges, now: now) { waiter() }
+            beginRoundOfReports()
         }
     }
 

@@ -46,7 +46,7 @@ final class ScanCursors: @unchecked Sendable {
         var batch = RequestBatch()
         ScanPositions.bytes(of: cursor).withUnsafeBytes { batch.get($0, tag: 0) }
         guard let item = batch.items.first else { return }
-        let deadline = core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds
+        let deadline = core.requestDeadline
         batch.bytes.withUnsafeBytes { bytes in
             let request = RoutedRequest(bytes: bytes, item: item, shard: ShardID(0), epoch: Epoch(0))
             router.forwardLookup(

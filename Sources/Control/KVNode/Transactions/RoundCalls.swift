@@ -90,7 +90,7 @@ final class RoundCalls: @unchecked Sendable {
         }
         // Use the standard request timeout, because the requests in one log entry or peer message share a single
         // deadline.
-        let deadline = core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds
+        let deadline = core.requestDeadline
         let origin = Origin(sink: sink, tag: 0, deadline: deadline, arrival: router.takeArrivals(1))
         call.batch.bytes.withUnsafeBytes { router.route($0, item: call.batch.items[0], origin: origin) }
         core.turnEnd.ask()

@@ -13,14 +13,6 @@ import KVService
 final class HotKeyFinder: @unchecked Sendable {
     typealias Completion = @Sendable (Result<HotKeys, ServiceError>) -> Void
 
-    /// One question to all nodes.
-    ///
-    /// SENDABLE: touched on the home scheduler only.
-    private final class Search: @unchecked Sendable {
-        var answers: [NodeID: Result<[UInt8], ServiceError>] = [:]
-        var isOpen = true
-    }
-
     /// How long to wait for the nodes' samples.
     ///
     /// The wait is short, because a hung node may be the very reason why the operator is looking for hot keys.
@@ -54,20 +46,10 @@ final class HotKeyFinder: @unchecked Sendable {
             return completion(.failure(ServiceError(.overloaded, text)))
         }
         roundCount += 1
-        let (round, nodes) = (Search(), Set(core.cluster.members.keys).union([core.settings.node]).ordered())
-        let end: @Sendable () -> Void = { [self] in
-            guard exchange(&round.isOpen, with: false) else { return }
+        let (nodes, question) = (core.cluster.membersAndSelf, UsageFormat.question(windowSeconds: query.windowSeconds))
+        services.callAll(UsageFormat.hotService, question, patienceNanoseconds: Self.patienceNanoseconds) { [self] in
             roundCount -= 1
-            merge(round.answers, of: nodes, query, completion)
-        }
-        let timer = core.home.schedule(afterNanoseconds: Self.patienceNanoseconds, end)
-        for node in nodes {
-            services.call(UsageFormat.hotService, on: node, UsageFormat.question(windowSeconds: query.windowSeconds)) {
-                round.answers[node] = $0
-                guard round.answers.count == nodes.count else { return }
-                timer.cancel()
-                end()
-            }
+            merge($0, of: nodes, query, completion)
         }
     }
 
