@@ -27,7 +27,7 @@ final class QuorumCheck: @unchecked Sendable {
         if core.settings.plantedBugs.contains(.skipsRollCall) { return [] }
         let silent = core.cluster.connected.keys.filter { !call.hasAnswer(from: $0) }
         for node in silent.ordered() where call.beginAsking(node) {
-            cursors.ask(node, forCursor: RollCall.cursor, sink: call)
+            cursors.ask(node, forCursor: ScanCursors.probeCursor, sink: call)
         }
         return Set(silent)
     }

@@ -9,11 +9,6 @@ import KVRequests
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class RollCall: ReplySink, @unchecked Sendable {
-    /// The cursor that the probe looks up.
-    ///
-    /// No real scan is ever assigned this value.
-    static let cursor: UInt64 = 0
-
     private var asked: Set<NodeID> = []
     private var answered: Set<NodeID> = []
 

@@ -134,7 +134,7 @@ final class MetricsCollector: @unchecked Sendable {
         found.storage.bytesPerLevel.add(statistics.bytesPerLevel)
     }
 
-    private func addShared(to storage: inout NodeMeasurements.Storage) {
+    private func addShared(to storage: inout StorageMeasurements) {
         let shared = self.core.storage.shared
         storage.memtableBytes = UInt64(max(0, shared.memtableBytes))
         storage.memtableBytesMax = UInt64(max(0, shared.memtableBytesMax))

@@ -6,6 +6,17 @@ import Logging
 
 /// Inspects and prepares a data directory before the node opens it, mainly in order to join a cluster.
 package enum DataDirectory {
+    /// The subfolder that holds the snapshots of running backups if placement is on.
+    ///
+    /// Snapshots are kept here so that they remain readable after their replica is deleted.
+    static let openSnapshotsFolder = "open-snapshots"
+
+    /// Removes the snapshots that an earlier process left open.
+    static func removeOpenSnapshots(in dataDirectory: String, _ fileSystem: any FileSystem) throws(FileError) {
+        let folder = dataDirectory + "/" + openSnapshotsFolder
+        if fileSystem.exists(folder) { try fileSystem.removeTree(folder) }
+    }
+
     /// How far the node in this data directory has progressed in joining a cluster.
     ///
     /// The result is `.fresh` for a founding member that never took part in a cluster. A host is in this state if it

@@ -57,7 +57,7 @@ struct NodeOpener {
             randomness: environment.randomness
         )
         try check(identity.identity)
-        try OpenBackups.removeLeftovers(in: directory, fileSystem)
+        try DataDirectory.removeOpenSnapshots(in: directory, fileSystem)
         var stores: [GroupID: GroupStore] = [:]
         try fileSystem.createDirectory(directory + "/groups")
         try fileSystem.synchronizeDirectory(directory)

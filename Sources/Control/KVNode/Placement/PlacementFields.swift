@@ -1,6 +1,6 @@
 import KVBase
 
-// Encodes and decodes the field types used by node reports and the placement status. docs/formats/peer-call.md
+// Encodes and decodes the field types that the payloads of calls share. docs/formats/peer-call.md
 
 extension [UInt8] {
     mutating func append(text: String) { append(lengthPrefixed: Array(text.utf8)) }

@@ -12,7 +12,7 @@ struct PlacementWork {
     private(set) var problems: [PlacementDriver.Problem: String] = [:]
     /// The reasons why lost replicas cannot be replaced without an operator.
     private(set) var repairObstacles: [String] = []
-    private(set) var numbers = NodeMeasurements.Placement()
+    private(set) var numbers = PlacementMeasurements()
 
     /// Resets everything except the counters when this node gains or loses the leadership of group 0.
     mutating func lead(in term: Term?) {

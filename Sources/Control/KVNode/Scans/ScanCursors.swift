@@ -13,6 +13,9 @@ import KVService
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class ScanCursors: @unchecked Sendable {
+    /// The cursor that a roll call looks up to learn whether a node is running; no scan ever gets it.
+    static let probeCursor: UInt64 = 0
+
     private let core: NodeCore
     private let router: Router
 
@@ -68,7 +71,7 @@ final class ScanCursors: @unchecked Sendable {
                 let cursor = (try? Request(view)).flatMap { ScanPositions.cursor(in: $0.key) }
                 // Ignore the roll call if this node is about to stop, so that the caller does not count it towards a
                 // quorum.
-                if cursor == RollCall.cursor, core.lifecycle.shutdown.isImminent || core.lifecycle.retirement != nil {
+                if cursor == Self.probeCursor, core.lifecycle.shutdown.isImminent || core.lifecycle.retirement != nil {
                     continue
                 }
                 guard let key = cursor.flatMap(core.scanPositions.find) else {

@@ -142,7 +142,7 @@ final class Backups: @unchecked Sendable {
         let isPlaced = core.controller.state.placement != nil
         var folder = checkpoint.folder
         if isPlaced {
-            let parent = core.settings.dataDirectory + "/" + OpenBackups.folderName
+            let parent = core.settings.dataDirectory + "/" + DataDirectory.openSnapshotsFolder
             folder = "\(parent)/\(id)-\(group.id)"
             do {
                 try core.environment.fileSystem.createDirectory(parent)

@@ -1,5 +1,4 @@
 import KVBase
-import KVEnvironment
 
 /// The snapshots that a node holds for backups.
 struct OpenBackups {
@@ -16,17 +15,6 @@ struct OpenBackups {
     static let idleNanoseconds: UInt64 = 600_000_000_000
     /// The maximum number of bytes that one read returns.
     static let pieceBytesMax = 8 << 20
-
-    /// The subfolder of the data directory that holds open snapshots if placement is on.
-    ///
-    /// Snapshots are kept here so that they remain readable after their replica is deleted.
-    static let folderName = "open-snapshots"
-
-    /// Removes the snapshots that an earlier process left open.
-    static func removeLeftovers(in dataDirectory: String, _ fileSystem: any FileSystem) throws(FileError) {
-        let folder = dataDirectory + "/" + folderName
-        if fileSystem.exists(folder) { try fileSystem.removeTree(folder) }
-    }
 
     private(set) var open: [String: Backup] = [:]
     /// How many snapshots are being created.
