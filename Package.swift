@@ -171,6 +171,23 @@ let tree: [[Module]] = [
                 "KVBase", "KVListening", "KVRaft", "KVReplication", "KVSockets", "KVTransport", "Logging", "NIOCore",
                 "NIOPosix", "SwiftProtobuf",
             ]
+        ),
+        Module(
+            "KVNodeCore",
+            .library,
+            [
+                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVEtcd", "KVLog", "KVRaft", "KVReplication",
+                "KVRequests", "KVService", "KVShard", "KVStorage", "KVTelemetry", "KVTransport", "DequeModule",
+                "Logging",
+            ]
+        ),
+        Module(
+            "KVRouting",
+            .library,
+            [
+                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVEtcd", "KVNodeCore", "KVReplication",
+                "KVRequests", "KVService", "KVShard", "KVStorage", "KVTransport", "DequeModule", "Logging",
+            ]
         )
     ),
     folder(
@@ -198,12 +215,21 @@ let tree: [[Module]] = [
             ]
         ),
         Module(
+            "KVOperations",
+            .library,
+            [
+                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVNodeCore", "KVPlacement", "KVRaft",
+                "KVReplication", "KVRequests", "KVRouting", "KVService", "KVShard", "KVStorage", "KVTransport",
+                "DequeModule", "Logging",
+            ]
+        ),
+        Module(
             "KVNode",
             .library,
             [
-                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVEtcd", "KVLog", "KVPlacement", "KVRaft",
-                "KVReplication", "KVRequests", "KVService", "KVShard", "KVStorage", "KVTelemetry", "KVTransport",
-                "DequeModule", "Logging",
+                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVEtcd", "KVLog", "KVNodeCore",
+                "KVOperations", "KVRaft", "KVReplication", "KVRequests", "KVRouting", "KVService", "KVShard",
+                "KVStorage", "KVTransport", "Logging",
             ]
         )
     ),
@@ -319,11 +345,11 @@ let tree: [[Module]] = [
             "kvnode",
             .executable,
             [
-                "KVArchive", "KVEtcd", "KVEtcdServer",
-                "CMalloc", "KVAccess", "KVAdminModel", "KVBase", "KVConfiguration", "KVEnvironment", "KVGRPC", "KVHTTP",
-                "KVJSON", "KVListening", "KVNode", "KVPeer", "KVPosix", "KVRESP", "KVRedisCommands", "KVReplication",
-                "KVRequests", "KVService", "KVTLS", "KVTelemetry", "KVTransport", "ArgumentParser", "Logging",
-                "AsyncHTTPClient", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL", "ServiceLifecycle", "UnixSignals",
+                "CMalloc", "KVAccess", "KVAdminModel", "KVArchive", "KVBase", "KVConfiguration", "KVEnvironment",
+                "KVEtcd", "KVEtcdServer", "KVGRPC", "KVHTTP", "KVJSON", "KVListening", "KVNode", "KVNodeCore",
+                "KVOperations", "KVPeer", "KVPosix", "KVRESP", "KVRedisCommands", "KVReplication", "KVRequests",
+                "KVRouting", "KVService", "KVTLS", "KVTelemetry", "KVTransport", "ArgumentParser", "AsyncHTTPClient",
+                "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL", "ServiceLifecycle", "UnixSignals",
             ]
         ),
         Module("sstdump", .executable, ["KVBase", "KVInspection", "KVOfflineTool", "KVPosix", "ArgumentParser"]),
@@ -352,8 +378,9 @@ let tree: [[Module]] = [
             "kvguard",
             .executable,
             [
-                "CCallgrind", "KVBase", "KVEnvironment", "KVFakeStream", "KVNode", "KVRESP", "KVRedisCommands",
-                "KVReplication", "KVRequests", "KVSimulation", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
+                "CCallgrind", "KVBase", "KVEnvironment", "KVFakeStream", "KVNode", "KVNodeCore", "KVRESP",
+                "KVRedisCommands", "KVReplication", "KVRequests", "KVSimulation", "KVTelemetry", "KVTransport",
+                "Logging", "NIOCore",
             ]
         )
     ),
@@ -428,9 +455,9 @@ let tree: [[Module]] = [
             "KVNodeTests",
             .test,
             [
-                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVLog", "KVNode", "KVPlacement", "KVRaft",
-                "KVReplication", "KVRequests", "KVService", "KVShard", "KVSimulation", "KVStorage", "KVTabletHarness",
-                "KVTestSupport", "KVTransport", "Logging",
+                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVLog", "KVNode", "KVNodeCore",
+                "KVOperations", "KVPlacement", "KVRaft", "KVReplication", "KVRequests", "KVRouting", "KVService",
+                "KVShard", "KVSimulation", "KVStorage", "KVTabletHarness", "KVTestSupport", "KVTransport", "Logging",
             ]
         ),
         Module(
@@ -534,18 +561,19 @@ let tree: [[Module]] = [
             .library,
             [
                 "KVAdminModel", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVEtcd", "KVFakeService",
-                "KVLinearizability", "KVNode", "KVRaft", "KVRedisCommands", "KVReplication", "KVRequests", "KVService",
-                "KVShard", "KVSimulation", "KVStorage", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
+                "KVLinearizability", "KVNode", "KVNodeCore", "KVOperations", "KVRaft", "KVRedisCommands",
+                "KVReplication", "KVRequests", "KVRouting", "KVService", "KVShard", "KVSimulation", "KVStorage",
+                "KVTelemetry", "KVTransport", "Logging", "NIOCore",
             ]
         ),
         Module(
             "SimulationTests",
             .test,
             [
-                "KVAdminModel", "KVBackup", "KVBase", "KVClusterSimulation", "KVController", "KVEnvironment",
-                "KVInspection", "KVNode", "KVRaft", "KVReplication", "KVRequests", "KVRestore", "KVService",
-                "KVShard", "KVSimulation", "KVStorage", "KVTestSupport", "KVTransport",
-                "KVArchive", "KVEtcd", "KVFakeObjectStore", "KVObjectStore", "Logging",
+                "KVAdminModel", "KVArchive", "KVBackup", "KVBase", "KVClusterSimulation", "KVController",
+                "KVEnvironment", "KVEtcd", "KVFakeObjectStore", "KVInspection", "KVNode", "KVNodeCore", "KVObjectStore",
+                "KVOperations", "KVRaft", "KVReplication", "KVRequests", "KVRestore", "KVRouting", "KVService",
+                "KVShard", "KVSimulation", "KVStorage", "KVTestSupport", "KVTransport", "Logging",
             ]
         ),
         Module("kvsim", .executable, ["KVBase", "KVClusterSimulation", "KVNode", "KVRaft", "ArgumentParser"])
@@ -574,14 +602,12 @@ let tree: [[Module]] = [
             "KVFuzzing",
             .library,
             [
-                "KVArchive",
-                "KVAccess", "KVSetup",
-                "KVAdminModel", "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment",
-                "KVEtcd", "KVEtcdServer", "KVFakeStream", "KVObjectStore",
-                "KVFakeService", "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESP", "KVRESPReader",
-                "KVRaft", "KVRedisCommands", "KVRedisFormat", "KVReplication", "KVRequests", "KVScript", "KVService",
-                "KVShard", "KVSimulation", "KVStandalone", "KVStorage", "KVTelemetry", "KVTransport", "Logging",
-                "NIOCore", "NIOEmbedded",
+                "KVAccess", "KVAdminModel", "KVArchive", "KVBase", "KVCollections", "KVConfiguration", "KVController",
+                "KVEnvironment", "KVEtcd", "KVEtcdServer", "KVFakeService", "KVFakeStream", "KVHTTP", "KVLog",
+                "KVNodeCore", "KVObjectStore", "KVOperations", "KVPeer", "KVPlacement", "KVRESP", "KVRESPReader",
+                "KVRaft", "KVRedisCommands", "KVRedisFormat", "KVReplication", "KVRequests", "KVRouting", "KVScript",
+                "KVService", "KVSetup", "KVShard", "KVSimulation", "KVStandalone", "KVStorage", "KVTelemetry",
+                "KVTransport", "Logging", "NIOCore", "NIOEmbedded",
             ]
         ),
         Module("FuzzTests", .test, ["KVFuzzing", "KVTestSupport"])
@@ -655,13 +681,14 @@ let small: Set<String> = ["kvctl", "KVArchive", "KVBackup", "KVObjectStore", "KV
 /// such as a method of a generic type: importers could no longer specialize it.
 let inlined: Set<String> = [
     "KVBase", "KVStorage", "KVRaft", "KVRequests", "KVService", "KVCollections", "KVShard", "KVTransport",
-    "KVTelemetry", "KVJSON",
+    "KVTelemetry", "KVJSON", "KVNodeCore",
 ]
 
 /// Tests compute with these modules for minutes, so debug builds optimize them too, and keep their assertions.
 let computing = inlined.union([
     "KVEnvironment", "KVLog", "KVController", "KVReplication", "KVNode", "KVPlacement", "KVScript", "KVStandalone",
-    "KVSimulation", "KVLinearizability", "KVClusterSimulation", "KVEtcd", "KVRedisFormat",
+    "KVSimulation", "KVLinearizability", "KVClusterSimulation", "KVEtcd", "KVRedisFormat", "KVRouting",
+    "KVOperations",
 ])
 
 func swiftSettings(of module: Module) -> [SwiftSetting] {

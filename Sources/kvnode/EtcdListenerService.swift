@@ -3,6 +3,7 @@ import KVEtcd
 import KVEtcdServer
 import KVGRPC
 import KVNode
+import KVNodeCore
 import KVRequests
 import KVService
 import KVTLS

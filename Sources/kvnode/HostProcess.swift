@@ -1,5 +1,5 @@
 import Glibc
-import KVNode
+import KVNodeCore
 import KVPosix
 import KVRedisCommands
 

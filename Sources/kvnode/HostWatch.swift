@@ -3,6 +3,7 @@ import KVConfiguration
 import KVEnvironment
 import KVListening
 import KVNode
+import KVNodeCore
 import KVService
 import Logging
 import NIOCore

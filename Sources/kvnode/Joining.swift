@@ -1,6 +1,6 @@
 import KVBase
 import KVConfiguration
-import KVNode
+import KVNodeCore
 import KVPeer
 import KVReplication
 import KVTLS

@@ -3,7 +3,8 @@ import Glibc
 import KVBase
 import KVConfiguration
 import KVEnvironment
-import KVNode
+import KVNodeCore
+import KVOperations
 import KVPosix
 import KVTLS
 

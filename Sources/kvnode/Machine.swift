@@ -1,5 +1,5 @@
 import KVConfiguration
-import KVNode
+import KVNodeCore
 import KVPosix
 import Logging
 import NIOCore

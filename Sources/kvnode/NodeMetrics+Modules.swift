@@ -1,4 +1,4 @@
-import KVNode
+import KVOperations
 import KVTelemetry
 
 // Publishes the modules' counters as metrics.

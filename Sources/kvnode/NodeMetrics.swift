@@ -1,10 +1,12 @@
 import KVAdminModel
 import KVBase
 import KVConfiguration
-import KVNode
+import KVNodeCore
+import KVOperations
 import KVPeer
 import KVReplication
 import KVRequests
+import KVRouting
 import KVService
 import KVTLS
 import KVTelemetry

@@ -1,6 +1,8 @@
 import KVBase
 import KVConfiguration
 import KVNode
+import KVNodeCore
+import KVOperations
 import KVPosix
 import Logging
 import NIOCore

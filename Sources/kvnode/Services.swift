@@ -2,6 +2,7 @@ import KVConfiguration
 import KVGRPC
 import KVHTTP
 import KVNode
+import KVNodeCore
 import KVPeer
 import KVRESP
 import KVRedisCommands

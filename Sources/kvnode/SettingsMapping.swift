@@ -2,7 +2,7 @@ import KVBase
 import KVConfiguration
 import KVGRPC
 import KVHTTP
-import KVNode
+import KVNodeCore
 import KVPeer
 import KVPosix
 import KVRedisCommands

@@ -27,7 +27,7 @@ USER = [
     ("applying", r"^KVCollections |^KV(Shard|Replication) .*(ShardStateMachine|ShardGroupMachine|[Aa]ppl(y|ier))"),
     ("log", r"^KVLog |^KVReplication .*(NodeLog|LogThread|GroupLogIndex|LogDurability)"),
     ("peer transport", r"^KV(Peer|Transport) |^KVReplication .*Outbox"),
-    ("routing and forwarding", r"^KVNode |^KVReplication .*Prox(y|ied)"),
+    ("routing and forwarding", r"^KV(Node|NodeCore|Routing|Operations) |^KVReplication .*Prox(y|ied)"),
     ("Raft", r"^KVRaft |^KVReplication .*(GroupReplica|Proposals|PendingReads)"),
     ("parsing and replying", r"^(KVRESP|KVRedisCommands|KVAccess) "),
     ("event loop", r"^NIOPosix |^NIOCore .*(Channel|EventLoop)|^KVPosix .*Thread"),

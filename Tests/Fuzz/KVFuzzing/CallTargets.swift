@@ -5,7 +5,9 @@ import KVRequests
 import KVService
 
 @testable import KVHTTP
-@testable import KVNode
+@testable import KVNodeCore
+@testable import KVOperations
+@testable import KVRouting
 
 /// The payloads of calls between nodes.
 enum CallTargets {

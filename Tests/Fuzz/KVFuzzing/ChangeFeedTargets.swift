@@ -1,7 +1,7 @@
 import KVBase
 import KVRequests
 
-@testable import KVNode
+@testable import KVRouting
 
 /// Fuzzes the change stream's positions, and the messages with which nodes read each other's changes.
 enum ChangeFeedTargets {

@@ -2,7 +2,7 @@ import KVBase
 import KVService
 
 @testable import KVHTTP
-@testable import KVNode
+@testable import KVOperations
 
 /// The messages with which nodes share the console's timeline and logins.
 enum ConsoleTargets {

@@ -1,6 +1,6 @@
 import KVBase
 import KVController
-import KVNode
+import KVOperations
 import KVShard
 
 /// Fuzzes the decoders of eviction: the stored rules, and the calls between nodes.

@@ -1,5 +1,5 @@
 import KVBase
-import KVNode
+import KVOperations
 import KVRequests
 import KVService
 import KVShard

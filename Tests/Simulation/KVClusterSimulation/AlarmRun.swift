@@ -1,5 +1,5 @@
 import KVBase
-package import KVNode
+package import KVNodeCore
 import KVSimulation
 
 /// Causes a problem that must raise an alarm.

@@ -1,6 +1,8 @@
 import KVBase
 import KVEnvironment
 import KVNode
+import KVNodeCore
+import KVOperations
 import KVReplication
 import KVRequests
 import KVSimulation

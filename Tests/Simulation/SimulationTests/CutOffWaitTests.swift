@@ -2,6 +2,7 @@ import KVBase
 import KVClusterSimulation
 import KVNode
 import KVRequests
+import KVRouting
 import Synchronization
 import Testing
 

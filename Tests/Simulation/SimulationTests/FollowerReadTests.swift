@@ -1,6 +1,6 @@
 import KVBase
 import KVController
-import KVNode
+import KVNodeCore
 import KVRaft
 import KVRequests
 import KVTestSupport

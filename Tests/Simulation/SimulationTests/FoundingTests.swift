@@ -1,7 +1,7 @@
 import KVBase
 import KVClusterSimulation
 import KVController
-import KVNode
+import KVNodeCore
 import KVRequests
 import Testing
 

@@ -1,7 +1,7 @@
 import KVBase
 import KVClusterSimulation
-import KVNode
 import KVRequests
+import KVRouting
 import Synchronization
 import Testing
 

@@ -1,7 +1,8 @@
 import KVBase
 import KVClusterSimulation
 import KVController
-import KVNode
+import KVNodeCore
+import KVOperations
 import KVReplication
 import KVRequests
 import Testing

@@ -1,8 +1,9 @@
 import KVBase
 import KVController
-import KVNode
+import KVOperations
 import KVReplication
 import KVRequests
+import KVRouting
 import KVService
 import KVShard
 import Testing

@@ -5,6 +5,7 @@ import KVTransport
 import Testing
 
 @testable import KVNode
+@testable import KVRouting
 
 @Suite struct `calls between nodes` {
     private static let count = ShardQuery(scan: nil, consistency: .stale, shards: [ShardID(0), ShardID(999)]).encoded

@@ -2,7 +2,7 @@ import KVAdminModel
 import KVBase
 import KVClusterSimulation
 import KVController
-import KVNode
+import KVOperations
 import KVReplication
 import KVRequests
 import KVService

@@ -1,8 +1,8 @@
 import KVBase
 import KVClusterSimulation
 import KVController
-import KVNode
 import KVRequests
+import KVRouting
 import Synchronization
 import Testing
 

@@ -1,5 +1,6 @@
 import KVBase
 import KVNode
+import KVNodeCore
 import KVRESP
 import KVRedisCommands
 import KVReplication

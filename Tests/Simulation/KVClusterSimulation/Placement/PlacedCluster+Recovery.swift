@@ -1,5 +1,5 @@
 package import KVBase
-package import KVNode
+package import KVOperations
 import Synchronization
 
 extension PlacedCluster {

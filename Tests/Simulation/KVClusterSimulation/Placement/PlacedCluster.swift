@@ -1,6 +1,7 @@
 package import KVBase
 package import KVController
 package import KVNode
+package import KVNodeCore
 import KVReplication
 package import KVRequests
 import KVService

@@ -1,5 +1,5 @@
 import KVBase
-import KVNode
+import KVNodeCore
 import KVRedisCommands
 import KVReplication
 import KVService

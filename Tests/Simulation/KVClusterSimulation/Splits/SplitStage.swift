@@ -1,8 +1,8 @@
 import KVBase
 import KVController
-import KVNode
 import KVReplication
 import KVRequests
+import KVRouting
 import KVService
 import KVSimulation
 import KVStorage

@@ -1,6 +1,6 @@
 import KVBase
-import KVNode
 import KVRequests
+import KVRouting
 import Synchronization
 
 /// Requests across groups that must get the same results as in one group.

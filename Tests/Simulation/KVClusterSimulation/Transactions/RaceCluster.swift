@@ -1,6 +1,6 @@
 import KVBase
 import KVController
-import KVNode
+import KVNodeCore
 import KVRequests
 import KVShard
 import KVSimulation

@@ -2,7 +2,7 @@ import KVBase
 import KVController
 import KVEnvironment
 import KVInspection
-import KVNode
+import KVNodeCore
 import KVRequests
 import KVService
 import KVSimulation

@@ -1,6 +1,7 @@
 import KVBase
 import KVController
 import KVNode
+import KVNodeCore
 import KVReplication
 import KVRequests
 import KVService

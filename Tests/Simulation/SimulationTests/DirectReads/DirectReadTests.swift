@@ -1,5 +1,5 @@
 import KVBase
-import KVNode
+import KVNodeCore
 import KVRequests
 import KVTransport
 import Testing

@@ -5,7 +5,8 @@ import KVRequests
 import KVService
 import Testing
 
-@testable import KVNode
+@testable import KVOperations
+@testable import KVRouting
 
 struct AdministrationTests {
     private let bench: ComponentBench

@@ -3,7 +3,7 @@ import KVRequests
 import KVTransport
 import Testing
 
-@testable import KVNode
+@testable import KVNodeCore
 
 /// Asking several nodes, and sending orders to the leader of group 0.
 struct CallingTests {

@@ -3,7 +3,7 @@ import KVRequests
 import KVService
 import Testing
 
-@testable import KVNode
+@testable import KVRouting
 
 struct ChangeServerTests {
     private let bench: ComponentBench

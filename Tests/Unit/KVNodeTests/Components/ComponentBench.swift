@@ -5,7 +5,8 @@ import KVSimulation
 import KVTransport
 import Logging
 
-@testable import KVNode
+@testable import KVNodeCore
+@testable import KVRouting
 
 /// The core of node 1 in a three-node cluster, without a `Node` or running replicas.
 ///

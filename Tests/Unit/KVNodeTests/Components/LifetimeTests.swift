@@ -9,6 +9,7 @@ import Logging
 import Testing
 
 @testable import KVNode
+@testable import KVRouting
 
 /// Components do not retain their node, so work that outlives the node must retain whatever it needs.
 struct LifetimeTests {

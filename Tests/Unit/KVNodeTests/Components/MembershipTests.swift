@@ -1,7 +1,7 @@
 import KVBase
 import Testing
 
-@testable import KVNode
+@testable import KVOperations
 
 struct MembershipTests {
     private let bench: ComponentBench

@@ -5,7 +5,7 @@ import KVService
 import KVTransport
 import Testing
 
-@testable import KVNode
+@testable import KVRouting
 
 struct RouterTests {
     private let bench: ComponentBench

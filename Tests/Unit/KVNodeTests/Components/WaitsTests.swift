@@ -5,7 +5,7 @@ import KVRequests
 import KVService
 import Testing
 
-@testable import KVNode
+@testable import KVRouting
 
 struct WaitsTests {
     private let bench: ComponentBench

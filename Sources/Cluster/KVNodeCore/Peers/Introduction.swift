@@ -1,0 +1,57 @@
+package import KVBase
+package import KVController
+
+/// The list of group 0's voters that one member sends to another.
+///
+/// A node that was offline may know none of the current voters. It would refuse them as unknown nodes, and never catch
+/// up. See docs/formats/peer-call.md.
+package struct Introduction: Equatable {
+    package struct Voter: Equatable {
+        package let incarnation: Incarnation
+        package let address: String
+    }
+
+    /// The sender's applied index in group 0's log.
+    package private(set) var viewIndex: LogIndex = 0
+    package private(set) var voters: [NodeID: Voter] = [:]
+
+    init() {}
+
+    package init(_ state: ControllerState, viewIndex: LogIndex) {
+        self.viewIndex = viewIndex
+        // Include voters that are leaving or being demoted, because one of them may still be the leader.
+        for placement in (state.groups[.controller] ?? [:]).values where placement.isVoter || placement.isArriving {
+            guard let node = state.nodes[placement.node], let incarnation = node.incarnation,
+                let address = node.addresses["peer"]
+            else { continue }
+            voters[placement.node] = Voter(incarnation: incarnation, address: address)
+        }
+    }
+
+    package init(decoding payload: [UInt8]) throws(DecodingError) {
+        self = try ByteReader.decode(payload) { (reader) throws(DecodingError) in
+            var read = Introduction()
+            read.viewIndex = try reader.readVarint()
+            while !reader.isAtEnd {
+                guard read.voters.count < ControllerFormat.nodesMax else {
+                    throw .invalid(offset: reader.offset, what: "more than \(ControllerFormat.nodesMax) voters")
+                }
+                let (node, incarnation) = (NodeID(try reader.readVarint()), Incarnation(try reader.readVarint()))
+                let address = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
+                read.voters[node] = Voter(incarnation: incarnation, address: address)
+            }
+            return read
+        }
+    }
+
+    package var encoded: [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.append(varint: viewIndex)
+        for (node, voter) in voters.ordered(by: { $0.key < $1.key }) {
+            bytes.append(varint: node.rawValue)
+            bytes.append(varint: voter.incarnation.rawValue)
+            bytes.append(lengthPrefixed: Array(voter.address.utf8))
+        }
+        return bytes
+    }
+}

@@ -1,0 +1,81 @@
+package import KVBase
+import KVEnvironment
+package import KVRequests
+package import KVService
+
+/// Lets other modules of the server call their counterparts on other nodes, and observe or change group 0's records.
+///
+/// SENDABLE: touched on the home scheduler only; the methods of `ClusterService` hop there.
+package final class ClusterServices: ClusterService, @unchecked Sendable {
+    package typealias Answers = [NodeID: Result<[UInt8], ServiceError>]
+
+    private let core: NodeCore
+    private let records: RecordKeeper
+    private var handlers: [String: Handler] = [:]
+
+    package init(_ core: NodeCore, _ records: RecordKeeper) {
+        self.core = core
+        self.records = records
+    }
+
+    package func observe(record name: String, _ observer: @escaping @Sendable ([UInt8]) -> Void) {
+        core.home.perform { [self] in records.observe(name, observer) }
+    }
+
+    package func change(
+        record name: String,
+        _ edit: @escaping @Sendable ([UInt8]) throws -> [UInt8],
+        completion: @escaping @Sendable (ServiceError?) -> Void
+    ) { core.home.perform { [self] in records.change(name, edit, completion) } }
+
+    package func checkSupport(of level: UInt8, completion: @escaping @Sendable (Bool) -> Void) {
+        core.home.perform { [self] in completion(core.cluster.supports(level)) }
+    }
+
+    package func serve(_ service: String, with handler: @escaping Handler) {
+        core.home.perform { [self] in add(service, with: handler) }
+    }
+
+    /// Like `serve`, but must be called on the home scheduler or while the node is being built.
+    package func add(_ service: String, with handler: @escaping Handler) { handlers[service] = handler }
+
+    package func call(_ service: String, on node: NodeID, _ question: [UInt8], completion: @escaping Completion) {
+        let payload = Self.payload(service, question)
+        core.home.perform { [self] in core.calls.call(node, .service, payload, completion: completion) }
+    }
+
+    package func callAll(_ service: String, _ question: [UInt8], completion: @escaping @Sendable (Answers) -> Void) {
+        core.home.perform { [self] in callAll(service, question, patienceNanoseconds: nil, completion: completion) }
+    }
+
+    /// Like `callAll`, but omits the nodes that are late, and must be called on the home scheduler.
+    package func callAll(
+        _ service: String,
+        _ question: [UInt8],
+        patienceNanoseconds patience: UInt64?,
+        completion: @escaping @Sendable (Answers) -> Void
+    ) {
+        let payload = Self.payload(service, question)
+        core.calls.callAll(core.cluster.membersAndSelf, .service, payload, patienceNanoseconds: patience) {
+            completion($0.reduce(into: [:]) { $0[$1.node] = $1.answer })
+        }
+    }
+
+    private static func payload(_ service: String, _ question: [UInt8]) -> [UInt8] {
+        var payload: [UInt8] = []
+        payload.append(lengthPrefixed: Array(service.utf8))
+        payload.append(lengthPrefixed: question)
+        return payload
+    }
+
+    /// Passes a question to its service, on the home scheduler.
+    package func receive(_ payload: [UInt8], from sender: NodeID, reply: @escaping Completion) throws {
+        let (service, question) = try ByteReader.decode(payload) { reader throws(DecodingError) in
+            (String(decoding: try reader.readLengthPrefixed(), as: UTF8.self), Array(try reader.readLengthPrefixed()))
+        }
+        guard let handler = handlers[service] else {
+            throw ServiceError(.unavailable, "node \(core.settings.node) does not serve '\(service)' yet; try again")
+        }
+        handler(question, sender, reply)
+    }
+}

@@ -1,0 +1,138 @@
+import KVBase
+import KVEnvironment
+import KVNodeCore
+import KVReplication
+package import KVRequests
+
+/// Keeps the requests that cannot be served yet, until the router retries them or their time is up.
+///
+/// SENDABLE: touched on the home scheduler only.
+package final class RequestParking: @unchecked Sendable {
+    private let core: NodeCore
+
+    private var parked: ParkedRequests
+
+    init(_ core: NodeCore) {
+        self.core = core
+        parked = ParkedRequests(countMax: core.settings.leaderWaitersMax, bytesMax: core.settings.waitingBytesMax)
+    }
+
+    func park(
+        _ bytes: UnsafeRawBufferPointer,
+        item: RequestBatch.Item,
+        origin: Origin,
+        for cause: ParkedRequests.Cause,
+        until: UInt64
+    ) -> Bool {
+        let shard = core.cluster.shardMap.shard(of: item.slot)
+        let group = core.cluster.shardMap.owner(of: shard).group
+        // Requests that belong together share one deadline. Otherwise some could expire, and a new leader would receive
+        // only the rest.
+        let isJoined = item.joinsPrevious && !core.settings.plantedBugs.contains(.partsWaitApart)
+        let until = isJoined ? parked.deadlineOfLast(cause, sentWith: origin) ?? until : until
+        return parked.add(bytes, item: item, origin: origin, shard: shard, group: group, for: cause, until: until)
+    }
+
+    /// Whether a request must queue behind writes that are waiting for a shard.
+    ///
+    /// If there is only one data group, a write waiting for any shard blocks all shards. This keeps the requests of
+    /// one transaction together.
+    func hasQueue(_ shard: ShardID) -> Bool {
+        core.controller.hasFurtherGroups ? parked.holds(shard) : parked.holdsAnyShard
+    }
+
+    /// Removes and returns all requests in a queue, so that they can be retried.
+    ///
+    /// If a leader returns a request, the request may be queued behind newer ones. This happens often when placement is
+    /// on, so in that mode the requests are sorted by arrival time.
+    func takeInOrder(_ cause: ParkedRequests.Cause) -> [WaitingRequests.Request] {
+        var requests = Array(parked.takeAll(cause))
+        guard core.cluster.routesByPlacement else { return requests }
+        requests.sort { $0.origin.arrival < $1.origin.arrival }
+        guard core.controller.hasFurtherGroups else { return requests }
+        // A second data group may have been added while these requests waited. Fail transactions that span shards,
+        // because their parts could now go to different logs.
+        for run in requests.map(\.item).dividedTransactions(core.cluster.shardMap.shard(of:)).reversed() {
+            for request in requests[run] { request.origin.fail(RequestBatch.dividedError) }
+            requests.removeSubrange(run)
+        }
+        return requests
+    }
+
+    /// Fails the requests that have waited too long for a leader or for earlier writes.
+    func expireParked(at now: UInt64) {
+        var errors: [GroupID: ServiceError] = [:]
+        while let request = parked.takeExpired(at: now) {
+            let group = core.cluster.shardMap.locate(request.item.slot).group
+            let error = errors[group] ?? core.leaders.unservedError(of: group)
+            errors[group] = error
+            request.origin.fail(error)
+        }
+    }
+
+    /// Parks a request until a leader is known.
+    func wait(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        let until = min(origin.deadline, core.clock.monotonicNanoseconds + core.settings.leaderWaitNanoseconds)
+        guard park(bytes, item: item, origin: origin, for: .leader, until: until) else {
+            origin.fail(
+                ServiceError(
+                    .overloaded,
+                    "\(parkedCount(.leader)) requests are already waiting for a leader; reduce the load"
+                )
+            )
+            return
+        }
+    }
+
+    /// Parks a write until the same client's earlier writes have been answered or sent back by a former leader.
+    func follow(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        guard park(bytes, item: item, origin: origin, for: .earlierWrites, until: origin.deadline) else {
+            origin.fail(
+                ServiceError(
+                    .overloaded,
+                    "\(parkedCount(.earlierWrites)) writes are already waiting for earlier writes; reduce the load"
+                )
+            )
+            return
+        }
+    }
+
+    /// Parks a request until its shard is served again.
+    func hold(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, until: UInt64? = nil) {
+        let shard = core.cluster.shardMap.shard(of: item.slot)
+        let limit =
+            core.cluster.routesByPlacement
+            ? origin.deadline
+                - min(
+                    origin.deadline,
+                    core.settings.group.requestTimeoutNanoseconds - core.settings.shardWaitNanoseconds
+                )
+            : min(origin.deadline, core.clock.monotonicNanoseconds + core.settings.leaderWaitNanoseconds)
+        guard park(bytes, item: item, origin: origin, for: .shard, until: until ?? limit) else {
+            return origin.fail(.shardIsMoving(shard))
+        }
+    }
+
+    @inline(__always)
+    package func parkedCount(_ cause: ParkedRequests.Cause) -> Int { parked.count(cause) }
+
+    func awaitsLeader(of group: GroupID) -> Bool { parked.awaitsLeader(of: group) }
+
+    package func failAll(_ cause: ParkedRequests.Cause, with error: ServiceError) {
+        for request in parked.takeAll(cause) { request.origin.fail(error) }
+    }
+}
+
+extension ServiceError {
+    static func shardIsMoving(_ shard: ShardID) -> ServiceError {
+        ServiceError(.moving, "shard \(shard) is moving to another group or being split; try again")
+    }
+}
+
+extension NodeSettings {
+    /// How long a request waits for a moving shard if placement is on.
+    ///
+    /// This is shorter than the request timeout, so that the refusal reaches a forwarding node before that node times
+    /// out. After a timeout, the forwarding node would have to report an unknown outcome.
+    var shardWaitNanoseconds: UInt64 { group.requestTimeoutNanoseconds / 5 * 4 }
+}

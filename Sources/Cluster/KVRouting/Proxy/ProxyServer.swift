@@ -1,0 +1,101 @@
+package import KVBase
+import KVEnvironment
+import KVNodeCore
+import KVReplication
+import KVRequests
+package import KVTransport
+import Logging
+
+/// Serves the requests that other nodes forward to this one.
+///
+/// SENDABLE: touched on the home scheduler only.
+package final class ProxyServer: @unchecked Sendable {
+    private let core: NodeCore
+    private let memory: MemoryGate?
+    private let parking: RequestParking
+    private let router: Router
+    private let cursors: ScanCursors
+
+    private var repliesReady: [IncomingProxy] = []
+
+    init(_ core: NodeCore, _ memory: MemoryGate?, _ parking: RequestParking, _ router: Router, _ cursors: ScanCursors) {
+        self.core = core
+        self.memory = memory
+        self.parking = parking
+        self.router = router
+        self.cursors = cursors
+    }
+
+    package func serve(_ requests: ProxiedRequests, from node: NodeID) {
+        // A pending request can outlive the node, so its proxy retains this server. That forms a cycle through
+        // `repliesReady`, which `sendReadyReplies` breaks.
+        let proxy = IncomingProxy(
+            requests.id,
+            group: requests.group,
+            from: node,
+            outbox: core.outbox,
+            turnEnd: core.turnEnd
+        ) {
+            [self] in repliesReady.append($0)
+        }
+        proxy.backlog = memory?.forwarded
+        proxy.longForwarding = LongForwarding(router)
+        var batch = RequestBatch()
+        do {
+            proxy.connections = try requests.payload.withUnsafeBufferPointer { (bytes) throws(DecodingError) in
+                try ProxyFormat.decodeRequests(UnsafeRawBufferPointer(bytes), into: &batch)
+            }
+        } catch {
+            // No reply is possible without the requests' tags, so the sender will time out.
+            core.log.error("cannot decode forwarded requests", metadata: ["peer": "\(node)", "error": "\(error)"])
+            return
+        }
+        if requests.group == .scanPositions {
+            cursors.serveScanPositions(batch, to: proxy)
+            core.turnEnd.ask()
+            return
+        }
+        // Check again for transactions that span shards: the sender may not know yet that there are several data
+        // groups.
+        if let undivided = router.withoutDivided(batch, to: proxy) { batch = undivided }
+        if batch.joins { router.countMultiSlotRequests(in: batch.items) }
+        serve(batch, for: proxy)
+        core.turnEnd.ask()
+    }
+
+    private func serve(_ batch: borrowing RequestBatch, for proxy: IncomingProxy) {
+        let deadline = core.requestDeadline
+        let (items, isPlaced, slots) = (batch.items, core.cluster.routesByPlacement, core.cluster.slots)
+        let first = router.takeArrivals(items.count)
+        let leading = core.groups[proxy.group].flatMap { $0.isLeader && !core.lifecycle.isStopping ? $0 : nil }
+        let isCalm =
+            !core.groups.mayHaveMovingShards && parking.parkedCount(.leader) == 0 && parking.parkedCount(.shard) == 0
+        batch.bytes.withUnsafeBytes { bytes in
+            for (arrival, var item) in zip(first..., items) {
+                item.isForwarded = isPlaced
+                let origin = Origin(sink: proxy, tag: item.tag, deadline: deadline, arrival: arrival)
+                let start = Int(item.offset)
+                let view = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
+                let (request, owner) = slots.address(view, item)
+                let group = owner == proxy.group ? leading : nil
+                if isPlaced, group == nil || !isCalm || item.consistency == .stale {
+                    router.route(view, item: item, origin: origin)
+                } else if let group, !router.isHeld(request.shard, request.epoch, group.id) {
+                    group.servedCost &+= router.slotLoad.count(item)
+                    group.submit(request, origin: origin)
+                } else {
+                    origin.fail(
+                        group == nil ? core.leaders.notLeaderError(of: proxy.group) : .shardIsMoving(request.shard)
+                    )
+                }
+            }
+        }
+    }
+
+    /// Puts the replies of this turn into the outbox.
+    package func sendReadyReplies() {
+        let ready = repliesReady
+        repliesReady.removeAll(keepingCapacity: true)
+        for proxy in ready { proxy.sendReplies() }
+    }
+}

@@ -1,0 +1,236 @@
+import KVBase
+import KVEnvironment
+import KVNodeCore
+package import KVReplication
+import KVRequests
+package import KVShard
+
+/// Runs the requests that span groups, one round at a time, while this node leads shard 0.
+///
+/// Each new coordinator gets a higher *generation* number from shard 0's log, and only the newest generation can
+/// commit. Safety therefore does not depend on this node still being the leader. See docs/design/transactions.md.
+package final class Coordinator {
+    private enum Phase {
+        case idle
+        /// Waiting for shard 0 to assign a new generation.
+        case beginning
+        case running(TransactionRound)
+    }
+
+    /// How many request timeouts a job's passes may take; all other jobs and its slots' requests wait meanwhile.
+    private static let timeoutsPerJobMax: UInt64 = 12
+
+    private let core: NodeCore
+    private let router: Router
+    private let calls: RoundCalls
+    private let finisher: Finisher
+    private var phase = Phase.idle
+    private var queue = JobQueue()
+    /// The silent groups at the time when the queue last skipped jobs.
+    private var silentGroups: Set<GroupID> = []
+    /// The last round of this node's generation; nil if the node must begin a new generation.
+    private var lastRound: RoundID?
+    private var newestGeneration: UInt64 = 0
+    /// When the running round began, or last told its jobs' nodes to keep waiting; in monotonic nanoseconds.
+    private var lastSignOfLife: UInt64 = 0
+    private var hints = PageHints()
+    package private(set) var counters = TransactionCounters()
+
+    init(_ core: NodeCore, _ router: Router, _ calls: RoundCalls) {
+        self.core = core
+        self.router = router
+        self.calls = calls
+        finisher = Finisher(core, calls)
+    }
+
+    package var waitingCount: Int { queue.count }
+    package var isIdle: Bool { if case .idle = phase { queue.count == 0 && calls.isIdle } else { false } }
+
+    package func isRunning(_ id: RoundID) -> Bool {
+        guard case .running(let round) = phase else { return false }
+        return round.id == id && !core.settings.plantedBugs.contains(.abortsWhileDeciding)
+    }
+
+    private var timeoutNanoseconds: UInt64 { core.settings.group.requestTimeoutNanoseconds }
+
+    /// The deadline of a job that begins to wait for a round now.
+    private var nextDeadline: UInt64 { core.clock.monotonicNanoseconds + timeoutNanoseconds / 4 * 3 }
+
+    private var ownGroup: GroupReplica? { core.groups[core.cluster.shardMap.owner(of: .ofCoordinator).group] }
+    private var isLeading: Bool { ownGroup?.isLeader == true && !core.lifecycle.isStopping }
+
+    // MARK: Jobs
+
+    /// Sends the coordinator a request that a group's leader could not run alone.
+    ///
+    /// Returns false if a member is too old for transactions across groups.
+    package func passOn(_ request: RoutedRequest, origin: Origin) -> Bool {
+        guard core.cluster.hasCoordinator else { return false }
+        var batch = RequestBatch()
+        batch.coordinate(request.bytes, like: request.item, tag: origin.tag)
+        router.routeAdmitted(batch, to: origin.sink)
+        return true
+    }
+
+    /// Queues a `coordinated` request.
+    package func add(_ request: RoutedRequest, origin: Origin) {
+        guard case .coordinated(let inner) = try? Request(request.bytes, from: .logged).body else {
+            return origin.fail(ServiceError(.badRequest, "the request across groups cannot be decoded"))
+        }
+        guard !queue.isFull else {
+            let text = "\(queue.count) requests across groups are already waiting; try again, or reduce the load"
+            return origin.fail(ServiceError(.overloaded, text))
+        }
+        let keys = KnownKeys(inner, core.host.programRunner)
+        // End the job before the request times out, so that its client and the requests that wait for its locks get a
+        // definite answer.
+        let margin = min(origin.deadline, timeoutNanoseconds / 4)
+        let shards = Set(keys.all.lazy.map { [map = core.cluster.shardMap] in map.shard(of: $0.slot) })
+        queue.add(
+            Job(
+                request: Array(inner),
+                item: request.item,
+                origin: origin,
+                keys: keys,
+                seed: core.host.randomness.next(),
+                deadline: origin.deadline - margin,
+                lastDeadline: core.clock.monotonicNanoseconds + Self.timeoutsPerJobMax * timeoutNanoseconds,
+                shards: shards
+            )
+        )
+    }
+
+    package func tick(now: UInt64) {
+        if lastRound != nil, !isLeading { lastRound = nil }
+        guard !isIdle else { return }
+        calls.review()
+        if case .running(let round) = phase {
+            let settings = core.settings.group
+            round.review(patienceNanoseconds: UInt64(settings.electionTicks) * settings.tickNanoseconds, now: now)
+        }
+        if case .running(let round) = phase, now >= lastSignOfLife + timeoutNanoseconds / 8 {
+            lastSignOfLife = now
+            for job in round.jobs { job.origin.sendSignOfLife() }
+        }
+        failLateJobs(now)
+    }
+
+    private func failLateJobs(_ now: UInt64) {
+        for job in queue.take(where: { $0.deadline <= now }) {
+            guard let group = finisher.silentGroup(among: job.shards) else {
+                let text = "the request across groups did not get its locks in time, so nothing was done; try again"
+                job.origin.fail(ServiceError(.overloaded, text))
+                continue
+            }
+            let text = "group \(group) holds some of the keys and does not answer, so nothing was done; try again"
+            job.origin.fail(ServiceError(.noLeader, text))
+        }
+    }
+
+    private func giveBack() {
+        for job in queue.take(where: { _ in true }) {
+            var batch = RequestBatch()
+            job.request.withUnsafeBytes { batch.coordinate($0, like: job.item, tag: job.item.tag) }
+            batch.bytes.withUnsafeBytes { router.reroute($0, item: job.item, origin: job.origin) }
+        }
+    }
+
+    // MARK: Rounds
+
+    /// Starts the next round if jobs wait; called at the end of each turn, so that the turn's jobs share the round.
+    package func advance() {
+        guard queue.count > 0 else { return }
+        guard isLeading else { return giveBack() }
+        guard case .idle = phase else { return }
+        guard var id = lastRound else { return beginGeneration() }
+        var inputs = RoundWork.Inputs(
+            locate: core.cluster.shardLocator,
+            limits: core.settings.group.atomicLimits,
+            time: core.host.clock.wallMilliseconds,
+            secret: core.host.randomness.next()
+        )
+        (inputs.hints, inputs.plantedBugs) = (hints, core.settings.plantedBugs)
+        inputs.shortage = ownGroup?.diskShortage
+        let work = RoundWork(inputs)
+        let canRun = { [finisher] (job: Job) in finisher.silentGroup(among: job.shards) == nil }
+        let now = core.clock.monotonicNanoseconds
+        if exchange(&silentGroups, with: finisher.silentGroups) != silentGroups { queue.reconsiderSkipped() }
+        let jobs = queue.takeRound(for: work) { $0.deadline > now && canRun($0) }
+        guard !jobs.isEmpty else { return }
+        id.counter += 1
+        let round = TransactionRound(id, jobs, work, core.cluster.shardMap.ranges, core.host, calls, canRun: canRun) {
+            [weak self] in
+            self?.ended($0, $1)
+        }
+        (lastRound, phase, lastSignOfLife) = (id, .running(round), now)
+        round.fetch()
+    }
+
+    private func beginGeneration() {
+        phase = .beginning
+        let command = RoundCommand(RoundID(generation: newestGeneration), .begin)
+        let deadline = core.clock.monotonicNanoseconds + core.settings.leaderWaitNanoseconds
+        calls.send(command, to: .ofCoordinator, repeatingUntil: deadline) { [weak self] answer in
+            guard let self else { return }
+            phase = .idle
+            switch answer {
+            case .success(let reply): lastRound = RoundID(generation: reply.version)
+            case .failure(let error) where error.code == .timeout: break
+            case .failure(let error):
+                for job in queue.take(where: { _ in true }) { job.origin.fail(error.withoutEffect) }
+            }
+            core.turnEnd.ask()
+        }
+    }
+
+    private func ended(_ round: TransactionRound, _ ending: TransactionRound.Ending) {
+        phase = .idle
+        core.turnEnd.ask()
+        counters.passes += UInt64(round.passCount)
+        counters.fetchedBytes += UInt64(round.work.fetchedBytes)
+        queue.putBack(round.deferred)
+        switch ending {
+        case .committed(let result):
+            counters.committedRounds += 1
+            counters.jobs += UInt64(round.jobs.count)
+            hints.update(with: result.usedPages)
+            return finisher.commit(round, result)
+        case .givenUp(let silent):
+            finisher.abort(round, silent: silent)
+            var jobs = round.jobs
+            // A job that has spent its time on passes may wait for a round again.
+            if jobs.count == 1, round.passCount > 2 {
+                jobs[0].deadline = max(jobs[0].deadline, min(nextDeadline, jobs[0].lastDeadline))
+                jobs[0].origin.sendSignOfLife()
+            }
+            queue.putBack(jobs)
+        case .isolated(let count):
+            finisher.abort(round)
+            // These jobs have spent their time on passes, so their wait for a round starts again.
+            var jobs = round.jobs
+            for position in 0..<count {
+                (jobs[position].runsAlone, jobs[position].deadline) = (true, nextDeadline)
+                jobs[position].origin.sendSignOfLife()
+            }
+            queue.putBack(jobs)
+        case .closed(let generation):
+            (lastRound, newestGeneration) = (nil, max(newestGeneration, generation))
+            finisher.abort(round)
+            queue.putBack(round.jobs)
+        case .failed(let error, let shard):
+            finisher.abort(round)
+            let isAffected = { (job: Job) in shard.map(job.shards.contains) ?? true }
+            queue.putBack(round.jobs.filter { !isAffected($0) })
+            for job in round.jobs where isAffected(job) { job.origin.fail(error) }
+        case .unknown(let error, let result):
+            lastRound = nil
+            for (job, outcome) in zip(round.jobs, result.outcomes) {
+                // Keep a claim's outcome unknown even if this round wrote nothing, because an earlier attempt may have
+                // popped an element.
+                let isClaim = job.request.first == Operation.claim.rawValue
+                job.origin.fail(outcome.hasWrites || isClaim ? error : error.withoutEffect)
+            }
+        }
+        counters.abandonedRounds += 1
+    }
+}

@@ -1,0 +1,167 @@
+package import KVBase
+import KVNodeCore
+import KVOperations
+package import KVRaft
+package import KVReplication
+package import KVRequests
+import KVRouting
+package import KVShard
+
+extension Node: GroupObserver {
+    package func groupChanged(_ group: GroupReplica) {
+        core.log.info(
+            "role",
+            metadata: [
+                "group": "\(group.id)", "role": "\(group.role)", "term": "\(group.term)",
+                "leader": "\(group.leaderNode.map { "\($0)" } ?? "none")",
+            ]
+        )
+        core.groups.mayHaveMovingShards = true
+        core.leaders.announceLeaders()
+        requests.waitServer.waitersFollow(group)
+        leadersChanged(of: [group.id])
+    }
+
+    package func configurationChanged(_ group: GroupReplica) {
+        if group.isLeader { control.reconciliation.pursueMembershipSoon() }
+    }
+
+    package func groupStopped(_ group: GroupReplica, reason: String) {
+        core.leaders.announceLeaders()
+        requests.waitServer.dismissMisplacedWaiters()
+        // Raise no alarm if this node stopped the group deliberately.
+        guard !core.lifecycle.isStopping, !core.lifecycle.participation.isRetired, core.groups[group.id] === group
+        else { return }
+        core.health.raise(.groupStopped, of: group.id, "group \(group.id) stopped on this node: \(reason)")
+        core.log.critical("group stopped", metadata: ["group": "\(group.id)", "reason": "\(reason)"])
+    }
+
+    package func groupLostLog(_ group: GroupReplica, reason: String) {
+        for other in core.groups.noteLogLoss(foundBy: group.id, reason: reason) { other.loseLog(reason) }
+    }
+
+    package func groupQuarantined(_ group: GroupReplica, reason: String) {
+        guard !core.lifecycle.isStopping, !core.lifecycle.isRemoved else { return }
+        core.log.error("replica quarantined", metadata: ["group": "\(group.id)", "reason": "\(reason)"])
+    }
+
+    package func groupRebuilt(_ group: GroupReplica) {
+        core.log.notice("replica rebuilt", metadata: ["group": "\(group.id)", "index": "\(group.appliedIndex)"])
+    }
+
+    package func groupResumed(_ group: GroupReplica) {
+        core.log.notice("replica resumes with its own data", metadata: ["group": "\(group.id)"])
+    }
+
+    package func groupStepsAway(_ group: GroupReplica, to node: NodeID) {
+        core.log.warning(
+            "transferring leadership: this node has a full, slow or failing disk, a wrong clock, or an unhealthy replica",
+            metadata: ["group": "\(group.id)", "to": "\(node)"]
+        )
+    }
+
+    package func snapshotNeeded(_ group: GroupReplica, _ request: SnapshotRequest) {
+        guard core.snapshots.send(group, request) else { return }
+        core.log.info("sending a snapshot", metadata: ["group": "\(group.id)", "replica": "\(request.replica)"])
+    }
+
+    package func installSnapshot(_ group: GroupReplica, _ offer: SnapshotOffer) {
+        core.log.info("installing a snapshot", metadata: ["group": "\(group.id)", "index": "\(offer.index)"])
+        core.snapshots.install(group, offer)
+    }
+
+    package func retainFrom(_ group: GroupReplica) -> LogIndex? {
+        core.snapshots.retainFrom(group.id)
+    }
+
+    package var shardLocator: ShardLocator? { core.cluster.shardLocator }
+
+    package func shardWasSplit(in group: GroupReplica) {
+        core.groups.mayHaveMovingShards = true
+        placementsChanged()
+    }
+
+    package func knowsRanges(of group: GroupReplica) -> Bool { core.cluster.knowsRanges(of: group) }
+
+    package var mayHaveRounds: Bool {
+        core.cluster.featureLevel >= FeatureLevel.transactions && core.controller.hasFurtherGroups
+    }
+
+    package func coordinate(_ request: RoutedRequest, origin: Origin) {
+        requests.coordinator.add(request, origin: origin)
+    }
+
+    package func passToCoordinator(_ request: RoutedRequest, origin: Origin) -> Bool {
+        requests.coordinator.passOn(request, origin: origin)
+    }
+
+    package func isRunning(_ round: RoundID) -> Bool { requests.coordinator.isRunning(round) }
+
+    package var coordinatorHeedsFullDisks: Bool {
+        core.cluster.connected.values.allSatisfy { $0.featureLevel > FeatureLevel.etcd }
+    }
+
+    package func entryApplied(_ group: GroupReplica, _ entry: Entry) {
+        onApply?(group.id, AppliedEntry(entry), entry.payload)
+    }
+
+    package var eventDemand: EventDemand {
+        let wanted = core.messages.wantedEvents
+        var demand: EventDemand = wantsKeyEvents ? .changes : []
+        if wanted.contains(.new) { demand.insert(.newKeys) }
+        // Only keyspace notifications need an `expired` event when a write replaces an expired key. Client tracking
+        // does not, because the write itself invalidates the key.
+        if wanted.contains(.expired), wanted.publishes { demand.insert(.expiries) }
+        return demand
+    }
+
+    /// Whether the leaders on this node should record key events while applying entries.
+    package var wantsKeyEvents: Bool {
+        requests.waitServer.hasWaiters || core.messages.wantsKeyEvents
+    }
+
+    /// Called with an entry's key events after its writes have been answered; each shard's events are in order.
+    package func keysChanged(_ group: GroupReplica, _ events: KeyEvents) {
+        core.messages.report(events)
+        requests.waitServer.wakeWaiters(after: events)
+    }
+
+    package var hasLargeWrites: Bool { core.cluster.hasLargeWrites }
+
+    package func spannedSlots(_ group: GroupReplica, count: Int) { requests.router.spannedSlots(group, count: count) }
+
+    package func reroute(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        requests.router.reroute(bytes, item: item, origin: origin)
+    }
+
+    package func passToLeader(_ request: RoutedRequest, origin: Origin) {
+        requests.router.route(request.bytes, item: request.item, origin: origin, isRetry: true)
+        requests.router.core.turnEnd.ask()
+    }
+
+    package func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        requests.router.shardMoves(bytes, item: item, origin: origin)
+    }
+
+    package func requestLargeWrites() throws(ServiceError) -> Bool { try requests.router.requestLargeWrites() }
+
+    package func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool {
+        requests.router.admitsReply(of: bytes, to: request, origin)
+    }
+
+    package func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer, isAlone: Bool) {
+        requests.waitServer.collectionWriteQueued(bytes, isAlone: isAlone)
+    }
+
+    package func historyChanged(_ group: GroupReplica) { requests.changeReader.historyChanged(group) }
+
+    package func etcdChanged() { requests.keyspaces.keepers.wakeWaiters() }
+
+    package func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource {
+        control.shardMover.source(of: shard, epoch, in: group)
+    }
+
+    package func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking {
+        control.shardMover.taking(shard, epoch, by: group)
+    }
+}

@@ -1,0 +1,77 @@
+package import KVBase
+package import KVNodeCore
+package import KVRouting
+
+/// Builds and holds the components that keep the cluster running, and that serve its operators.
+///
+/// A component holds only components that were built before it, so they form no retain cycle.
+package final class ControlPlane {
+    package let evictionKeeper: EvictionKeeper
+    package let evictionOrders: EvictionOrders
+    package let replicaKeeper: ReplicaKeeper
+    package let membership: Membership
+    package let handshakes: Handshakes
+    package let clockKeeper: ClockKeeper
+    package let shardMover: ShardMover
+    package let founder: ClusterFounder
+    package let users: UserAdministration
+    package let ruleChanges: RuleChanges
+    package let reports: Reports
+    package let leadership: Leadership
+    package let reconciliation: Reconciliation
+    package let placementRunner: PlacementRunner
+    package let administration: Administration
+    package let adminRelay: AdminRelay
+    package let shardOrders: ShardOrders
+    package let backups: Backups
+    package let tabletJobs: TabletJobs
+    package let groupRecoverer: GroupRecoverer
+    package let takeovers: Takeovers
+    package let readinessWatch: ReadinessWatch
+    package let sleepWatch: SleepWatch
+    package let alarms: Alarms
+    package let keyUsage: KeyUsage
+    package let statusReporter: StatusReporter
+    package let slowRequestReporter: SlowRequestReporter
+    package let metrics: MetricsCollector
+    package let overview: Overview
+    package let timeline: TimelineKeeper
+    package let sentinel: SentinelRunner
+
+    /// `leftovers` are the groups whose directory was being created or deleted when the node stopped.
+    package init(_ core: NodeCore, _ services: ClusterServices, _ requests: RequestPath, leftovers: Set<GroupID>) {
+        evictionKeeper = EvictionKeeper(core)
+        evictionOrders = EvictionOrders(core, evictionKeeper)
+        replicaKeeper = ReplicaKeeper(core, leftovers: leftovers)
+        membership = Membership(core, requests.parking)
+        handshakes = Handshakes(core, membership)
+        clockKeeper = ClockKeeper(core)
+        shardMover = ShardMover(core, replicaKeeper)
+        founder = ClusterFounder(core)
+        users = UserAdministration(core)
+        ruleChanges = RuleChanges(core, users)
+        reports = Reports(core, requests.router)
+        let quorumCheck = QuorumCheck(core, requests.cursors, reports)
+        leadership = Leadership(core, reports, quorumCheck)
+        reconciliation = Reconciliation(core, handshakes, leadership)
+        let memberList = MemberList(core, reports)
+        placementRunner = PlacementRunner(core, reports, memberList)
+        administration = Administration(core, reports, quorumCheck, memberList, placementRunner)
+        adminRelay = AdminRelay(core)
+        shardOrders = ShardOrders(core, reports, memberList)
+        backups = Backups(core)
+        tabletJobs = TabletJobs(core)
+        groupRecoverer = GroupRecoverer(core, shardMover)
+        takeovers = Takeovers(core)
+        readinessWatch = ReadinessWatch(core)
+        sleepWatch = SleepWatch(core)
+        alarms = Alarms(core, requests.lockResolver, clockKeeper, shardMover, placementRunner, readinessWatch)
+        keyUsage = KeyUsage(core, services, requests.router, alarms)
+        statusReporter = StatusReporter(core, readinessWatch, alarms)
+        slowRequestReporter = SlowRequestReporter(core)
+        metrics = MetricsCollector(core, requests, evictionKeeper, shardMover, placementRunner, alarms, statusReporter)
+        overview = Overview(core, reports, readinessWatch, alarms, statusReporter)
+        timeline = TimelineKeeper(core, services, FactReader(core, reports, placementRunner, overview))
+        sentinel = SentinelRunner(core, requests.contactWatch, readinessWatch)
+    }
+}

@@ -1,0 +1,82 @@
+import KVBase
+import KVController
+import KVNodeCore
+import KVReplication
+import KVService
+import KVShard
+import Logging
+
+/// Proposes the first state of a new cluster.
+///
+/// SENDABLE: touched on the home scheduler only.
+package final class ClusterFounder: @unchecked Sendable {
+    private let core: NodeCore
+
+    init(_ core: NodeCore) {
+        self.core = core
+    }
+
+    /// As leader of group 0, proposes the cluster's initial state.
+    package func initializeController() {
+        guard core.controller.state.cluster == nil, let group = core.groups[.controller], group.isLeader,
+            !group.hasControlInFlight
+        else {
+            return
+        }
+        let replicas = Dictionary(
+            uniqueKeysWithValues: core.settings.members.map { (ReplicaID($0.id.rawValue), $0.id) }
+        )
+        // If this node's member list was edited after the group was created, leave the initialization to another
+        // leader.
+        guard replicas == group.replicaNodes else { return }
+        var plan = ControllerCommand.Plan(
+            cluster: core.identity.cluster,
+            featureLevel: min(core.settings.featureLevel, core.settings.usualFeatureLevel),
+            nodes: Dictionary(uniqueKeysWithValues: core.settings.members.map { ($0.id, ["peer": $0.peerAddress]) }),
+            groups: [.controller: replicas, GroupID(1): replicas],
+            shardMap: core.cluster.shardMap
+        )
+        plan.placedReplicas = replicasAtFounding()
+        if plan.placedReplicas != nil { plan.featureLevel = max(plan.featureLevel, PlacementPolicy.featureLevel) }
+        // A cluster that uses placement cannot be downgraded anyway, so enable the higher feature levels immediately.
+        for level in [
+            FeatureLevel.collections, FeatureLevel.applications, FeatureLevel.largeWrites, FeatureLevel.transactions,
+            FeatureLevel.installations, FeatureLevel.operations, FeatureLevel.splits,
+        ].map(UInt32.init)
+        where plan.placedReplicas != nil && unconfirmedFounders(level).isEmpty {
+            plan.featureLevel = level
+        }
+        // Restored shards may hold transaction locks, which older releases would ignore. Raise the level to keep those
+        // releases out.
+        if core.groups.data.contains(where: { (try? $0.lastRounds())?.isEmpty == false }) {
+            plan.featureLevel = max(plan.featureLevel, UInt32(FeatureLevel.transactions))
+        }
+        if core.groups.data.flatMap(\.tablets).contains(where: { $0.tablet.mark.flags.contains(.holdsEtcd) }) {
+            plan.featureLevel = max(plan.featureLevel, UInt32(FeatureLevel.etcd))
+        }
+        // A restore may have written users, settings and eviction rules that need a higher level.
+        plan.featureLevel = max(plan.featureLevel, UInt32(core.controller.savedState.featureLevel))
+        group.proposeControl(ControllerCommand.initialize(plan).encoded)
+    }
+
+    /// The number of replicas for a new cluster; nil if it starts with placement off.
+    private func replicasAtFounding() -> Int? {
+        guard let replicas = core.settings.placement.replicas.count(nodes: core.settings.members.count) else {
+            return nil
+        }
+        let unconfirmed = unconfirmedFounders(PlacementPolicy.featureLevel)
+        guard !unconfirmed.isEmpty else { return replicas }
+        core.log.warning(
+            "placement stays off, because some nodes are down or too old; run 'kvctl placement on' when all support it",
+            metadata: ["nodes": "\(unconfirmed)"]
+        )
+        return nil
+    }
+
+    /// The founding members that are not known to support this feature level.
+    private func unconfirmedFounders(_ level: UInt32) -> [NodeID] {
+        var levels = core.peers.seenLevels
+        levels[core.settings.node] = core.settings.featureLevel
+        return core.settings.members.map(\.id).filter { levels[$0, default: 0] < level }
+    }
+}

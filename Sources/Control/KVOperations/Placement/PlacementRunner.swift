@@ -1,0 +1,252 @@
+package import KVAdminModel
+import KVBase
+import KVController
+import KVEnvironment
+package import KVNodeCore
+import KVPlacement
+import KVReplication
+package import KVRequests
+package import KVService
+import Logging
+
+/// Runs the placement driver at the leader of group 0, and answers administrators' requests about placement.
+///
+/// Each run and each request begins with a new round of reports.
+///
+/// SENDABLE: touched on the home scheduler only.
+package final class PlacementRunner: @unchecked Sendable {
+    /// The timeout of a request for the placement status.
+    ///
+    /// It is long enough for the leader to finish the current round of reports and then collect a new one.
+    private static let statusTimeoutNanoseconds: UInt64 = 2_500_000_000
+
+    private let core: NodeCore
+    private let reports: Reports
+    private let memberList: MemberList
+
+    private(set) var placing = PlacementWork()
+    /// Whether the driver has divided a group while running on this node.
+    ///
+    /// If so, the feature level for transactions across groups is proposed as soon as all members support it.
+    private var hasDivided = false
+
+    init(_ core: NodeCore, _ reports: Reports, _ memberList: MemberList) {
+        self.core = core
+        self.reports = reports
+        self.memberList = memberList
+    }
+
+    // MARK: The driver
+
+    package func setPlacementSettings(_ new: PlacementSettings) {
+        core.home.perform { [self] in
+            reports.placementSettings = new
+            placing.pace.hurry()
+        }
+    }
+
+    /// The inputs of the placement driver, including the latest reports from the nodes.
+    private var situation: Situation {
+        let now = core.clock.monotonicNanoseconds
+        let observations = reports.observations(now: now)
+        var situation = Situation(
+            state: core.controller.state,
+            observations: observations,
+            settings: reports.placementSettings
+        )
+        situation.now = now
+        situation.wallMilliseconds = core.host.clock.wallMilliseconds
+        situation.clockToleranceMilliseconds = SteadyTime.slewMillisecondsMax
+        situation.wrongClocks = core.host.wrongClocks
+        situation.oldNodes = core.cluster.nodesWithoutCoordinator
+        if core.controller.state.featureLevel < FeatureLevel.splits {
+            do { _ = try core.cluster.rise(to: UInt32(FeatureLevel.splits), for: "splits") } catch {
+                situation.refusalOfSplitLevel = error.message
+            }
+        }
+        situation.plantedBugs = core.settings.plantedBugs
+        return situation
+    }
+
+    /// Runs the placement driver if its next run is due; called every few ticks.
+    package func drivePlacement(now: UInt64) {
+        reports.noteMultiSlotRequests(now: now)
+        guard core.cluster.isPlaced, let control = core.groups[.controller] else { return }
+        let term = control.isLeader ? control.term : nil
+        if term != placing.term {
+            placing.lead(in: term)
+            reports.forgetReports()
+        }
+        let trigger = DriverPace.Trigger(
+            appliedIndex: control.appliedIndex,
+            connectedCount: core.cluster.connected.count
+        )
+        guard control.hasAppliedItsTerm, core.lifecycle.shutdown.phase == .running,
+            placing.pace.begin(trigger, now: now)
+        else {
+            return
+        }
+        reports.collectReports { [self] in
+            core.controllerClient.whenControllerIsIdle { [self] in
+                guard placing.term == term else { return }
+                let began = core.clock.monotonicNanoseconds
+                let isAtRest = runDriver()
+                let now = core.clock.monotonicNanoseconds
+                placing.pace.finish(isAtRest: isAtRest, tookNanoseconds: now - began, now: now)
+            }
+        }
+    }
+
+    /// Runs the placement driver's next steps, and returns true if the driver is idle.
+    private func runDriver() -> Bool {
+        guard core.lifecycle.shutdown.phase == .running, let control = try? core.controllerClient.controllerForOrders(),
+            !control.isTransferring
+        else {
+            return false
+        }
+        let situation = situation
+        let decision = placing.driver.decide(situation)
+        placing.note(decision)
+        if decision.steps.contains(where: { $0.kind == .divide }) { hasDivided = true }
+        if hasDivided, let rise = core.cluster.riseForDividing { control.proposeControl(rise.encoded) }
+        for command in decision.commands { control.proposeControl(command.encoded) }
+        for step in decision.steps {
+            core.log.info("began a placement step", metadata: ["group": "\(step.group)", "reason": "\(step.text)"])
+            if step.kind == .lead, let source = step.source, let target = step.target {
+                requestLeadership(of: step.group, for: target, from: source)
+            }
+        }
+        return decision.status.isAtRest
+    }
+
+    /// Suspends the driver, so that an operator's change can run first.
+    func pauseDriver(until time: UInt64) { placing.pace.pause(until: time) }
+
+    /// Asks a group's leader, which may be this node, to transfer leadership to `target`.
+    ///
+    /// The leader does not reply to this request.
+    private func requestLeadership(of group: GroupID, for target: NodeID, from leader: NodeID) {
+        core.calls.tell(leader, .leadership, LeadershipRequest(group: group, target: target).encoded)
+    }
+
+    // MARK: Administration
+
+    /// The warning that `member add` shows if using more nodes would require dividing a group that must stay whole.
+    var noteOnDividing: String? { situation.noteOnDividing }
+
+    /// Returns the reason why the remaining nodes could not take over the data of `node` after its removal, or nil if
+    /// they could.
+    func refusalOfEmptying(_ node: NodeID) -> String? { situation.refusalOfEmptying(node, isRemoval: true) }
+
+    package func placement(completion: @escaping @Sendable (Result<ClusterPlacement, ServiceError>) -> Void) {
+        core.home.perform { [self] in
+            if let retirement = core.lifecycle.retirement { return completion(.failure(retirement)) }
+            let leader = core.cluster.controllerLeader ?? core.settings.node
+            core.calls.call(leader, .placement, [], timeoutNanoseconds: Self.statusTimeoutNanoseconds) {
+                [self] answer in
+                if let status = try? ClusterPlacement(decoding: answer.get()) { return completion(.success(status)) }
+                reports.collectReports { [self] in completion(.success(placementWithoutDriver)) }
+            }
+        }
+    }
+
+    /// Answers another node's request for the placement status; fails unless this node leads group 0.
+    package func describePlacement(reply: @escaping CallCompletion) {
+        reports.collectReports { [self] in
+            guard core.groups[.controller]?.hasAppliedItsTerm == true, core.controller.state.cluster != nil else {
+                return reply(.failure(ServiceError(.notLeader, "node \(core.settings.node) does not lead group 0")))
+            }
+            let status = placing.driver.status(situation)
+            if !status.isAtRest { placing.pace.hurry() }
+            reply(.success(withOlderNodes(status).encoded))
+        }
+    }
+
+    private var placementWithoutDriver: ClusterPlacement {
+        var status = withOlderNodes(situation.overview)
+        status.driver = nil
+        let text =
+            "node \(core.settings.node) cannot ask the leader of group 0, which runs the driver; see 'kvctl status'"
+        if status.isEnabled { status.waiting = [ClusterPlacement.Wait(.replicas, isBlocked: false, text)] }
+        return status
+    }
+
+    /// Marks connected nodes of older releases as reachable, although they send no reports.
+    private func withOlderNodes(_ reported: ClusterPlacement) -> ClusterPlacement {
+        var status = reported
+        let ids = status.nodes.map { NodeID(reported: $0.id) }
+        for (index, id) in ids.enumerated() where core.cluster.isConnected(id) && !core.calls.canCall(id) {
+            status.nodes[index].isReachable = true
+        }
+        return status
+    }
+
+    package func placementPlan(completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void) {
+        withFreshReports(completion) { [self] _ in forecast(situation, after: [], completion) }
+    }
+
+    package func changePlacement(
+        _ change: ParsedPlacementChange,
+        isDryRun: Bool,
+        completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
+    ) {
+        withFreshReports(completion) { [self] control throws(ServiceError) in
+            let before = situation
+            let commands = try commands(for: change, in: before)
+            guard !isDryRun, let last = commands.last else { return forecast(before, after: commands, completion) }
+            core.log.notice("changing the placement", metadata: ["change": "\(change)"])
+            placing.driver.endRests()
+            // Wait only for the result of the last command. The commands were validated together, and group 0 has no
+            // other command in progress.
+            for command in commands.dropLast() { control.proposeControl(command.encoded) }
+            core.controllerClient.order(last, control) { [self] error in
+                if let error { return completion(.failure(error)) }
+                core.home.perform { [self] in forecast(before, after: commands, completion) }
+            }
+        }
+    }
+
+    private func commands(
+        for change: ParsedPlacementChange,
+        in present: Situation
+    ) throws(ServiceError) -> [ControllerCommand] {
+        switch change {
+        case .agreeToDivide, .addGroup:
+            return try [core.cluster.riseForDividing].compactMap(\.self) + present.commands(for: change)
+        default: break
+        }
+        guard case .turnOn = change, !core.cluster.isPlaced else { return try present.commands(for: change) }
+        if let error = memberList.refusalOfConcurrentChange(besides: nil) { throw error }
+        let rise = try core.cluster.rise(to: PlacementPolicy.featureLevel, for: "placement")
+        var raised = present
+        _ = raised.state.apply(rise)
+        return try [rise] + raised.commands(for: change)
+    }
+
+    /// Runs `body` if this node leads group 0, once new reports have arrived and no command is in progress.
+    private func withFreshReports(
+        _ completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void,
+        _ body: @escaping @Sendable (GroupReplica) throws(ServiceError) -> Void
+    ) {
+        let run: @Sendable () -> Void = { [self] in
+            do throws(ServiceError) { try body(core.controllerClient.controllerForOrders()) } catch {
+                completion(.failure(error))
+            }
+        }
+        core.home.perform { [self] in
+            guard core.groups[.controller]?.isLeader == true else { return run() }
+            reports.collectReports { [self] in core.controllerClient.whenControllerIsIdle(run) }
+        }
+    }
+
+    /// Computes the plan on a worker, because a large cluster would block the home scheduler for too long.
+    private func forecast(
+        _ situation: Situation,
+        after commands: [ControllerCommand],
+        _ completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
+    ) {
+        core.environment.scanners.submit { [driver = placing.driver] in
+            completion(.success(driver.forecast(situation, after: commands)))
+        }
+    }
+}

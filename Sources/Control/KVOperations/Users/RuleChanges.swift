@@ -1,0 +1,110 @@
+import KVBase
+import KVController
+import KVEnvironment
+package import KVNodeCore
+import KVReplication
+package import KVRequests
+package import KVService
+
+/// Sends user changes that may need a higher feature level, such as ACL SETUSER, to the leader of group 0.
+///
+/// The leader raises the feature level only if the change is valid and needs the higher level. It answers once all
+/// nodes that it can reach have applied the change. A client can then use a new user, or rely on a new restriction, on
+/// any node.
+///
+/// SENDABLE: touched on the home scheduler only.
+package final class RuleChanges: @unchecked Sendable {
+    package typealias Completion = @Sendable (Result<Int, ServiceError>) -> Void
+
+    /// How long the answer waits for a node that is slow to apply the change.
+    private static let patienceNanoseconds: UInt64 = 1_000_000_000
+
+    private let core: NodeCore
+    private let users: UserAdministration
+
+    init(_ core: NodeCore, _ users: UserAdministration) {
+        self.core = core
+        self.users = users
+    }
+
+    /// Asks the leader of group 0 to apply a command, and reports how many users the command removed.
+    ///
+    /// Thread-safe.
+    package func submit(_ command: AccessCommand, completion: @escaping Completion) {
+        core.home.perform { [self] in
+            // Check for a lockout here too, because this node's configuration may require authentication while the
+            // leader's does not.
+            if let refusal = users.lockOut(by: command) { return completion(.failure(refusal)) }
+            // Check here that all members support the command. A leader of an older release could not decode the
+            // command, so its error would not explain the problem.
+            if let feature = command.requiredFeature, feature.level >= FeatureLevel.operations,
+                core.controller.state.featureLevel < feature.level
+            {
+                do throws(ServiceError) {
+                    _ = try core.cluster.rise(to: UInt32(feature.level), for: feature.name)
+                } catch {
+                    return completion(.failure(error))
+                }
+            }
+            send(command.encoded, completion)
+        }
+    }
+
+    private func send(_ payload: [UInt8], _ completion: @escaping Completion) {
+        // A repeated ACL SETUSER would add its selectors twice.
+        core.controllerClient.sendToLeader(
+            .userChange,
+            .harmful(advice: "the users may or may not have been changed; check with ACL LIST"),
+            timeoutNanoseconds: core.settings.group.requestTimeoutNanoseconds + 2 * Self.patienceNanoseconds
+        ) {
+            ControllerClient.Attempt(payload) { completion(.success(try ByteReader.decodeVarint($0))) }
+        } failed: {
+            completion(.failure($0))
+        }
+    }
+
+    // MARK: At the leader
+
+    /// Logs a command in group 0, which this node must lead, and replies with the number of users that it removed.
+    package func order(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
+        var command = try payload.withUnsafeBytes { try AccessCommand($0) }
+        let group = try core.controllerClient.controllerForOrders()
+        if let refusal = users.lockOut(by: command) { throw refusal }
+        var trial = core.controller.access
+        let outcome = trial.apply(command)
+        if case .refused(let error) = outcome { throw error }
+        let removed = core.controller.access.users.keys.filter { trial.users[$0] == nil }
+        var count: [UInt8] = []
+        count.append(varint: UInt64(removed.count))
+        guard outcome == .applied else { return reply(.success(count)) }
+        // Use the older single-user command if possible, because it works at every feature level.
+        if case .removeUsers = command, removed.count == 1 { command = .removeUser(removed[0]) }
+        if let feature = command.requiredFeature {
+            try core.controllerClient.raiseFeatureLevel(to: feature.level, for: feature.name, in: group)
+        }
+        users.change(command) { [self, count] error in
+            if let error { return reply(.failure(error)) }
+            core.home.execute { [self] in awaitPeers { reply(.success(count)) } }
+        }
+    }
+
+    /// Calls `completion` once every connected node has applied group 0's log as far as this node, or has timed out.
+    private func awaitPeers(_ completion: @escaping @Sendable () -> Void) {
+        var index: [UInt8] = []
+        index.append(varint: core.controller.appliedIndex)
+        let peers = core.cluster.connected.keys.ordered()
+        core.calls.callAll(peers, .usersApplied, index, timeoutNanoseconds: Self.patienceNanoseconds) { _ in
+            completion()
+        }
+    }
+
+    /// Replies once this node has applied group 0's log up to the index in `payload`.
+    package func awaitIndex(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
+        let index: LogIndex = try ByteReader.decodeVarint(payload)
+        core.lifecycle.wait(until: core.clock.monotonicNanoseconds + Self.patienceNanoseconds) { [self] in
+            core.controller.appliedIndex >= index
+        } then: {
+            reply(.success([]))
+        }
+    }
+}
