@@ -489,7 +489,8 @@ let tree: [[Module]] = [
             "KVShardTests",
             .test,
             [
-                "KVBase", "KVCollections", "KVEnvironment", "KVRequests", "KVShard", "KVSimulation", "KVStorage",
+                "KVBase", "KVCollections", "KVEnvironment", "KVEtcd", "KVRequests", "KVShard", "KVSimulation",
+                "KVStorage",
                 "KVTestSupport",
             ]
         ),

@@ -99,7 +99,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         precondition(writtenCount < 0, "a shard comes in the middle of an entry")
         let number = Int(machine.shard.rawValue)
         while machines.count <= number { machines.append(nil) }
-        for machine in touched { machine.commands.removeAll(keepingCapacity: true) }
+        for machine in touched { machine.entry.commands.removeAll(keepingCapacity: true) }
         touched.removeAll()
         machines[number] = machine
         if machine.mark.flags.contains(.holdsEtcd) { mayHoldEtcd = true }
@@ -127,8 +127,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             (workBytes, hasRefusedForSize) = (0, false)
             preparedIndex = entry.index
             for machine in touched {
-                workBytes += machine.batch.byteCount + machine.collections.workBytes
-                machine.announce(to: &prefetch)
+                workBytes += machine.entry.batch.byteCount + machine.entry.collections.workBytes
+                machine.store.announce(machine.entry.batch, to: &prefetch)
             }
             prefetch.run()
         }
@@ -136,12 +136,12 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         // partly applied entry.
         var next = writtenCount + 1
         while next < touched.count {
-            guard touched[next].store.makeRoom(for: touched[next].batch) else { return .stalled }
+            guard touched[next].store.makeRoom(for: touched[next].entry.batch) else { return .stalled }
             next += 1
         }
         if let sizeChanges {
             for machine in touched[writtenCount...] {
-                sizeChanges.record(machine.batch, in: machine.shard, after: machine.mark.revision)
+                sizeChanges.record(machine.entry.batch, in: machine.shard, after: machine.mark.revision)
             }
         }
         while writtenCount < touched.count {
@@ -153,12 +153,14 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             } catch {
                 throw .storage(machine.shard, error)
             }
-            expiredCount &+= machine.expiredCount
-            evictedCount &+= machine.evictedCount
-            if machine.stagedLock != nil { hasChangedLocks = true }
-            if machine.etcd?.commit() == true { (hasChangedEtcd, mayHoldEtcd) = (true, true) }
-            if !machine.faults.isEmpty, machine.faults.contains(where: \.needsAllowance) { hasRefusedForSize = true }
-            if !wantsReplies { machine.dropLargeArena() }
+            expiredCount &+= machine.entry.expiredCount
+            evictedCount &+= machine.entry.evictedCount
+            if machine.entry.lock != nil { hasChangedLocks = true }
+            if machine.commitEtcd() { (hasChangedEtcd, mayHoldEtcd) = (true, true) }
+            if !machine.entry.faults.isEmpty, machine.entry.faults.contains(where: \.needsAllowance) {
+                hasRefusedForSize = true
+            }
+            if !wantsReplies { machine.entry.dropLargeArena() }
             writtenCount += 1
         }
         writtenCount = -1
@@ -168,7 +170,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
 
     /// Takes rows that were read for the blocked entry.
     package func deliver(_ rows: FetchedRows, for shard: ShardID) {
-        self[shard]?.deliver(rows)
+        self[shard]?.entry.deliver(rows)
     }
 
     /// Visits the replies to the last entry, shard by shard, with the ordinal of each command.
@@ -187,7 +189,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     /// Takes the events of the entry applied last.
     package func takeEvents() -> KeyEvents {
         var all = KeyEvents()
-        for machine in touched { all.append(exchange(&machine.events, with: KeyEvents())) }
+        for machine in touched { all.append(exchange(&machine.entry.events, with: KeyEvents())) }
         return all
     }
 
@@ -196,7 +198,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         _ payload: UnsafeRawBufferPointer,
         _ wantsReplies: Bool
     ) throws(ApplyError) -> [MissingRows<Store>] {
-        for machine in touched { machine.commands.removeAll(keepingCapacity: true) }
+        for machine in touched { machine.entry.commands.removeAll(keepingCapacity: true) }
         touched.removeAll(keepingCapacity: true)
         strays.removeAll()
         mayBeLarge = false
@@ -210,7 +212,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         if touched.first?.plantedBugs.contains(.decidesConditionsAtApply) == true,
             touched.contains(where: { $0.mark.appliedIndex >= entry.index })
         {
-            for machine in touched { machine.commands.removeAll() }
+            for machine in touched { machine.entry.commands.removeAll() }
             touched.removeAll()
         }
         let time = localClock?.wallMilliseconds ?? entry.time
@@ -219,15 +221,20 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         var next = 0
         while next < touched.count {
             let machine = touched[next]
-            (machine.demand, machine.allowance) = (demand, allowance)
+            (machine.entry.demand, machine.entry.allowance) = (demand, allowance)
             switch try machine.prepare(stamp, payload: payload, wantsReplies: wantsReplies) {
             case .ready: next += 1
             case .skipped:
-                machine.commands.removeAll(keepingCapacity: true)
+                machine.entry.commands.removeAll(keepingCapacity: true)
                 touched.remove(at: next)
             case .blocked(let keys):
                 missing.append(
-                    MissingRows(shard: machine.shard, store: machine.store, keys: keys, heads: machine.missingHeads)
+                    MissingRows(
+                        shard: machine.shard,
+                        store: machine.store,
+                        keys: keys,
+                        heads: machine.entry.missingHeads
+                    )
                 )
                 next += 1
             case .needsWorker:
@@ -256,8 +263,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
                 if wantsReplies { strays.append(command) }
                 continue
             }
-            if machine.commands.isEmpty { touched.append(machine) }
-            machine.commands.append(command)
+            if machine.entry.commands.isEmpty { touched.append(machine) }
+            machine.entry.commands.append(command)
             if command.request(in: payload).first == Operation.collectionWrite.rawValue { editsCollections = true }
         }
         if editsCollections, touched.count > 1 { prefetchCollections(payload) }
@@ -266,9 +273,9 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
 
     /// Overlaps the CPU cache misses of shards that have too few commands to prefetch their rows by themselves.
     private func prefetchCollections(_ payload: UnsafeRawBufferPointer) {
-        for machine in touched where machine.commands.count < ShardStateMachine<Store>.announcedReadsMin {
+        for machine in touched where machine.entry.commands.count < ShardStateMachine<Store>.announcedReadsMin {
             guard machine.computed.isEmpty else { continue }
-            for command in machine.commands {
+            for command in machine.entry.commands {
                 guard let key = Request.key(ofCollectionWrite: command.request(in: payload)) else { continue }
                 TabletRows.withRowKey(of: key) { machine.store.announceRead($0, to: &readPrefetch) }
             }

@@ -23,15 +23,15 @@ extension ShardStateMachine {
     ///
     /// A frozen shard is skipped, because the group that will adopt the shard expects it to be unchanged. A later
     /// `ShardOrder.continueRevisions` advances that shard's revision instead.
-    package func continueRevisions(from moment: UInt64, at entry: Entry) throws {
-        guard entry.index > mark.appliedIndex, !mark.flags.contains(.frozen) else { return }
+    package func continueRevisions(from moment: UInt64, at logged: Entry) throws {
+        guard logged.index > mark.appliedIndex, !mark.flags.contains(.frozen) else { return }
         var next = mark
-        next.appliedIndex = entry.index
-        next.appliedTerm = entry.term
+        next.appliedIndex = logged.index
+        next.appliedTerm = logged.term
         var batch = WriteBatch()
         try stageJump(from: moment, &next, &batch)
         try continueFrom(next, writing: batch)
-        _ = etcd?.commit()
+        _ = commitEtcd()
     }
 
     func stageJump(from moment: UInt64, _ next: inout TabletMark, _ batch: inout WriteBatch) throws {

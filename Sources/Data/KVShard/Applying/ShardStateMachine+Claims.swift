@@ -13,16 +13,16 @@ extension ShardStateMachine {
         let row = try record(RecordRows.claim(of: stamp.client))
         guard try hasRows(for: request), let row else { return nil }
         if let kept = try keptReply(in: row, to: stamp) { return kept }
-        let before = savepoint()
+        let before = Savepoint(of: &entry)
         let answer = try performOnKeys(request)
-        guard answer.outcome == .result, !arena.withUnsafeBytes({ reply(answer, in: $0).isEmptyHanded }) else {
+        guard answer.outcome == .result, !entry.arena.withUnsafeBytes({ reply(answer, in: $0).isEmptyHanded }) else {
             return answer
         }
         var encoded: [UInt8] = []
         encode(answer, tag: 0, to: &encoded)
         guard keep(encoded, for: stamp) else {
             goBack(to: before)
-            return failed(Self.entryIsFull(shard))
+            return entry.failedAsFull()
         }
         return answer
     }
@@ -31,11 +31,11 @@ extension ShardStateMachine {
     ///
     /// If no reply is stored yet, this method stores and returns the reply given in `encoded`.
     func settle(_ stamp: ClaimStamp, as encoded: UnsafeRawBufferPointer) throws(ApplyError) -> StagedReply? {
-        guard let row = try record(RecordRows.claim(of: stamp.client)), missing.isEmpty else { return nil }
+        guard let row = try record(RecordRows.claim(of: stamp.client)), entry.missing.isEmpty else { return nil }
         if let kept = try keptReply(in: row, to: stamp) { return kept }
         let bytes = Array(encoded)
-        guard keep(bytes, for: stamp) else { return failed(Self.entryIsFull(shard)) }
-        return try parsed(bytes) { bytes throws(DecodingError) in try self.reply(from: bytes) }
+        guard keep(bytes, for: stamp) else { return entry.failedAsFull() }
+        return try parsed(bytes) { bytes throws(DecodingError) in try entry.reply(from: bytes) }
     }
 
     /// Returns the reply stored for the claim attempt that `stamp` identifies, or nil if the attempt may still run.
@@ -45,16 +45,16 @@ extension ShardStateMachine {
         guard let row else { return nil }
         return try parsed(row) { bytes throws(DecodingError) -> StagedReply? in
             let record = try TokenRecord(bytes)
-            guard record.expiresAt > self.staged.loggedTime, record.hash >= stamp.sequence else { return nil }
-            return record.hash == stamp.sequence ? try self.reply(from: record.reply) : StagedReply(outcome: .absent)
+            guard record.expiresAt > entry.mark.loggedTime, record.hash >= stamp.sequence else { return nil }
+            return record.hash == stamp.sequence ? try entry.reply(from: record.reply) : StagedReply(outcome: .absent)
         }
     }
 
     private func keep(_ reply: [UInt8], for stamp: ClaimStamp) -> Bool {
-        let expiresAt = staged.loggedTime + ClaimStamp.keptMilliseconds
+        let expiresAt = entry.mark.loggedTime + ClaimStamp.keptMilliseconds
         let row = TokenRecord.encoded(expiresAt: expiresAt, hash: stamp.sequence, reply: reply)
-        guard write(RecordRows.claim(of: stamp.client), row) else { return false }
-        staged.flags.insert(.holdsRecords)
+        guard entry.write(RecordRows.claim(of: stamp.client), row) else { return false }
+        entry.mark.flags.insert(.holdsRecords)
         return true
     }
 }

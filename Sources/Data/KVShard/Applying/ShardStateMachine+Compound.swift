@@ -19,9 +19,9 @@ extension ShardStateMachine {
             note(destination)
         case .collection(let collection):
             collection.forEachKey(first: request.key, note)
-            if collection.hasKeyPatterns { collections.readsUnnamedKeys = true }
+            if collection.hasKeyPatterns { entry.collections.readsUnnamedKeys = true }
         case .runParts, .round, .etcd: break
-        case .collect: collections.readsUnnamedKeys = true
+        case .collect: entry.collections.readsUnnamedKeys = true
         case .transaction(let bytes):
             for inner in try Request.requests(ofTransaction: bytes) { try noteKeys(of: inner) }
         case .rows(let fields): try LoggedRows.forEachKey(in: fields, note)
@@ -37,8 +37,8 @@ extension ShardStateMachine {
     /// An existing row for the key is kept. A script reveals its keys as it runs, so an earlier command may have
     /// changed that row.
     private func note(_ key: UnsafeRawBufferPointer) {
-        let position = known.add(key)
-        known[position].needsValue = true
+        let position = entry.known.add(key)
+        entry.known[position].needsValue = true
     }
 
     /// Runs a compound request and returns its reply.
@@ -55,19 +55,19 @@ extension ShardStateMachine {
         case .collect(let fields): return try collect(fields, in: request.slot)
         case .rows(let fields):
             try readRowsThatMayHaveExpired(replacedBy: fields)
-            return missing.isEmpty ? try store(fields, in: request.slot) : nil
+            return entry.missing.isEmpty ? try store(fields, in: request.slot) : nil
         case .runParts: return try leavePartsToWorker()
-        case .history(let fields): return try obeyHistoryOrder(fields)
+        case .history(let fields): return try entry.obeyHistoryOrder(fields)
         case .claim(let stamp, let bytes):
             // Run a claim with the built-in size limits, even if the entry has an allowance. The claim's reply must fit
             // into one row and one message.
-            let granted = exchange(&allowance, with: Allowance())
-            defer { allowance = granted }
+            let granted = exchange(&entry.allowance, with: Allowance())
+            defer { entry.allowance = granted }
             return try claim(decoded(bytes), stamp)
         case .settle(let stamp, let reply): return try settle(stamp, as: reply)
         case .round(let fields): return try performRoundCommand(fields)
         case .etcd(_, let command): return try performEtcd(command, in: request.slot)
-        case .program, .across, .coordinated, .allowance: return failed(Decision.Failure.isCompound.error)
+        case .program, .across, .coordinated, .allowance: return entry.failed(Decision.Failure.isCompound.error)
         default:
             guard try hasRows(for: request) else { return nil }
             return try performOnKeys(request)
@@ -79,7 +79,7 @@ extension ShardStateMachine {
     /// If one of those keys has expired, its `expired` event must be reported now. The sweeper cannot find the key's
     /// old row after it is overwritten.
     private func readRowsThatMayHaveExpired(replacedBy fields: UnsafeRawBufferPointer) throws(ApplyError) {
-        guard demand.contains(.expiries), mark.flags.contains(.holdsExpiries) else { return }
+        guard entry.demand.contains(.expiries), mark.flags.contains(.holdsExpiries) else { return }
         var keys: [UnsafeRawBufferPointer] = []
         // Ignore decoding errors here; they are reported later, when `store(_:in:)` decodes the same request.
         try? LoggedRows.forEachKey(in: fields) { keys.append($0) }
@@ -100,7 +100,7 @@ extension ShardStateMachine {
         case .check: _ = try present(request.key)
         default: if Decision.readsRow(request) || looksForNewKey(request) { _ = try present(request.key) }
         }
-        return missing.isEmpty
+        return entry.missing.isEmpty
     }
 
     /// Runs a request on keys whose rows are all in memory.
@@ -109,15 +109,15 @@ extension ShardStateMachine {
         case .transaction(let bytes):
             return try transact(decodedTransaction(bytes), isAllOrNothing: request.flags.contains(.allOrNothing))
         case .rename(let destination, let options):
-            let (revision, isNew) = (staged.revision, !isLive(try row(destination)))
+            let (revision, isNew) = (entry.mark.revision, !isLive(try row(destination)))
             let answer = try rename(request.key, destination, options)
-            if demand.contains(.changes), staged.revision != revision {
-                events.append(rename: request.key, to: destination, options, isNew: isNew)
+            if entry.demand.contains(.changes), entry.mark.revision != revision {
+                entry.events.append(rename: request.key, to: destination, options, isNew: isNew)
             }
             return answer
         case .collection(let collection): return try run(collection, request)
-        case .clear: return clear(nil)
-        case .clearDatabases(let databases): return clear(databases)
+        case .clear: return entry.clear(nil)
+        case .clearDatabases(let databases): return entry.clear(databases)
         case .get, .head:
             store.noteRead(of: request.key)
             return read(request, try row(request.key))
@@ -143,15 +143,9 @@ extension ShardStateMachine {
         return answer
     }
 
-    func failed(_ error: ServiceError) -> StagedReply {
-        var answer = StagedReply(outcome: .failed)
-        answer.fault = note(error)
-        return answer
-    }
-
     private func read(_ request: Request, _ row: KnownRow) -> StagedReply {
         guard isLive(row) else { return StagedReply(outcome: .absent) }
-        guard row.kind.type == .string || request.operation == .head else { return failed(.wrongType) }
+        guard row.kind.type == .string || request.operation == .head else { return entry.failed(.wrongType) }
         var answer = answer(to: .found, row)
         answer.type = row.kind.type
         answer.integer = Int64(row.bytes.count)
@@ -172,46 +166,42 @@ extension ShardStateMachine {
                 return answer
             }
         }
-        let before = savepoint(before: requests)
+        let before = Savepoint(of: &entry, before: requests)
         var encoded: [UInt8] = []
         for (position, request) in requests.enumerated() {
             var answer = request.operation == .check ? StagedReply(outcome: .done) : try performOnKeys(request)
-            if collections.needsWorker { return answer }
-            let isFull = answer.fault >= 0 && faults[answer.fault].code == .overloaded
+            if entry.collections.needsWorker { return answer }
+            let isFull = answer.fault >= 0 && entry.faults[answer.fault].code == .overloaded
             if isFull || isAllOrNothing && (answer.outcome == .failed || answer.outcome == .conditionFailed) {
                 goBack(to: before)
                 answer.integer = Int64(position)
                 if answer.fault >= 0, !isFull {
-                    answer.fault = note(faults[answer.fault].failingTransaction(at: position))
+                    answer.fault = entry.note(entry.faults[answer.fault].failingTransaction(at: position))
                 }
                 return answer
             }
             encode(answer, tag: UInt64(position), to: &encoded)
-            guard encoded.count <= SessionLimits.transactionReplyBytesMax || allowance.admits(encoded.count) else {
+            guard encoded.count <= SessionLimits.transactionReplyBytesMax || entry.allowance.admits(encoded.count)
+            else {
                 goBack(to: before)
-                return failed(.repliesTooLong)
+                return entry.failed(.repliesTooLong)
             }
         }
         var answer = StagedReply(outcome: .done)
-        answer.version = staged.revision
-        answer.value = intoArena(encoded)
+        answer.version = entry.mark.revision
+        answer.value = entry.intoArena(encoded)
         return answer
     }
 
     func encode(_ answer: StagedReply, tag: UInt64, to bytes: inout [UInt8]) {
-        arena.withUnsafeBytes { ReplyFormat.append(reply(answer, in: $0), tag: tag, to: &bytes) }
-    }
-
-    func intoArena(_ bytes: [UInt8]) -> Range<Int> {
-        arena.append(contentsOf: bytes)
-        return arena.count - bytes.count..<arena.count
+        entry.arena.withUnsafeBytes { ReplyFormat.append(reply(answer, in: $0), tag: tag, to: &bytes) }
     }
 
     private func decoded(_ bytes: UnsafeRawBufferPointer) throws(ApplyError) -> Request {
         do {
             return try Request(bytes, from: .logged)
         } catch {
-            throw .unreadableEntry(index: staged.appliedIndex, error)
+            throw .unreadableEntry(index: entry.mark.appliedIndex, error)
         }
     }
 
@@ -219,7 +209,7 @@ extension ShardStateMachine {
         do {
             return try Request.requests(ofTransaction: bytes)
         } catch {
-            throw .unreadableEntry(index: staged.appliedIndex, error)
+            throw .unreadableEntry(index: entry.mark.appliedIndex, error)
         }
     }
 
@@ -242,24 +232,24 @@ extension ShardStateMachine {
         if from.kind.isSpread {
             return try moveCollection(from: source, to: destination, keepsSource: options.contains(.keepsSource))
         }
-        let before = savepoint(of: [source, destination])
+        let before = Savepoint(of: &entry, changing: [source, destination])
         // Copy the row's bytes, because staging may reallocate the arena.
-        let bytes = Array(arena[from.bytes])
+        let bytes = Array(entry.arena[from.bytes])
         var answer = StagedReply(outcome: .done)
         let count = bytes.withUnsafeBytes {
-            put(destination, .set($0, .empty, expiresAt: from.expiresAt), kind: from.kind, by: .rename, &answer)
+            entry.put(destination, .set($0, .empty, expiresAt: from.expiresAt), kind: from.kind, by: .rename, &answer)
         }
         guard answer.changed else { return answer }
-        noteIfExpired(destination, to)
-        track(destination, count, answer, kind: from.kind)
+        entry.noteIfExpired(destination, to)
+        entry.track(destination, count, answer, kind: from.kind)
         guard !options.contains(.keepsSource) else { return answer }
         var removal = StagedReply(outcome: .done)
-        _ = put(source, .remove, by: .rename, &removal)
+        _ = entry.put(source, .remove, by: .rename, &removal)
         guard removal.changed else {
             goBack(to: before)
             return removal
         }
-        track(source, 0, removal)
+        entry.track(source, 0, removal)
         return answer
     }
 
@@ -270,9 +260,9 @@ extension ShardStateMachine {
         let row = try record(key)
         let isReady = try hasRows(for: request)
         guard let row, isReady else { return nil }
-        let time = staged.loggedTime
+        let time = entry.mark.loggedTime
         guard var session = try session(in: row), !session.isExpired(at: time) else {
-            return failed(
+            return entry.failed(
                 ServiceError(
                     .unknownOutcome,
                     "the session is unknown here or has expired: this attempt was not applied, but an earlier"
@@ -294,102 +284,90 @@ extension ShardStateMachine {
             return answer
         }
         guard stamp.sequence >= session.lowest, stamp.sequence > session.forgotten else {
-            return failed(
+            return entry.failed(
                 ServiceError(
                     .unknownOutcome,
                     "result \(stamp.sequence) of the session is no longer kept: this attempt was not applied"
                 )
             )
         }
-        let before = savepoint()
+        let before = Savepoint(of: &entry)
         let answer = try performOnKeys(request)
-        if answer.fault >= 0, faults[answer.fault].code == .overloaded { return answer }
+        if answer.fault >= 0, entry.faults[answer.fault].code == .overloaded { return answer }
         var result: [UInt8] = []
         encode(keepable(answer), tag: 0, to: &result)
         session.lastUsed = max(session.lastUsed, time)
         let dropped = session.keep(stamp.sequence, bytes: result.count, lowestOutstanding: stamp.lowestOutstanding)
         let isKept = session.hasResult(stamp.sequence)
         let isWritten =
-            write(key, session.encoded) && (!isKept || write(RecordRows.result(stamp.session, stamp.sequence), result))
-            && dropped.filter { $0 != stamp.sequence }.allSatisfy { write(RecordRows.result(stamp.session, $0), nil) }
+            entry.write(key, session.encoded)
+            && (!isKept || entry.write(RecordRows.result(stamp.session, stamp.sequence), result))
+            && dropped.filter { $0 != stamp.sequence }.allSatisfy {
+                entry.write(RecordRows.result(stamp.session, $0), nil)
+            }
         guard isWritten else {
             goBack(to: before)
-            return failed(Self.entryIsFull(shard))
+            return entry.failedAsFull()
         }
-        staged.flags.insert(.holdsRecords)
+        entry.mark.flags.insert(.holdsRecords)
         return answer
     }
 
     /// The reply to store for retries; a reply that is too long is replaced by an error.
     private func keepable(_ answer: StagedReply) -> StagedReply {
         guard let value = answer.value, value.count > SessionLimits.resultBytesMax / 2 else { return answer }
-        return failed(.replyNotKept(bytes: value.count))
+        return entry.failed(.replyNotKept(bytes: value.count))
     }
 
     /// The stored reply to a request that already ran; nil if its row must be read first.
     private func replay(_ stamp: SessionStamp) throws(ApplyError) -> StagedReply? {
-        guard let row = try record(RecordRows.result(stamp.session, stamp.sequence)), missing.isEmpty else {
+        guard let row = try record(RecordRows.result(stamp.session, stamp.sequence)), entry.missing.isEmpty else {
             return nil
         }
         guard let row else {
             throw .damagedRow(shard, .invalid(offset: 0, what: "result \(stamp.sequence) of a session, which is gone"))
         }
-        return try parsed(row) { bytes throws(DecodingError) in try self.reply(from: bytes) }
-    }
-
-    func reply(from bytes: UnsafeRawBufferPointer) throws(DecodingError) -> StagedReply {
-        var answer: StagedReply?
-        try ReplyFormat.decode(bytes) { _, reply in
-            var copy = StagedReply(outcome: reply.outcome)
-            copy.version = reply.version
-            copy.expiresAt = reply.expiresAt
-            copy.integer = reply.integer
-            copy.type = reply.type
-            if let value = reply.value { copy.value = intoArena([UInt8](value)) }
-            if let error = reply.error { copy.fault = note(error) }
-            answer = copy
-        }
-        guard let answer else { throw .truncated(offset: 0) }
-        return answer
+        return try parsed(row) { bytes throws(DecodingError) in try entry.reply(from: bytes) }
     }
 
     private func openSession(_ session: UInt64, _ life: UInt64) throws(ApplyError) -> StagedReply? {
         let key = RecordRows.session(session)
-        guard let row = try record(key), missing.isEmpty else { return nil }
+        guard let row = try record(key), entry.missing.isEmpty else { return nil }
         // Keep an existing session: opening it again must not discard its results.
-        if let present = try self.session(in: row), !present.isExpired(at: staged.loggedTime) {
+        if let present = try self.session(in: row), !present.isExpired(at: entry.mark.loggedTime) {
             return StagedReply(outcome: .done)
         }
         if try endSession(session) == nil { return nil }
-        let record = SessionRecord(lifeMilliseconds: life, lastUsed: staged.loggedTime)
-        guard write(key, record.encoded) else { return failed(Self.entryIsFull(shard)) }
-        staged.flags.insert(.holdsRecords)
+        let record = SessionRecord(lifeMilliseconds: life, lastUsed: entry.mark.loggedTime)
+        guard entry.write(key, record.encoded) else { return entry.failedAsFull() }
+        entry.mark.flags.insert(.holdsRecords)
         return StagedReply(outcome: .done)
     }
 
     private func keepSession(_ session: UInt64) throws(ApplyError) -> StagedReply? {
         let key = RecordRows.session(session)
-        guard let row = try record(key), missing.isEmpty else { return nil }
-        guard var record = try self.session(in: row), !record.isExpired(at: staged.loggedTime) else {
+        guard let row = try record(key), entry.missing.isEmpty else { return nil }
+        guard var record = try self.session(in: row), !record.isExpired(at: entry.mark.loggedTime) else {
             return StagedReply(outcome: .absent)
         }
         sessionActivity?.noteRenewal(of: session, in: shard)
-        record.lastUsed = max(record.lastUsed, staged.loggedTime)
-        return write(key, record.encoded) ? StagedReply(outcome: .done) : failed(Self.entryIsFull(shard))
+        record.lastUsed = max(record.lastUsed, entry.mark.loggedTime)
+        return entry.write(key, record.encoded) ? StagedReply(outcome: .done) : entry.failedAsFull()
     }
 
     /// Forgets a session and its results.
     private func endSession(_ session: UInt64) throws(ApplyError) -> StagedReply? {
         let key = RecordRows.session(session)
-        guard let row = try record(key), missing.isEmpty else { return nil }
+        guard let row = try record(key), entry.missing.isEmpty else { return nil }
         guard let record = try self.session(in: row) else { return StagedReply(outcome: .absent) }
         sessionActivity?.noteRenewal(of: session, in: shard)
-        let before = savepoint()
+        let before = Savepoint(of: &entry)
         let isWritten =
-            write(key, nil) && record.results.allSatisfy { write(RecordRows.result(session, $0.sequence), nil) }
+            entry.write(key, nil)
+            && record.results.allSatisfy { entry.write(RecordRows.result(session, $0.sequence), nil) }
         guard isWritten else {
             goBack(to: before)
-            return failed(Self.entryIsFull(shard))
+            return entry.failedAsFull()
         }
         return StagedReply(outcome: .done)
     }
@@ -410,39 +388,39 @@ extension ShardStateMachine {
         hash.add(bytes)
         let asked = hash.value
         if let row {
-            let time = staged.loggedTime
+            let time = entry.mark.loggedTime
             let kept = try parsed(row) { bytes throws(DecodingError) -> StagedReply? in
                 let record = try TokenRecord(bytes)
                 guard record.expiresAt > time else { return nil }
                 guard record.hash == asked else {
-                    return self.failed(ServiceError(.badRequest, "this token was used for another request before"))
+                    return entry.failed(ServiceError(.badRequest, "this token was used for another request before"))
                 }
-                return try self.reply(from: record.reply)
+                return try entry.reply(from: record.reply)
             }
             if let kept { return kept }
         }
-        let before = savepoint()
+        let before = Savepoint(of: &entry)
         let answer = try performOnKeys(request)
-        if answer.fault >= 0, faults[answer.fault].code == .overloaded { return answer }
+        if answer.fault >= 0, entry.faults[answer.fault].code == .overloaded { return answer }
         var reply: [UInt8] = []
         encode(keepable(answer), tag: 0, to: &reply)
-        let value = TokenRecord.encoded(expiresAt: staged.loggedTime + keepMilliseconds, hash: asked, reply: reply)
-        guard write(key, value) else {
+        let value = TokenRecord.encoded(expiresAt: entry.mark.loggedTime + keepMilliseconds, hash: asked, reply: reply)
+        guard entry.write(key, value) else {
             goBack(to: before)
-            return failed(Self.entryIsFull(shard))
+            return entry.failedAsFull()
         }
-        staged.flags.insert(.holdsRecords)
+        entry.mark.flags.insert(.holdsRecords)
         return answer
     }
 
     private func sweepRecord(_ key: [UInt8]) throws(ApplyError) -> StagedReply? {
-        guard let row = try record(key), missing.isEmpty else { return nil }
-        let time = staged.loggedTime
+        guard let row = try record(key), entry.missing.isEmpty else { return nil }
+        let time = entry.mark.loggedTime
         guard let row,
             try parsed(row, { bytes throws(DecodingError) in try RecordRows.isExpired(key, bytes, at: time) })
         else { return StagedReply(outcome: .absent) }
         if let session = RecordRows.session(of: key) { return try endSession(session) }
-        return write(key, nil) ? StagedReply(outcome: .done) : failed(Self.entryIsFull(shard))
+        return entry.write(key, nil) ? StagedReply(outcome: .done) : entry.failedAsFull()
     }
 
     // MARK: Records
@@ -451,9 +429,9 @@ extension ShardStateMachine {
     ///
     /// Returns `.some(nil)` if the row is absent, and nil if it must be read first.
     func record(_ key: [UInt8]) throws(ApplyError) -> [UInt8]?? {
-        if let row = records[key] { return row }
-        if !fetched.isEmpty, let row = fetched.rows[key] {
-            records.updateValue(row, forKey: key)
+        if let row = entry.records[key] { return row }
+        if !entry.fetched.isEmpty, let row = entry.fetched.rows[key] {
+            entry.records.updateValue(row, forKey: key)
             return .some(row)
         }
         var row: [UInt8]?
@@ -466,29 +444,11 @@ extension ShardStateMachine {
             throw .storage(shard, error)
         }
         guard presence != .needsDisk else {
-            missing.append(key)
+            entry.missing.append(key)
             return nil
         }
-        records.updateValue(row, forKey: key)
+        entry.records.updateValue(row, forKey: key)
         return .some(row)
-    }
-
-    /// Stages a session or token row, or its removal; false if the entry is full.
-    func write(_ key: [UInt8], _ row: [UInt8]?) -> Bool {
-        let size = key.count + (row?.count ?? 0) + 24
-        guard
-            stagedBytes == 0 || stagedBytes + size <= Limits.batchBytesMax
-                || allowance.admits(rowBytes: stagedBytes + size)
-        else { return false }
-        stagedBytes += size
-        if let row { batch.put(key, row) } else { batch.delete(key) }
-        records.updateValue(row, forKey: key)
-        var hash = ContentHash(staged.chainedHash)
-        hash.add(staged.revision)
-        key.withUnsafeBytes { hash.add($0) }
-        (row ?? []).withUnsafeBytes { hash.add($0) }
-        staged.chainedHash = hash.value
-        return true
     }
 
     private func session(in row: [UInt8]?) throws(ApplyError) -> SessionRecord? {

@@ -24,34 +24,32 @@ extension ShardStateMachine {
         switch order {
         case .freeze where isLocked && !plantedBugs.contains(.freezesLockedShard): break
         case .freeze where !isFrozen && command.epoch > mark.epoch:
-            staged.epoch = command.epoch
-            staged.flags.insert(.frozen)
+            entry.mark.epoch = command.epoch
+            entry.mark.flags.insert(.frozen)
         case .resume(let since) where command.epoch > mark.epoch && mark.epoch >= since && !isReleased:
-            staged.epoch = command.epoch
-            staged.flags.remove(.frozen)
+            entry.mark.epoch = command.epoch
+            entry.mark.flags.remove(.frozen)
         case .release where isFrozen && !isReleased && command.epoch == mark.epoch:
-            staged.flags.insert(.released)
-            batch.deleteRange([TabletRows.internalPrefix], [TabletRows.dataEnd(mark)])
-            staged.dropHistory(in: &batch)
-            staged.dropEtcdRows(in: &batch)
+            entry.release(from: mark)
         case .adopt(let source, _, _) where command.epoch > mark.epoch:
             // Only offline tools get here. A running node installs the adopted tablet first, so its epoch is already
             // current.
             throw .arrival(shard, from: source)
         case .split(let split, let isRepeat) where mark.admitsSplit(under: command.epoch, isRepeat: isRepeat):
             // The caller has already created the tablet of the upper half; see `ShardOrderEntry.upperHalf`.
-            staged.narrow(to: split.lowerSlots, of: split, under: command.epoch)
+            entry.mark.narrow(to: split.lowerSlots, of: split, under: command.epoch)
             cachedLock = nil
         case .continueRevisions(let moment) where serves(command.epoch) && mark.revision < moment:
-            do {
-                try stageJump(from: moment, &staged, &batch)
-            } catch { throw ApplyError(error, in: shard) }
+            // Work on copies, because `stageJump` also accesses `entry`.
+            var (next, rows) = (entry.mark, entry.batch)
+            do { try stageJump(from: moment, &next, &rows) } catch { throw ApplyError(error, in: shard) }
+            (entry.mark, entry.batch) = (next, rows)
         default: break
         }
         guard wantsReply else { return }
         var answer = StagedReply(outcome: .done)
         answer.ordinal = command.ordinal
-        replies.append(answer)
+        entry.replies.append(answer)
     }
 }
 

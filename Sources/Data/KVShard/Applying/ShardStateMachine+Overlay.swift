@@ -7,62 +7,50 @@ import KVRequests
 
 extension ShardStateMachine {
     /// Prepares an entry that is not applied yet, reading the disk if necessary.
-    func prepareOnWorker(_ entry: EntryStamp, payload: [UInt8], wantsReplies: Bool) -> Result<PreparedEntry, ApplyError>
+    func prepareOnWorker(_ stamp: EntryStamp, payload: [UInt8], wantsReplies: Bool) -> Result<PreparedEntry, ApplyError>
     {
         precondition(isOnWorker, "only an overlay may block")
         do throws(ApplyError) {
-            let payload = try expandingParts(of: expandingWriteSets(of: payload, at: entry.index), at: entry.index)
+            let payload = try expandingParts(of: expandingWriteSets(of: payload, at: stamp.index), at: stamp.index)
             let preparation = try payload.withUnsafeBufferPointer { payload throws(ApplyError) in
-                try prepare(entry, payload: UnsafeRawBufferPointer(payload), wantsReplies: wantsReplies)
+                try prepare(stamp, payload: UnsafeRawBufferPointer(payload), wantsReplies: wantsReplies)
             }
             guard case .ready = preparation else {
                 preconditionFailure("an overlay's preparation ended with \(preparation)")
             }
-            let pages = collections.pages
-            return .success(
-                PreparedEntry(
-                    mark: staged,
-                    batch: batch,
-                    pages: pages,
-                    hasLongRoot: collections.hasLongRoot,
-                    arena: arena,
-                    replies: replies,
-                    faults: faults,
-                    events: events,
-                    expiredCount: expiredCount,
-                    lock: stagedLock,
-                    etcd: etcd?.staged
-                )
-            )
+            return .success(entry.takePrepared())
         } catch {
             return .failure(error)
         }
     }
 
     /// Starts a speculative entry, to which `trial` adds commands one at a time.
-    func beginTrials(_ entry: EntryStamp) {
+    func beginTrials(_ stamp: EntryStamp) {
         precondition(isOnWorker, "only an overlay may block")
-        begin(entry)
+        entry.begin(stamp, after: mark)
         // Most overlays serve a few commands, for which growing the buffers would cost more than running the commands.
-        known.reserveCapacity(12)
-        arena.reserveCapacity(960)
-        batch.reserveCapacity(bytes: 480)
-        if staged.flags.contains(.keepsHistory) { recordedChanges.reserveCapacity(224) }
+        entry.known.reserveCapacity(12)
+        entry.arena.reserveCapacity(960)
+        entry.batch.reserveCapacity(bytes: 480)
+        if entry.mark.flags.contains(.keepsHistory) { entry.recordedChanges.reserveCapacity(224) }
     }
 
     /// Starts executing the next entry speculatively; `endTrials` must have ended the previous entry.
-    func continueTrials(_ entry: EntryStamp) {
-        (staged.appliedIndex, staged.loggedTime) = (entry.index, max(staged.loggedTime, entry.time))
+    func continueTrials(_ stamp: EntryStamp) {
+        (entry.mark.appliedIndex, entry.mark.loggedTime) = (stamp.index, max(entry.mark.loggedTime, stamp.time))
     }
 
     /// The memory used by the requests that `trial` has executed speculatively, in bytes.
-    var trialBytes: Int { arena.count + batch.byteCount + collections.byteCount + collections.earlierPages.byteCount }
+    var trialBytes: Int {
+        entry.arena.count + entry.batch.byteCount + entry.collections.byteCount
+            + entry.collections.earlierPages.byteCount
+    }
 
     /// Like `trialBytes`, but counts each row, page and reply only once.
-    var trialHeldBytes: Int { arena.count + collections.pages.byteCount }
+    var trialHeldBytes: Int { entry.arena.count + entry.collections.pages.byteCount }
 
     /// The number of bytes that requests have read while running speculatively in `trial`.
-    var trialWork: Int { collections.workBytes + arena.count }
+    var trialWork: Int { entry.collections.workBytes + entry.arena.count }
 
     /// Stages a request as the entry's next command, and passes the reply to `body`.
     ///
@@ -71,20 +59,20 @@ extension ShardStateMachine {
     ///
     /// SAFETY: the request's bytes must live as long as the overlay.
     func trial(_ request: Request, workEnd: Int, _ body: (borrowing Reply) -> Void) throws(ApplyError) -> Bool? {
-        allowance.use = .unused
+        entry.allowance.use = .unused
         // A refused command is not logged. A transaction could be logged whole, so it must run as replicas apply it.
         let isOnCollections = request.operation == .collectionRead || request.operation == .collectionWrite
         stopsAtDamage = isOnCollections
-        collections.workBytesMax = workEnd - arena.count
-        let before = (staged.revision, staged.chainedHash)
+        entry.collections.workBytesMax = workEnd - entry.arena.count
+        let before = (entry.mark.revision, entry.mark.chainedHash)
         // A command on collections reads all its named keys, which notes them. An overlay tracks every write, so key
         // patterns need no note either.
         if !isOnCollections {
-            do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }
+            do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: entry.mark.appliedIndex, error) }
         }
         guard let answer = try perform(request) else { preconditionFailure("an overlay lacks a row") }
-        guard !exchange(&collections.needsWorker, with: false), trialWork <= workEnd else { return nil }
-        arena.withUnsafeBytes { body(reply(answer, in: $0)) }
-        return (staged.revision, staged.chainedHash) != before
+        guard !exchange(&entry.collections.needsWorker, with: false), trialWork <= workEnd else { return nil }
+        entry.arena.withUnsafeBytes { body(reply(answer, in: $0)) }
+        return (entry.mark.revision, entry.mark.chainedHash) != before
     }
 }

@@ -9,12 +9,21 @@ extension ShardStateMachine {
     ///
     /// If the row must be fetched first, this method adds the key to the `missing` list and returns nil.
     func present(_ key: UnsafeRawBufferPointer) throws(ApplyError) -> KnownRow? {
-        let position = known.add(key)
-        let noted = known[position]
+        let position = entry.known.add(key)
+        let noted = entry.known[position]
         if noted.state != .unread { return noted.state == .missing ? nil : noted }
         let row = try fetch(key, needsValue: noted.needsValue)
-        known[position] = row
+        entry.known[position] = row
         return row.state == .missing ? nil : row
+    }
+
+    /// Whether the key's row must be read just so that the request can report its keyspace events.
+    @inline(__always)
+    func looksForNewKey(_ request: Request) -> Bool {
+        guard entry.demand.contains(.newKeys) || entry.demand.contains(.expiries), request.operation == .put else {
+            return false
+        }
+        return entry.demand.contains(.newKeys) || mark.flags.contains(.holdsExpiries)
     }
 
     /// Records for the eviction policies that a client's command has used a key without changing it.
@@ -27,21 +36,21 @@ extension ShardStateMachine {
 
     private func fetch(_ key: UnsafeRawBufferPointer, needsValue: Bool) throws(ApplyError) -> KnownRow {
         let bytesMax = needsValue ? Int.max : TabletRows.headerBytesMax
-        let start = arena.count
-        if !fetched.isEmpty, let row = fetched.rows[TabletRows.key(key)] {
+        let start = entry.arena.count
+        if !entry.fetched.isEmpty, let row = entry.fetched.rows[TabletRows.key(key)] {
             guard let row else { return .absent }
-            arena.append(contentsOf: row)
+            entry.arena.append(contentsOf: row)
         } else {
             let presence = try reader.withRow(key, !isOnWorker) { row in
-                arena.append(contentsOf: UnsafeRawBufferPointer(rebasing: row.prefix(bytesMax)))
+                entry.arena.append(contentsOf: UnsafeRawBufferPointer(rebasing: row.prefix(bytesMax)))
             }
             switch presence {
             case .found: break
             case .absent: return .absent
             case .needsDisk:
                 let rowKey = TabletRows.key(key)
-                missing.append(rowKey)
-                if !needsValue { missingHeads.insert(rowKey) }
+                entry.missing.append(rowKey)
+                if !needsValue { entry.missingHeads.insert(rowKey) }
                 return .missing
             }
         }
@@ -51,7 +60,7 @@ extension ShardStateMachine {
     /// Decodes the row that occupies the arena from offset `start` to the end.
     private func parseRow(from start: Int) throws(ApplyError) -> KnownRow {
         do {
-            return try arena.withUnsafeBufferPointer { (arena) throws(DecodingError) in
+            return try entry.arena.withUnsafeBufferPointer { (arena) throws(DecodingError) in
                 let row = UnsafeRawBufferPointer(UnsafeBufferPointer(rebasing: arena[start...]))
                 let stored = try StoredValue(row)
                 return KnownRow(

@@ -19,26 +19,20 @@ package struct EventDemand: OptionSet, Sendable {
     package static let expiries = EventDemand(rawValue: 4)
 }
 
-extension ShardStateMachine {
-    /// Whether the key's row must be read just so that the request can report its keyspace events.
-    @inline(__always)
-    func looksForNewKey(_ request: Request) -> Bool {
-        guard demand.contains(.newKeys) || demand.contains(.expiries), request.operation == .put else { return false }
-        return demand.contains(.newKeys) || mark.flags.contains(.holdsExpiries)
-    }
-
+extension StagedEntry {
     /// Records the keyspace events for a single-key write.
     ///
     /// Call it right after staging, while `known` still holds the old row.
-    func recordEvents(of request: Request, _ answer: StagedReply) {
+    mutating func recordEvents(of request: Request, _ answer: StagedReply) {
         let key = request.key
         let before = known[key].flatMap { $0.state == .present || $0.state == .absent ? $0 : nil }
+        let wasLive = before?.isLive(at: mark.loggedTime)
         if let before { noteIfExpired(key, before) }
         guard answer.version != 0 else {
-            if before.map(isLive) != false { events.append(request.operation == .evict ? .evicted : .del, key) }
+            if wasLive != false { events.append(request.operation == .evict ? .evicted : .del, key) }
             return
         }
-        if before.map(isLive) == false { events.append(.new, key) }
+        if wasLive == false { events.append(.new, key) }
         switch request.body {
         case .put(_, _, let expiry):
             events.append(.set, key)
@@ -55,10 +49,10 @@ extension ShardStateMachine {
     ///
     /// Call this whenever a row is removed or replaced.
     @inline(__always)
-    func noteIfExpired(_ key: @autoclosure () -> UnsafeRawBufferPointer, _ before: KnownRow) {
-        guard before.state == .present, !isLive(before) else { return }
+    mutating func noteIfExpired(_ key: UnsafeRawBufferPointer, _ before: KnownRow) {
+        guard before.state == .present, !before.isLive(at: mark.loggedTime) else { return }
         expiredCount += 1
-        if demand.contains(.changes) { events.append(.expired, key()) }
+        if demand.contains(.changes) { events.append(.expired, key) }
     }
 }
 

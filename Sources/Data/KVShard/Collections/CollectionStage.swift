@@ -1,6 +1,5 @@
 import KVBase
 import KVCollections
-import KVEtcd
 import KVRequests
 import KVStorage
 
@@ -51,21 +50,6 @@ struct CollectionStage {
         if !keepsPages { (pages, byteCount) = (earlier.pages, earlier.byteCount) }
         (cleared, arePagesCleared, earlierPages) = (earlier.cleared, earlier.arePagesCleared, earlier.earlierPages)
     }
-}
-
-/// The changes that one log entry makes to one shard, computed in advance by a worker.
-struct PreparedEntry: Sendable {
-    let mark: TabletMark
-    let batch: WriteBatch
-    let pages: PageChanges
-    let hasLongRoot: Bool
-    let arena: [UInt8]
-    let replies: [StagedReply]
-    let faults: [ServiceError]
-    let events: KeyEvents
-    let expiredCount: UInt64
-    let lock: ShardLock?
-    let etcd: EtcdNews?
 }
 
 extension PageKey {

@@ -118,7 +118,7 @@ extension ShardStateMachine {
     func collect(_ fields: UnsafeRawBufferPointer, in slot: Slot) throws(ApplyError) -> StagedReply {
         let orphan: Collector.Orphan
         do { orphan = try Collector.Orphan(fields, in: slot) } catch {
-            throw .unreadableEntry(index: staged.appliedIndex, error)
+            throw .unreadableEntry(index: entry.mark.appliedIndex, error)
         }
         let (head, pages) = (orphan.head, orphan.pages)
         let isOrphan = try unlessInterrupted {
@@ -127,8 +127,8 @@ extension ShardStateMachine {
         guard isOrphan == true else { return StagedReply(outcome: .absent) }
         var changes = RowChanges()
         for key in [head] + (pages ?? []) { changes.pages.set(key, to: nil) }
-        guard stage(changes) else { return failed(Self.entryIsFull(shard)) }
-        if pages == nil { batch.deleteRange(head.pageBounds.lower, head.pageBounds.upper) }
+        guard entry.stage(changes) else { return entry.failedAsFull() }
+        if pages == nil { entry.batch.deleteRange(head.pageBounds.lower, head.pageBounds.upper) }
         return StagedReply(outcome: .done)
     }
 }

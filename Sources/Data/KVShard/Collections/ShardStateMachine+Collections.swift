@@ -7,14 +7,14 @@ import KVStorage
 
 extension ShardStateMachine {
     func run(_ collection: CollectionRequest, _ request: Request) throws(ApplyError) -> StagedReply {
-        if let answer = editPacked(collection, request.key) { return answer }
-        let revision = staged.revision
+        if let answer = entry.editPacked(collection, request.key) { return answer }
+        let revision = entry.mark.revision
         let answer = try stage(outcomeFor: request.key) {
             try CollectionEngine.run(collection, in: request.slot, on: self, $0)
         }
-        if staged.revision == revision || collection.command.keyLayout != .first, collection.command != .purge {
+        if entry.mark.revision == revision || collection.command.keyLayout != .first, collection.command != .purge {
             collection.forEachKey(first: request.key) { key in
-                if let row = known[key], row.version <= revision { noteUse(of: key, row) }
+                if let row = entry.known[key], row.version <= revision { noteUse(of: key, row) }
             }
         }
         return answer
@@ -54,32 +54,44 @@ extension ShardStateMachine {
         guard let outcome = try unlessInterrupted({ try run(commandContext) }) else {
             return StagedReply(outcome: .absent)
         }
-        collections.workBytes += outcome.workBytes
-        allowance.use = max(allowance.use, outcome.allowanceUse)
+        entry.collections.workBytes += outcome.workBytes
+        entry.allowance.use = max(entry.allowance.use, outcome.allowanceUse)
         switch outcome.result {
-        case .failure(let refusal): return failed(refusal)
+        case .failure(let refusal): return entry.failed(refusal)
         case .success(let result):
-            guard stage(outcome.changes) else { return failed(Self.entryIsFull(shard)) }
+            guard entry.stage(outcome.changes) else { return entry.failedAsFull() }
             var answer = StagedReply(outcome: .result)
-            answer.value = intoArena(result)
+            answer.value = entry.intoArena(result)
             answer.isVoidedByDamage = outcome.hasFoundDamage && outcome.changes.isEmpty
-            if let row = known[key], isLive(row) {
+            if let row = entry.known[key], isLive(row) {
                 (answer.version, answer.expiresAt, answer.type) = (row.version, row.expiresAt, row.kind.type)
             }
             return answer
         }
     }
 
+    /// Brings the block cache up to date with the pages that were just committed.
+    func rememberPages() {
+        let pages = exchange(&entry.collections.pages, with: PageChanges())
+        func prefetchHeader(_ address: UnsafeRawPointer, count _: Int) { prefetchMemory(address, count: 1) }
+        pages.visit(prefetch: prefetchHeader) { key, page in
+            longPages.note(bytes: page?.count ?? 0, of: key)
+            guard let name = key.remembered(plantedBugs) else { return }
+            store.remember(page?.count ?? 0 <= CollectionStage.rememberedBytesMax ? page : nil, as: name)
+        }
+    }
+
     var commandContext: CommandContext {
-        var context = CommandContext(time: staged.loggedTime)
+        var context = CommandContext(time: entry.mark.loggedTime)
         (context.revision, context.revisionOrigin) = (trialRevision, trialInputs.revisionOrigin)
         context.secret = trialInputs.secret ?? mark.chainedHash
-        context.allowance = allowance
+        context.allowance = entry.allowance
         context.stopsAtDamage = stopsAtDamage
-        context.recordsEvents = demand.contains(.changes)
+        context.recordsEvents = entry.demand.contains(.changes)
         let workBytesMax =
-            collections.workBytesMax ?? (isOnWorker ? .max : CollectionStage.homeWorkBytesMax(commands.count))
-        context.interruptionBytes = workBytesMax - collections.workBytes
+            entry.collections.workBytesMax
+            ?? (isOnWorker ? .max : CollectionStage.homeWorkBytesMax(entry.commands.count))
+        context.interruptionBytes = workBytesMax - entry.collections.workBytes
         return context
     }
 
@@ -90,7 +102,7 @@ extension ShardStateMachine {
         do {
             return try body()
         } catch is Interruption {
-            collections.needsWorker = true
+            entry.collections.needsWorker = true
             return nil
         } catch {
             throw ApplyError(error, in: shard)
@@ -100,7 +112,7 @@ extension ShardStateMachine {
 
 extension ShardStateMachine: CollectionRows {
     package func row(of key: Bytes) throws -> KeyRow? {
-        try storedRow(of: key).flatMap { $0.isExpired(at: staged.loggedTime) ? nil : $0 }
+        try storedRow(of: key).flatMap { $0.isExpired(at: entry.mark.loggedTime) ? nil : $0 }
     }
 
     /// Returns a key's row, even if the row has expired, with the changes of the current entry applied.
@@ -108,12 +120,12 @@ extension ShardStateMachine: CollectionRows {
     @_specialize(where Store == BorrowedRows)
     func storedRow(of key: Bytes) throws -> KeyRow? {
         try key.withUnsafeBytes { key in
-            if let row = known[key], row.state == .present || row.state == .absent {
+            if let row = entry.known[key], row.state == .present || row.state == .absent {
                 guard row.state == .present else { return nil }
-                let bytes = arena.withUnsafeBytes { Array(UnsafeRawBufferPointer(rebasing: $0[row.bytes])) }
+                let bytes = entry.arena.withUnsafeBytes { Array(UnsafeRawBufferPointer(rebasing: $0[row.bytes])) }
                 return KeyRow(kind: row.kind, expiresAt: row.expiresAt, bytes: bytes)
             }
-            return collections.cleared.rawValue != 0 && collections.cleared.contains(Database(of: key))
+            return entry.collections.cleared.rawValue != 0 && entry.collections.cleared.contains(Database(of: key))
                 ? nil : try reader.keyRow(key, memoryOnly: !isOnWorker)
         }
     }
@@ -121,9 +133,9 @@ extension ShardStateMachine: CollectionRows {
     @_specialize(where Store == Tablet)
     @_specialize(where Store == BorrowedRows)
     package func page(_ key: PageKey) throws -> [UInt8]? {
-        if let page = collections.pages[key] { return page }
-        if isOnWorker, let page = collections.earlierPages[key] { return page }
-        return collections.arePagesCleared ? nil : try reader.page(key, memoryOnly: !isOnWorker)
+        if let page = entry.collections.pages[key] { return page }
+        if isOnWorker, let page = entry.collections.earlierPages[key] { return page }
+        return entry.collections.arePagesCleared ? nil : try reader.page(key, memoryOnly: !isOnWorker)
     }
 }
 

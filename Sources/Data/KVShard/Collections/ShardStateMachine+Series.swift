@@ -11,19 +11,21 @@ extension ShardStateMachine {
     /// A series needs at least two requests.
     @_specialize(where Store == Tablet)
     func series(from start: Int) throws(ApplyError) -> [CollectionRequest] {
-        let key = requests[start].key
+        let key = entry.requests[start].key
         // Do not combine commands into a series while keyspace events are being recorded. Generating the events
         // requires each command's changes separately.
-        guard start + 1 < requests.count, requests[start + 1].key.hasSameBytes(as: key), !demand.contains(.changes),
-            case .collection(let first) = requests[start].body, let type = CommandSeries.type(for: first.command),
-            isServed(commands[start]), !removesForeignRow(requests[start]), try !meetsLock(requests[start]),
-            let row = try present(key), missing.isEmpty, isLive(row),
+        guard start + 1 < entry.requests.count, entry.requests[start + 1].key.hasSameBytes(as: key),
+            !entry.demand.contains(.changes),
+            case .collection(let first) = entry.requests[start].body, let type = CommandSeries.type(for: first.command),
+            isServed(entry.commands[start]), !removesForeignRow(entry.requests[start]),
+            try !meetsLock(entry.requests[start]),
+            let row = try present(key), entry.missing.isEmpty, isLive(row),
             row.kind.type == type, CommandSeries.canStart(on: row.kind)
         else { return [] }
         var series: [CollectionRequest] = []
-        for position in start..<requests.count {
-            guard case .collection(let request) = requests[position].body, isServed(commands[position]),
-                CommandSeries.type(for: request.command) == type, requests[position].key.hasSameBytes(as: key)
+        for position in start..<entry.requests.count {
+            guard case .collection(let request) = entry.requests[position].body, isServed(entry.commands[position]),
+                CommandSeries.type(for: request.command) == type, entry.requests[position].key.hasSameBytes(as: key)
             else { break }
             series.append(request)
         }
@@ -35,32 +37,33 @@ extension ShardStateMachine {
     /// If the commands must run one by one or on a worker, this stages nothing and returns false.
     @_specialize(where Store == Tablet)
     func stage(_ requests: [CollectionRequest], from start: Int, wantsReplies: Bool) throws(ApplyError) -> Bool {
-        let (key, slot) = (self.requests[start].key, self.requests[start].slot)
-        guard let row = known[key],
+        let (key, slot) = (entry.requests[start].key, entry.requests[start].slot)
+        guard let row = entry.known[key],
             case let series?? = try unlessInterrupted({
                 try CommandSeries(requests, type: row.kind.type, in: slot, on: SeriesRows(self), commandContext)
             }),
-            collections.byteCount + series.changedBytesMax <= Limits.stagedCollectionBytesMax || allowance.isUnlimited
+            entry.collections.byteCount + series.changedBytesMax <= Limits.stagedCollectionBytesMax
+                || entry.allowance.isUnlimited
         else { return false }
-        collections.workBytes += series.workBytes
+        entry.collections.workBytes += series.workBytes
         let lastChange = series.steps.lastIndex { $0.isChange }
         if lastChange == nil { noteUse(of: key, row) }
-        let base = wantsReplies ? intoArena(series.replies).lowerBound : 0
+        let base = wantsReplies ? entry.intoArena(series.replies).lowerBound : 0
         var answer = StagedReply(outcome: .result)
         (answer.version, answer.expiresAt, answer.type) = (row.version, row.expiresAt, row.kind.type)
         for (index, step) in series.steps.enumerated() {
             if index == lastChange {
-                let hasRoom = stage(series.changes)
+                let hasRoom = entry.stage(series.changes)
                 precondition(hasRoom, "a series outgrew its bound")
             } else if step.isChange {
-                staged.revision += 1
-                recordChange(.set, key, type: row.kind.type)
+                entry.mark.revision += 1
+                entry.recordChange(.set, key, type: row.kind.type)
             }
-            if step.isChange { answer.version = staged.revision }
+            if step.isChange { answer.version = entry.mark.revision }
             guard wantsReplies else { continue }
-            answer.ordinal = commands[start + index].ordinal
+            answer.ordinal = entry.commands[start + index].ordinal
             answer.value = base + step.reply.lowerBound..<base + step.reply.upperBound
-            replies.append(answer)
+            entry.replies.append(answer)
         }
         return true
     }

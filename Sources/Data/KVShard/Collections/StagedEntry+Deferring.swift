@@ -13,24 +13,25 @@ private struct BufferedEdit {
     let number: Int64?
 }
 
-extension ShardStateMachine {
+extension StagedEntry {
     /// Stages a command's row changes.
     ///
     /// If the entry has no room for them, the method stages nothing and returns false.
-    func stage(_ changes: RowChanges) -> Bool {
+    mutating func stage(_ changes: RowChanges) -> Bool {
         guard !changes.isEmpty else { return true }
         var growth = collections.pages.growth(byMerging: changes.pages)
         for (key, row) in changes.keys {
-            growth += self.growth(of: known[index(of: key)], key.count, toRowOf: row?.bytes.count ?? 0)
+            growth += known[known.index(of: key)].growth(toRowOf: row?.bytes.count ?? 0, keyCount: key.count)
         }
         guard reserve(growth) else { return false }
         collections.pages.merge(changes.pages)
-        if !changes.pages.isEmpty { staged.flags.insert(.holdsCollections) }
-        let lastID = staged.revision + changes.idsUsed
+        if !changes.pages.isEmpty { mark.flags.insert(.holdsCollections) }
+        let lastID = mark.revision + changes.idsUsed
         for (key, row) in changes.keys {
-            (row?.bytes ?? []).withUnsafeBytes { deferWrite($0, row?.kind, row?.expiresAt ?? 0, at: index(of: key)) }
+            let index = known.index(of: key)
+            (row?.bytes ?? []).withUnsafeBytes { deferWrite($0, row?.kind, row?.expiresAt ?? 0, at: index) }
         }
-        staged.revision = max(staged.revision, lastID)
+        mark.revision = max(mark.revision, lastID)
         if demand.contains(.changes) { events.append(changes.events) }
         return true
     }
@@ -38,11 +39,11 @@ extension ShardStateMachine {
     /// Tries to stage a command with the `PackedEdit` fast path.
     ///
     /// If the fast path cannot handle the command, returns nil and stages nothing.
-    func editPacked(_ collection: CollectionRequest, _ key: UnsafeRawBufferPointer) -> StagedReply? {
+    mutating func editPacked(_ collection: CollectionRequest, _ key: UnsafeRawBufferPointer) -> StagedReply? {
         guard collection.command.keyLayout == .first else { return nil }
         // The key is known already. Unlike `position(of:)`, a mutating method does not retain the arrays of `known`.
         let index = known.add(key)
-        let (before, isLive) = (known[index], isLive(known[index]))
+        let (before, isLive) = (known[index], known[index].isLive(at: mark.loggedTime))
         guard before.state == .present || before.state == .absent else { return nil }
         let edited = arena.withUnsafeBytes { arena -> BufferedEdit? in
             let row = isLive ? (before.kind, UnsafeRawBufferPointer(rebasing: arena[before.bytes])) : nil
@@ -51,7 +52,7 @@ extension ShardStateMachine {
             }
             return PackedRemoval(collection, on: row).map { buffer($0.type, $0.size, $0.reply, $0.write) }
         }
-        guard let edited, reserve(growth(of: before, key.count, toRowOf: edited.size)) else { return nil }
+        guard let edited, reserve(before.growth(toRowOf: edited.size, keyCount: key.count)) else { return nil }
         let (isKept, expiresAt) = (edited.size > 0, isLive && edited.size > 0 ? before.expiresAt : 0)
         var answer = StagedReply(outcome: .result)
         rowBuffer.withUnsafeBytes { bytes in
@@ -61,7 +62,7 @@ extension ShardStateMachine {
         let start = arena.count
         if let number = edited.number { arena.append(token: .integer(number)) } else { arena += tokenBuffer }
         answer.value = start..<arena.count
-        if isKept { (answer.version, answer.expiresAt, answer.type) = (staged.revision, expiresAt, edited.type) }
+        if isKept { (answer.version, answer.expiresAt, answer.type) = (mark.revision, expiresAt, edited.type) }
         collections.workBytes += edited.size
         if demand.contains(.changes), let event = collection.command.usualEvent {
             if !isLive { events.append(.new, key) }
@@ -73,7 +74,7 @@ extension ShardStateMachine {
 
     /// Copies an edit's row and reply into scratch buffers, because the edit holds pointers into the arena.
     @inline(__always)
-    private func buffer(
+    private mutating func buffer(
         _ type: ValueType,
         _ size: Int,
         _ reply: ResultToken,
@@ -87,21 +88,8 @@ extension ShardStateMachine {
         return BufferedEdit(type: type, size: size, number: nil)
     }
 
-    private func index(of key: Bytes) -> Int {
-        guard let index = key.withUnsafeBytes({ known.position(of: $0) }) else {
-            preconditionFailure("a command wrote a key that it does not name")
-        }
-        return index
-    }
-
-    /// How much the entry's staged data grows if this key's row is rewritten with `size` bytes.
-    private func growth(of row: KnownRow, _ keyCount: Int, toRowOf size: Int) -> Int {
-        guard row.deferredCapacity == nil else { return size - row.bytes.count }
-        return size + keyCount + CollectionFormat.rowOverheadBytes + TabletRows.headerBytesMax
-    }
-
     /// Reserves additional bytes for the entry's collection changes; returns false if that would exceed the size limit.
-    private func reserve(_ growth: Int) -> Bool {
+    private mutating func reserve(_ growth: Int) -> Bool {
         let total = collections.byteCount + growth
         guard total <= Limits.stagedCollectionBytesMax || allowance.admits(rowBytes: total) else { return false }
         collections.byteCount = total
@@ -111,15 +99,15 @@ extension ShardStateMachine {
     /// Stages a new row for the key at `index` in `known`.
     ///
     /// If `kind` is nil, the key's removal is staged instead.
-    private func deferWrite(
+    private mutating func deferWrite(
         _ bytes: UnsafeRawBufferPointer,
         _ kind: ValueKind?,
         _ expiresAt: UInt64,
         at index: Int
     ) {
-        staged.revision += 1
-        let (before, count) = (known[index], bytes.count)
-        noteIfExpired(known.key(at: index), before)
+        mark.revision += 1
+        let (key, before, count) = (known.key(at: index), known[index], bytes.count)
+        noteIfExpired(key, before)
         var (start, capacity) = (before.bytes.lowerBound, before.deferredCapacity ?? -1)
         if capacity < count || start < collections.arenaFloor {
             // If the row has already changed in this entry, reserve 50 % extra, because it is likely to keep growing.
@@ -134,36 +122,37 @@ extension ShardStateMachine {
         var after = KnownRow.absent
         if let kind {
             after = KnownRow(version: 0, expiresAt: expiresAt, bytes: 0..<0, kind: kind)
-            if kind.type != .string { staged.flags.insert(.holdsCollections) }
-            if expiresAt != 0 || kind.firstFieldExpiry != 0 { staged.flags.insert(.holdsExpiries) }
+            if kind.type != .string { mark.flags.insert(.holdsCollections) }
+            if expiresAt != 0 || kind.firstFieldExpiry != 0 { mark.flags.insert(.holdsExpiries) }
         }
-        (after.version, after.bytes, after.deferredCapacity) = (staged.revision, start..<start + count, capacity)
+        (after.version, after.bytes, after.deferredCapacity) = (mark.revision, start..<start + count, capacity)
         known.setDeferred(after, at: index)
-        recordChange(kind == nil ? .del : .set, known.key(at: index), type: kind?.type ?? .string)
+        recordChange(kind == nil ? .del : .set, key, type: kind?.type ?? .string)
     }
 
     /// Adds the deferred rows and pages to the write batch.
     ///
     /// Replicas may visit the rows in different orders, so the row hashes are summed before they enter the chained hash.
-    func writeDeferredRows() {
+    mutating func writeDeferredRows() {
         var sum: UInt64 = 0
         while let (key, row) = known.takeDeferred() {
             if row.bytes.count > WriteScale.elementBytesMin, row.kind.isSpread { collections.hasLongRoot = true }
-            sum &+= hash(ofLastRow: key.count + 1, write(row, to: key), after: 0)
+            let valueCount = write(row, to: key)
+            sum &+= batch.hash(ofLastRow: key.count + 1, valueCount, revision: mark.revision, after: 0)
         }
         collections.pages.visit(prefetch: prefetchMemory) { key, page in
             key.withRowKey { rowKey in
                 if let page { page.withUnsafeBytes { batch.put(rowKey, $0) } } else { batch.delete(rowKey) }
-                sum &+= hash(ofLastRow: rowKey.count, page?.count ?? 0, after: 0)
+                sum &+= batch.hash(ofLastRow: rowKey.count, page?.count ?? 0, revision: mark.revision, after: 0)
             }
         }
-        var chained = ContentHash(staged.chainedHash)
+        var chained = ContentHash(mark.chainedHash)
         chained.add(sum)
-        staged.chainedHash = chained.value
+        mark.chainedHash = chained.value
     }
 
     /// Adds the row or its deletion to the write batch, and returns the size of the value that was written.
-    private func write(_ row: KnownRow, to key: UnsafeRawBufferPointer) -> Int {
+    private mutating func write(_ row: KnownRow, to key: UnsafeRawBufferPointer) -> Int {
         guard row.state == .present else {
             batch.delete(TabletRows.userPrefix, key)
             return 0
@@ -188,15 +177,21 @@ extension ShardStateMachine {
             return count + row.bytes.count
         }
     }
+}
 
-    /// Brings the block cache up to date with the pages that were just committed.
-    func rememberPages() {
-        let pages = exchange(&collections.pages, with: PageChanges())
-        func prefetchHeader(_ address: UnsafeRawPointer, count _: Int) { prefetchMemory(address, count: 1) }
-        pages.visit(prefetch: prefetchHeader) { key, page in
-            longPages.note(bytes: page?.count ?? 0, of: key)
-            guard let name = key.remembered(plantedBugs) else { return }
-            store.remember(page?.count ?? 0 <= CollectionStage.rememberedBytesMax ? page : nil, as: name)
+extension KnownRows {
+    fileprivate func index(of key: Bytes) -> Int {
+        guard let index = key.withUnsafeBytes({ position(of: $0) }) else {
+            preconditionFailure("a command wrote a key that it does not name")
         }
+        return index
+    }
+}
+
+extension KnownRow {
+    /// How much the entry's staged data grows if this row is rewritten with `size` bytes.
+    fileprivate func growth(toRowOf size: Int, keyCount: Int) -> Int {
+        guard deferredCapacity == nil else { return size - bytes.count }
+        return size + keyCount + CollectionFormat.rowOverheadBytes + TabletRows.headerBytesMax
     }
 }

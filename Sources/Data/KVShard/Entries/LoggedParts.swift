@@ -81,9 +81,9 @@ extension ShardStateMachine {
     /// must be malformed or duplicated, so the method throws.
     func leavePartsToWorker() throws(ApplyError) -> StagedReply? {
         guard !isOnWorker else {
-            throw .unreadableEntry(index: staged.appliedIndex, .invalid(offset: 0, what: "parts that cannot run"))
+            throw .unreadableEntry(index: entry.mark.appliedIndex, .invalid(offset: 0, what: "parts that cannot run"))
         }
-        collections.needsWorker = true
+        entry.collections.needsWorker = true
         return nil
     }
 
@@ -91,7 +91,7 @@ extension ShardStateMachine {
     ///
     /// Returns the payload with those commands appended.
     func expandingParts(of payload: [UInt8], at index: LogIndex) throws(ApplyError) -> [UInt8] {
-        for (position, command) in commands.enumerated() where index > mark.appliedIndex && isServed(command) {
+        for (position, command) in entry.commands.enumerated() where index > mark.appliedIndex && isServed(command) {
             guard let parts = payload.withUnsafeBytes({ LoggedParts(request: command.request(in: $0)) }) else {
                 continue
             }
@@ -114,10 +114,10 @@ extension ShardStateMachine {
             } catch {
                 throw ApplyError(error, in: shard)
             }
-            commands.replaceSubrange(position...position, with: stored)
+            entry.commands.replaceSubrange(position...position, with: stored)
             // Run the parts without size limits. The leader has already enforced its limits, and the result must not
             // depend on this replica's settings.
-            (allowance, trialInputs.secret) = (.unlimited, parts.secret)
+            (entry.allowance, trialInputs.secret) = (.unlimited, parts.secret)
             return expanded
         }
         return payload

@@ -139,12 +139,12 @@ extension ShardStateMachine {
     func store(_ fields: UnsafeRawBufferPointer, in slot: Slot) throws(ApplyError) -> StagedReply {
         let rows: LoggedRows
         do { rows = try LoggedRows(fields, in: slot) } catch {
-            throw .unreadableEntry(index: staged.appliedIndex, error)
+            throw .unreadableEntry(index: entry.mark.appliedIndex, error)
         }
         var changes = rows.changes
         if plantedBugs.contains(.pushWakesNobody) { changes.events = KeyEvents() }
         // Advance the revision past the new collection ids, so that this shard never assigns those ids again.
         changes.idsUsed = max(rows.lastID, trialRevision) - trialRevision
-        return stage(changes) ? StagedReply(outcome: .done) : failed(Self.entryIsFull(shard))
+        return entry.stage(changes) ? StagedReply(outcome: .done) : entry.failedAsFull()
     }
 }

@@ -10,19 +10,6 @@ package final class ShardEtcd: @unchecked Sendable {
     package fileprivate(set) var state: EtcdState?
     /// The applied lease changes that the node has not collected yet; nil if no lease timers are running.
     package var leaseChanges: [LeaseChange]?
-    fileprivate var writer: EtcdWriter?
-    /// The effects of the entry that is being applied.
-    var staged: EtcdNews?
-
-    func beginEntry() { (writer, staged) = (nil, nil) }
-
-    /// Publishes the effects of an entry that has been written; returns whether there were any.
-    func commit() -> Bool {
-        guard let news = staged.take() else { return false }
-        state = news.state
-        leaseChanges?.append(contentsOf: news.leases)
-        return true
-    }
 }
 
 extension ShardStateMachine {
@@ -32,39 +19,37 @@ extension ShardStateMachine {
         return part
     }
 
+    /// Publishes the effects of an entry that has been written; returns whether there were any.
+    func commitEtcd() -> Bool {
+        guard let news = entry.etcdNews.take() else { return false }
+        let part = etcdPart()
+        part.state = news.state
+        part.leaseChanges?.append(contentsOf: news.leases)
+        return true
+    }
+
     /// Stages a command; returns nil if the entry must be prepared again.
     @inline(never)
     func performEtcd(_ bytes: UnsafeRawBufferPointer, in slot: Slot) throws(ApplyError) -> StagedReply? {
-        guard missing.isEmpty else { return nil }
-        let (part, command): (ShardEtcd, EtcdCommand)
-        do {
-            (part, command) = (etcdPart(), try EtcdCommand(decoding: bytes))
-        } catch {
-            throw .unreadableEntry(index: staged.appliedIndex, .invalid(offset: 0, what: "an etcd command: \(error)"))
+        guard entry.missing.isEmpty else { return nil }
+        let command: EtcdCommand
+        do { command = try EtcdCommand(decoding: bytes) } catch {
+            throw .unreadableEntry(
+                index: entry.mark.appliedIndex,
+                .invalid(offset: 0, what: "an etcd command: \(error)")
+            )
         }
         return try unlessInterrupted {
-            let homeBytesMax = isOnWorker ? nil : CollectionStage.homeWorkBytesMax(commands.count)
+            let homeBytesMax = isOnWorker ? nil : CollectionStage.homeWorkBytesMax(entry.commands.count)
             let writer =
-                try part.writer
+                try entry.etcdWriter
                 ?? EtcdWriter(StoredEtcdRows(reader, homeBytesMax: homeBytesMax), slot: slot, plantedBugs: plantedBugs)
-            part.writer = writer
-            guard !writer.isFull else { return failed(Self.entryIsFull(shard)) }
+            entry.etcdWriter = writer
+            guard !writer.isFull else { return entry.failedAsFull() }
             var answer = StagedReply(outcome: .done)
-            answer.value = intoArena(try writer.apply(command).encoded())
+            answer.value = entry.intoArena(try writer.apply(command).encoded())
             return answer
         }
-    }
-
-    @inline(never)
-    func writeEtcdRows() {
-        guard let (isCleared, writes, news) = etcd?.writer.take()?.finish() else { return }
-        if isCleared { staged.dropEtcdRows(in: &batch) }
-        for row in writes {
-            if let value = row.value { batch.put(row.key, value) } else { batch.delete(row.key) }
-            hashLastRow(keyCount: row.key.count, valueCount: row.value?.count ?? 0)
-        }
-        staged.flags.insert(.holdsEtcd)
-        etcd?.staged = news
     }
 
     /// Stages the keyspace's state after a recovery has made its revision jump.
@@ -72,8 +57,22 @@ extension ShardStateMachine {
     /// Replacing the `ShardEtcd` restarts the lease timers. That is necessary because the recovery may have lost
     /// acknowledged renewals.
     func stageEtcdJump(to state: EtcdState) {
-        etcd = nil
-        etcdPart().staged = EtcdNews(state: state, leases: [])
+        etcd = ShardEtcd()
+        (entry.etcdWriter, entry.etcdNews) = (nil, EtcdNews(state: state, leases: []))
+    }
+}
+
+extension StagedEntry {
+    @inline(never)
+    mutating func writeEtcdRows() {
+        guard let (isCleared, writes, news) = etcdWriter.take()?.finish() else { return }
+        if isCleared { mark.dropEtcdRows(in: &batch) }
+        for row in writes {
+            if let value = row.value { batch.put(row.key, value) } else { batch.delete(row.key) }
+            hashLastRow(keyCount: row.key.count, valueCount: row.value?.count ?? 0)
+        }
+        mark.flags.insert(.holdsEtcd)
+        etcdNews = news
     }
 }
 

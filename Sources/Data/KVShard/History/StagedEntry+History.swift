@@ -4,72 +4,72 @@ package import KVStorage
 
 // Every replica records an entry's changes while staging them, and writes them as history rows in the same batch.
 
-extension ShardStateMachine {
+extension StagedEntry {
     /// Records a change under the current staged revision.
     @inline(__always)
-    func recordChange(_ kind: RecordedChange.Kind, _ key: UnsafeRawBufferPointer, type: ValueType = .string) {
-        guard staged.flags.contains(.keepsHistory), Database(of: key) != .system else { return }
+    mutating func recordChange(_ kind: RecordedChange.Kind, _ key: UnsafeRawBufferPointer, type: ValueType = .string) {
+        guard mark.flags.contains(.keepsHistory), Database(of: key) != .system else { return }
         recordedChanges.append(kind.rawValue | type.rawValue << 4)
-        recordedChanges.append(varint: staged.revision - mark.revision)
+        recordedChanges.append(varint: mark.revision - baseRevision)
         recordedChanges.append(lengthPrefixed: key)
     }
 
     /// Puts the recorded changes into the batch, at the end of an entry.
-    func writeHistoryRows() {
+    mutating func writeHistoryRows() {
         recordedChanges.withUnsafeBytes { changes in
             var (reader, start) = (ByteReader(changes), 0)
             while changes.count - start > HistoryFormat.rowBytes,
-                let change = try? RecordedChange(&reader, base: mark.revision, span: .max), !reader.isAtEnd
+                let change = try? RecordedChange(&reader, base: baseRevision, span: .max), !reader.isAtEnd
             {
                 guard reader.offset - start >= HistoryFormat.rowBytes else { continue }
                 writeRow(UnsafeRawBufferPointer(rebasing: changes[start..<reader.offset]), through: change.revision)
                 start = reader.offset
             }
-            writeRow(UnsafeRawBufferPointer(rebasing: changes[start...]), through: staged.revision)
+            writeRow(UnsafeRawBufferPointer(rebasing: changes[start...]), through: mark.revision)
         }
     }
 
-    private func writeRow(_ changes: UnsafeRawBufferPointer, through revision: UInt64) {
+    private mutating func writeRow(_ changes: UnsafeRawBufferPointer, through revision: UInt64) {
         historyHeader.removeAll(keepingCapacity: true)
-        historyHeader.append(varint: staged.loggedTime)
-        historyHeader.append(varint: staged.history.addedBytes)
-        historyHeader.append(varint: revision - mark.revision)
+        historyHeader.append(varint: mark.loggedTime)
+        historyHeader.append(varint: mark.history.addedBytes)
+        historyHeader.append(varint: revision - baseRevision)
         historyHeader.withUnsafeBytes { header in
             withUnsafeBytes(of: revision.bigEndian) { batch.put(HistoryFormat.prefix, $0, header, changes, .empty) }
         }
         hashLastRow(keyCount: HistoryFormat.keyBytes, valueCount: historyHeader.count + changes.count)
-        if staged.history.keptBytes == 0 { staged.history.oldestTime = staged.loggedTime }
+        if mark.history.keptBytes == 0 { mark.history.oldestTime = mark.loggedTime }
         var bytes = HistoryFormat.keyBytes + historyHeader.count + changes.count
-        if staged.history.countedSlots > 0, let slots = staged.slots {
-            bytes = bytes * Int(staged.history.countedSlots) / slots.count
+        if mark.history.countedSlots > 0, let slots = mark.slots {
+            bytes = bytes * Int(mark.history.countedSlots) / slots.count
         }
-        staged.history.addedBytes += UInt64(bytes)
+        mark.history.addedBytes += UInt64(bytes)
     }
 
     /// Stages an order to start, trim or stop the history.
-    func obeyHistoryOrder(_ fields: UnsafeRawBufferPointer) throws(ApplyError) -> StagedReply {
+    mutating func obeyHistoryOrder(_ fields: UnsafeRawBufferPointer) throws(ApplyError) -> StagedReply {
         let order: HistoryOrder
-        do { order = try HistoryOrder(fields) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }
-        let (before, isOn) = (staged.history, staged.flags.contains(.keepsHistory))
+        do { order = try HistoryOrder(fields) } catch { throw .unreadableEntry(index: mark.appliedIndex, error) }
+        let (before, isOn) = (mark.history, mark.flags.contains(.keepsHistory))
         switch order.action {
         case .stop where order.generation > before.generation:
-            staged.dropHistory(in: &batch)
-            staged.history.generation = order.generation
+            mark.dropHistory(in: &batch)
+            mark.history.generation = order.generation
             recordedChanges.removeAll()
         case .keep where order.generation > before.generation:
-            if !isOn { staged.history.start = staged.revision }
-            staged.history.generation = order.generation
-            staged.flags.insert(.keepsHistory)
+            if !isOn { mark.history.start = mark.revision }
+            mark.history.generation = order.generation
+            mark.flags.insert(.keepsHistory)
         case .trim(let through, let trimmedBytes, let oldestTime)
-        where isOn && order.generation == before.generation && through > before.start && through <= mark.revision:
+        where isOn && order.generation == before.generation && through > before.start && through <= baseRevision:
             batch.deleteRange(HistoryFormat.key(before.start), HistoryFormat.key(through + 1))
-            (staged.history.start, staged.history.trimmedBytes) = (through, trimmedBytes)
-            staged.history.oldestTime = staged.history.keptBytes == 0 ? 0 : oldestTime
+            (mark.history.start, mark.history.trimmedBytes) = (through, trimmedBytes)
+            mark.history.oldestTime = mark.history.keptBytes == 0 ? 0 : oldestTime
         default: return StagedReply(outcome: .absent)
         }
-        var hash = ContentHash(staged.chainedHash)
+        var hash = ContentHash(mark.chainedHash)
         hash.add(fields)
-        staged.chainedHash = hash.value
+        mark.chainedHash = hash.value
         return StagedReply(outcome: .done)
     }
 }

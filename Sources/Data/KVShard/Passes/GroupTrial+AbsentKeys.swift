@@ -15,7 +15,7 @@ extension GroupTrial {
         }
         // If the job has failed, the usual path reports that.
         guard let overlay = try? overlay(for: request.slot, key: request.key),
-            overlay.known[request.key] == nil, pass.lacks(request.key, in: overlay.shard)
+            overlay.entry.known[request.key] == nil, pass.lacks(request.key, in: overlay.shard)
         else { return false }
         if let guess = pass.guess(insteadOf: Reply(.absent), to: request, in: overlay.shard) {
             guess.lend(body)

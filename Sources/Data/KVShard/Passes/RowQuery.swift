@@ -70,7 +70,7 @@ struct MissedCommand {
         self.bytes = bytes
         chance = .init(
             secret: overlay.mark.chainedHash,
-            revisionsTaken: overlay.staged.revision - overlay.mark.revision
+            revisionsTaken: overlay.entry.mark.revision - overlay.mark.revision
         )
     }
 }

@@ -11,47 +11,28 @@ import KVStorage
 /// It is a class, so that passing it on costs one retain instead of one for each buffer.
 package final class ComputedChanges: Sendable {
     package let shard: ShardID
-    /// The shard's staged mark before the entry's first command, and after its last.
+    /// The shard's staged mark before the entry's first command.
     fileprivate let start: TabletMark
-    fileprivate let end: TabletMark
-    /// The kinds of events that `events` holds.
+    /// The kinds of events that `changes` holds.
     fileprivate let demand: EventDemand
-    fileprivate let batch: WriteBatch
-    fileprivate let pages: PageChanges
-    fileprivate let hasLongRoot: Bool
-    fileprivate let events: KeyEvents
-    fileprivate let expiredCount: UInt64
+    fileprivate let changes: EntryChanges
 
     @inline(__always)
-    fileprivate init<Store>(takenFrom overlay: ShardStateMachine<Store>, start: TabletMark) {
-        shard = overlay.shard
-        self.start = start
-        end = overlay.staged
-        demand = overlay.demand
-        batch = overlay.batch
-        pages = exchange(&overlay.collections.pages, with: PageChanges())
-        hasLongRoot = exchange(&overlay.collections.hasLongRoot, with: false)
-        events = exchange(&overlay.events, with: KeyEvents())
-        expiredCount = exchange(&overlay.expiredCount, with: 0)
+    fileprivate init(endingTrialsOf entry: inout StagedEntry, start: TabletMark) {
+        (shard, self.start, demand) = (entry.shard, start, entry.demand)
+        changes = entry.endTrials()
     }
 }
 
 extension ShardStateMachine {
     /// Ends an overlay's speculative entry, and returns its changes, if any.
-    ///
-    /// The overlay keeps the changed rows readable, because it may run the next entry before they reach the store.
     func endTrials() -> ComputedChanges? {
         var start = mark
-        (start.appliedIndex, start.appliedTerm) = (staged.appliedIndex, staged.appliedTerm)
-        start.loggedTime = staged.loggedTime
-        guard start != staged else { return nil }
-        completeBatch()
-        let changes = ComputedChanges(takenFrom: self, start: start)
-        if !changes.pages.isEmpty { collections.earlierPages.merge(changes.pages) }
-        // The next entry is probably as large, so a small batch is replaced by one of the same capacity.
-        if batch.byteCount > 4 << 10 { batch = WriteBatch() } else { batch.removeAll() }
-        recordedChanges.removeAll(keepingCapacity: true)
-        (mark, stagedBytes, collections.byteCount) = (staged, 0, 0)
+        (start.appliedIndex, start.appliedTerm) = (entry.mark.appliedIndex, entry.mark.appliedTerm)
+        start.loggedTime = entry.mark.loggedTime
+        guard start != entry.mark else { return nil }
+        let changes = ComputedChanges(endingTrialsOf: &entry, start: start)
+        mark = entry.mark
         return changes
     }
 
@@ -67,11 +48,10 @@ extension ShardStateMachine {
     /// If the shard's state or the wanted events differ from those that the overlay had, the commands run as usual.
     @inline(never)
     func stageComputedChanges(in payload: UnsafeRawBufferPointer) {
-        defer { computed.removeAll { [index = staged.appliedIndex] in $0.start.appliedIndex <= index } }
-        guard let changes = computed.first(where: { $0.start == staged && $0.demand == demand }) else { return }
-        (staged, batch, events, expiredCount) = (changes.end, changes.batch, changes.events, changes.expiredCount)
-        (collections.pages, collections.hasLongRoot) = (changes.pages, changes.hasLongRoot)
+        defer { computed.removeAll { [index = entry.mark.appliedIndex] in $0.start.appliedIndex <= index } }
+        guard let found = computed.first(where: { $0.start == entry.mark && $0.demand == entry.demand }) else { return }
+        entry.adopt(found.changes)
         // Keep the `advanceTime` commands: they serve as placeholders whose replies the clients are waiting for.
-        commands.removeAll { $0.request(in: payload).first != Operation.advanceTime.rawValue }
+        entry.commands.removeAll { $0.request(in: payload).first != Operation.advanceTime.rawValue }
     }
 }

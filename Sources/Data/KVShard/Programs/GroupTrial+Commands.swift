@@ -50,8 +50,8 @@ extension GroupTrial: CollectionRows {
         var context = CommandContext(time: stamp.time)
         for key in keys {
             let overlay = try overlay(for: key)
-            context.time = max(context.time, overlay.staged.loggedTime)
-            context.revision = max(context.revision, overlay.staged.revision)
+            context.time = max(context.time, overlay.entry.mark.loggedTime)
+            context.revision = max(context.revision, overlay.entry.mark.revision)
             context.secret = overlay.mark.chainedHash
         }
         if pass != nil { context.revisionOrigin = context.revision }
@@ -80,7 +80,7 @@ extension GroupTrial: CollectionRows {
     private func rename(_ source: Bytes, to destination: Bytes, _ options: RenameOptions) throws -> Reply.Outcome {
         var context = try context(for: [source, destination])
         // The source's own time decides which of its fields have expired.
-        context.time = try overlay(for: source).staged.loggedTime
+        context.time = try overlay(for: source).entry.mark.loggedTime
         context.wallTime = context.time
         let isNew = try self.row(of: destination) == nil
         guard var row = try row(of: source) else { return .absent }

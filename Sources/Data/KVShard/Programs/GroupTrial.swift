@@ -91,7 +91,7 @@ package final class GroupTrial<Store: RowStore> {
     package var canContinue: Bool {
         !hasUndone && !needsParts
             && overlays.all.reduce(copies.byteCount) { $0 + $1.trialBytes } <= Self.continuedBytesMax
-            && overlays.all.reduce(0) { $0 + $1.known.count } <= Self.continuedRowsMax
+            && overlays.all.reduce(0) { $0 + $1.entry.known.count } <= Self.continuedRowsMax
     }
 
     /// Chooses the keyspace events of the current round, before its first job.
@@ -99,7 +99,7 @@ package final class GroupTrial<Store: RowStore> {
     /// Events that need extra reads are left out, because those reads would count against the limits of a job.
     package func recordEvents(_ wanted: EventDemand) {
         demand = wanted.intersection(.changes)
-        for overlay in overlays.all { overlay.demand = demand }
+        for overlay in overlays.all { overlay.entry.demand = demand }
     }
 
     /// Ends the round, and returns the changes of each shard whose overlay was not discarded by a rollback.
@@ -153,7 +153,7 @@ package final class GroupTrial<Store: RowStore> {
     }
 
     /// The changed pages of each shard.
-    var pageChanges: [PageChanges] { overlays.all.map(\.collections.pages) }
+    var pageChanges: [PageChanges] { overlays.all.map { $0.entry.collections.pages } }
 
     // MARK: Jobs
 
@@ -224,9 +224,9 @@ package final class GroupTrial<Store: RowStore> {
             throw failing(with: ServiceError(.moving, "shard \(shard) is moving to another group; try again"))
         }
         let overlay = ShardStateMachine(overlaying: seed)
-        (overlay.allowance, overlay.demand) = (Allowance(bytes: limits.bytesMax), demand)
+        (overlay.entry.allowance, overlay.entry.demand) = (Allowance(bytes: limits.bytesMax), demand)
         overlay.beginTrials(stamp)
-        if let pass { overlay.known.reserveCapacity(pass.work.participant(shard).rows.presentCount) }
+        if let pass { overlay.entry.known.reserveCapacity(pass.work.participant(shard).rows.presentCount) }
         do {
             for write in hasUndone ? writes : [] where write.shard == shard {
                 _ = try overlay.trial(try Request(write.request, from: .logged), workEnd: .max) { _ in }
@@ -271,7 +271,7 @@ package final class GroupTrial<Store: RowStore> {
             let request = try Request(bytes, from: .logged)
             if isKept { return run(request, keptAs: bytes, body) }
             let overlay = try overlay(for: request.slot, key: request.key)
-            let savepoint = overlay.savepoint()
+            let savepoint = Savepoint(of: &overlay.entry)
             guard let isChanged = try stage(request, bytes, on: overlay, body) else { return false }
             overlay.goBack(to: savepoint)
             return isChanged
@@ -312,7 +312,7 @@ package final class GroupTrial<Store: RowStore> {
     ) throws -> Bool? {
         let (before, held) = (overlay.trialWork, overlay.trialHeldBytes)
         let isChanged = try overlay.trial(request, workEnd: before + workBytesLeft) { reply in
-            if overlay.allowance.use == .exceeded { fail(limits.tooLarge) }
+            if overlay.entry.allowance.use == .exceeded { fail(limits.tooLarge) }
             // `overloaded` means that the entry is full. Fail the whole job, so that it is not partly applied.
             if let error = reply.error, error.code == .overloaded { fail(error) }
             guard let guess = pass?.guess(insteadOf: reply, to: request, in: overlay.shard) else { return body(reply) }
@@ -331,7 +331,7 @@ package final class GroupTrial<Store: RowStore> {
     private func note(_ request: UnsafeRawBufferPointer, in slot: Slot, for overlay: ShardStateMachine<Store>) {
         writes.append(Write(request: request, slot: slot, shard: overlay.shard, epoch: overlay.mark.epoch))
         writtenBytes += request.count + EntryFormat.overheadBytesMax
-        if writtenBytes - jobStart > limits.entryBytesMax || overlay.allowance.use == .used { needsParts = true }
+        if writtenBytes - jobStart > limits.entryBytesMax || overlay.entry.allowance.use == .used { needsParts = true }
         if writtenBytes - jobStart > limits.writtenBytesMax { fail(limits.tooLarge) }
     }
 }

@@ -30,7 +30,7 @@ struct KeyMerge<Store: RowStore> {
         let upper = range.end.map { [TabletRows.userPrefix] + $0 } ?? [TabletRows.userEnd]
         for overlay in overlays {
             let walk = try ShardWalk(overlay.reader, lower: [TabletRows.userPrefix] + range.start, upper: upper)
-            let known = overlay.known
+            let known = overlay.entry.known
             let present = known.positions.compactMap { known[$0].state == .present ? Array(known.key(at: $0)) : nil }
             let staged = present.filter(range.contains).sorted { $1.lexicographicallyPrecedes($0) }
             sources.append(Source(overlay: overlay, walk: walk, staged: staged))
@@ -42,7 +42,7 @@ struct KeyMerge<Store: RowStore> {
     var first: (key: [UInt8], live: Live?)? {
         guard let head = heads.last else { return nil }
         let overlay = sources[head.source].overlay
-        let row = head.key.withUnsafeBytes { overlay.known[$0] }
+        let row = head.key.withUnsafeBytes { overlay.entry.known[$0] }
         guard let row, row.state == .present || row.state == .absent else { return (head.key, head.stored) }
         return (head.key, overlay.isLive(row) ? (row.kind.type, row.expiresAt) : nil)
     }
@@ -53,7 +53,7 @@ struct KeyMerge<Store: RowStore> {
         let stored = sources[index].walk.isInside ? Array(sources[index].walk.userKey) : nil
         if let stored, sources[index].staged.last?.lexicographicallyPrecedes(stored) != true {
             let row = try sources[index].walk.row()
-            let isExpired = row.isExpired(at: sources[index].overlay.staged.loggedTime)
+            let isExpired = row.isExpired(at: sources[index].overlay.entry.mark.loggedTime)
             insert(Head(key: stored, stored: isExpired ? nil : (row.kind.type, row.expiresAt), source: index))
             if sources[index].staged.last == stored { sources[index].staged.removeLast() }
             try sources[index].walk.step()

@@ -28,7 +28,7 @@ extension ShardStateMachine {
     }
 
     private func currentLock() throws(ApplyError) -> ShardLock {
-        if let stagedLock { stagedLock } else { try appliedLock() }
+        if let lock = entry.lock { lock } else { try appliedLock() }
     }
 
     /// Whether a lock keeps a logged request from taking effect.
@@ -36,7 +36,7 @@ extension ShardStateMachine {
     /// This is rare, because the leader holds back requests for locked slots instead of logging them.
     @inline(__always)
     func meetsLock(_ request: Request) throws(ApplyError) -> Bool {
-        guard staged.flags.contains(.locked) else { return false }
+        guard entry.mark.flags.contains(.locked) else { return false }
         return switch request.operation.lockScope {
         case .nothing: false
         case .slot: try currentLock().slots.contains(request.slot)
@@ -45,12 +45,12 @@ extension ShardStateMachine {
     }
 
     /// The revision from which commands take the ids of new collections.
-    var trialRevision: UInt64 { staged.revision &- trialInputs.revisionsSince }
+    var trialRevision: UInt64 { entry.mark.revision &- trialInputs.revisionsSince }
 
     private func stage(_ lock: ShardLock) {
-        stagedLock = lock
-        if lock.isHeld { staged.flags.insert(.locked) } else { staged.flags.remove(.locked) }
-        _ = write(RoundRows.lock, lock.encoded)
+        entry.lock = lock
+        if lock.isHeld { entry.mark.flags.insert(.locked) } else { entry.mark.flags.remove(.locked) }
+        _ = entry.write(RoundRows.lock, lock.encoded)
     }
 
     func lock(_ slots: [Slot], for round: RoundID) throws(ApplyError) -> StagedReply {
@@ -70,12 +70,12 @@ extension ShardStateMachine {
         var lock = try currentLock()
         guard lock.isHeld(by: round), number <= lock.partCount else { return StagedReply(roundClosedBy: lock.round) }
         if number == lock.partCount {
-            _ = write(RoundRows.part(number), part)
+            _ = entry.write(RoundRows.part(number), part)
             lock.partCount += 1
             stage(lock)
         }
         var answer = StagedReply(outcome: .done)
-        answer.version = staged.appliedIndex
+        answer.version = entry.mark.appliedIndex
         return answer
     }
 
@@ -103,40 +103,40 @@ extension ShardStateMachine {
             } else {
                 let text =
                     "shard \(shard) lost the locks of round \(round) in a recovery, so it dropped the round's writes"
-                answer = failed(ServiceError(.conflict, text))
+                answer = entry.failed(ServiceError(.conflict, text))
             }
         }
-        for number in 0..<lock.partCount { _ = write(RoundRows.part(number), nil) }
+        for number in 0..<lock.partCount { _ = entry.write(RoundRows.part(number), nil) }
         stage(ShardLock(round: plantedBugs.contains(.forgetsLastRound) ? RoundID() : round))
         return answer
     }
 
     /// Runs a write set's requests with the inputs that they had at the coordinator; false if rows must be read first.
     private func replay(_ requests: [Request], of writes: WriteSet) throws(ApplyError) -> Bool {
-        let own = (trialInputs, staged.loggedTime, allowance)
-        defer { (trialInputs, staged.loggedTime, allowance) = own }
-        if plantedBugs.contains(.finishesInFullEntry) { allowance = .init() }
-        staged.revision = max(staged.revision, writes.revision)
-        staged.loggedTime = writes.time
+        let own = (trialInputs, entry.mark.loggedTime, entry.allowance)
+        defer { (trialInputs, entry.mark.loggedTime, entry.allowance) = own }
+        if plantedBugs.contains(.finishesInFullEntry) { entry.allowance = .init() }
+        entry.mark.revision = max(entry.mark.revision, writes.revision)
+        entry.mark.loggedTime = writes.time
         trialInputs = TrialInputs(
             secret: writes.secret,
             revisionOrigin: writes.revision,
-            revisionsSince: staged.revision - writes.revision
+            revisionsSince: entry.mark.revision - writes.revision
         )
         // It is safe to add the keys to `known` only now, because the locks kept the entry's earlier commands from
         // writing those keys.
-        for request in requests where !collections.needsWorker {
-            do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }
+        for request in requests where !entry.collections.needsWorker {
+            do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: entry.mark.appliedIndex, error) }
             _ = try perform(request)
         }
-        return missing.isEmpty && !collections.needsWorker
+        return entry.missing.isEmpty && !entry.collections.needsWorker
     }
 
     /// Replaces a `finish` command whose write set is stored in parts with a `finish` that contains the requests.
     ///
     /// Returns the payload with the new command appended.
     func expandingWriteSets(of payload: [UInt8], at index: LogIndex) throws(ApplyError) -> [UInt8] {
-        for (position, logged) in commands.enumerated() where index > mark.appliedIndex && isServed(logged) {
+        for (position, logged) in entry.commands.enumerated() where index > mark.appliedIndex && isServed(logged) {
             guard let command = payload.withUnsafeBytes({ RoundCommand(request: logged.request(in: $0)) }),
                 case .finish(var writes?) = command.step, writes.partCount > 0,
                 try appliedLock().isHeld(by: command.round), try appliedLock().partCount == writes.partCount
@@ -148,7 +148,7 @@ extension ShardStateMachine {
                 writes.requests += part
             }
             let whole = RoundCommand(command.round, .finish(writes)).batch(in: .ofCoordinator).bytes
-            (commands[position].offset, commands[position].length) = (payload.count, whole.count)
+            (entry.commands[position].offset, entry.commands[position].length) = (payload.count, whole.count)
             return payload + whole
         }
         return payload

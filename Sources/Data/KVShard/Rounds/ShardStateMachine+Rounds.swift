@@ -10,15 +10,17 @@ extension ShardStateMachine {
     /// Stages a step of a round; nil if rows must be read first.
     func performRoundCommand(_ fields: UnsafeRawBufferPointer) throws(ApplyError) -> StagedReply? {
         let command: RoundCommand
-        do { command = try RoundCommand(fields) } catch { throw .unreadableEntry(index: staged.appliedIndex, error) }
+        do { command = try RoundCommand(fields) } catch {
+            throw .unreadableEntry(index: entry.mark.appliedIndex, error)
+        }
         // Run without size limits. The coordinator has already enforced its limits, and a full entry must not drop half
         // of a committed round.
-        let granted = exchange(&allowance, with: .unlimited)
-        defer { allowance = granted }
+        let granted = exchange(&entry.allowance, with: .unlimited)
+        defer { entry.allowance = granted }
         switch command.step {
         case .begin: return try beginGeneration(above: command.round.generation)
         case .lock(let slots, _): return try lock(slots, for: command.round)
-        case .fetch: return failed(Decision.Failure.isCompound.error)
+        case .fetch: return entry.failed(Decision.Failure.isCompound.error)
         case .part(let number, let part): return try store(part, number: number, for: command.round)
         case .decide(let shares): return try decide(command.round, shares)
         case .finish(let writes): return try finish(command.round, writes, fields)
@@ -31,7 +33,7 @@ extension ShardStateMachine {
         var answer = StagedReply(outcome: .done)
         // Start above the shard's revision. A restore or recovery raises that revision far enough that generations
         // which were lost with the data are never reused.
-        answer.version = max(closed.generation, lowest, staged.revision) &+ 1
+        answer.version = max(closed.generation, lowest, entry.mark.revision) &+ 1
         close(through: RoundID(generation: answer.version))
         return answer
     }
@@ -42,7 +44,7 @@ extension ShardStateMachine {
         else { return StagedReply(roundClosedBy: closed) }
         close(through: max(round, closed))
         for share in shares where share.writes != nil {
-            _ = write(RoundRows.decision(for: share.shard), RoundRows.encode(round, share.writes))
+            _ = entry.write(RoundRows.decision(for: share.shard), RoundRows.encode(round, share.writes))
         }
         return StagedReply(outcome: .done)
     }
@@ -52,11 +54,11 @@ extension ShardStateMachine {
         guard case (let closed?, let decision?) = rows else { return nil }
         if round > closed, !plantedBugs.contains(.abortsWhileDeciding) { close(through: round) }
         var answer = StagedReply(outcome: .done)
-        if decision.round == round { answer.value = intoArena(RoundRows.encode(round, decision.writes)) }
+        if decision.round == round { answer.value = entry.intoArena(RoundRows.encode(round, decision.writes)) }
         return answer
     }
 
-    private func close(through round: RoundID) { _ = write(RoundRows.closedRound, RoundRows.encode(round)) }
+    private func close(through round: RoundID) { _ = entry.write(RoundRows.closedRound, RoundRows.encode(round)) }
 
     /// Decodes a row that names a round; nil if it must be read first.
     private func roundRow(_ key: [UInt8]) throws(ApplyError) -> (round: RoundID, writes: WriteSet?)? {

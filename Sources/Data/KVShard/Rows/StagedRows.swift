@@ -125,6 +125,12 @@ struct KnownRow {
         self.state = state
     }
 
+    /// Whether the row exists and is not expired at `time`.
+    @inline(__always)
+    func isLive(at time: UInt64) -> Bool {
+        state == .present && !(expiresAt != 0 && expiresAt <= time) && !kind.hasEnded(at: time)
+    }
+
     static let unread = KnownRow(.unread)
     static var unreadHead: KnownRow {
         var row = KnownRow(.unread)

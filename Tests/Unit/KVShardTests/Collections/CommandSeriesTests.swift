@@ -100,7 +100,7 @@ struct CommandSeriesTests {
             }
             for replica in replicas { try replica.apply(payload) }
         }
-        let work = replicas.map { $0.applier.shards[0].collections.workBytes }
+        let work = replicas.map { $0.applier.shards[0].entry.collections.workBytes }
         #expect(0 < work[0] && work[0] < work[1] * 9 / 10)
     }
 }
