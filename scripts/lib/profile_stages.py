@@ -24,7 +24,7 @@ USER = [
     ("flush and compaction", r"^KVStorage .*(Compaction|SSTableBuilder|SSTableWriting|BlockPipeline)"),
     ("reading blocks", r"^KVStorage .*(SSTable|Block|Bloom|IndexFences|ReadScratch)"),
     ("looking up keys", r"^KVStorage .*(ReadView|Tablet\.(get|read|look))|^KV(Shard|Replication) .*(ShardReader|ShardView|DiskAnswer|ReadLookups)"),
-    ("applying", r"^KVCollections |^KV(Shard|Replication) .*(ShardStateMachine|ShardGroupMachine|[Aa]ppl(y|ier))"),
+    ("applying", r"^KVCollections |^KV(Shard|Replication) .*(ShardStateMachine|StagedEntry|Savepoint|ShardGroupMachine|[Aa]ppl(y|ier))"),
     ("log", r"^KVLog |^KVReplication .*(NodeLog|LogThread|GroupLogIndex|LogDurability)"),
     ("peer transport", r"^KV(Peer|Transport) |^KVReplication .*Outbox"),
     ("routing and forwarding", r"^KVNode |^KVReplication .*Prox(y|ied)"),
