@@ -227,15 +227,9 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             case .skipped:
                 machine.entry.commands.removeAll(keepingCapacity: true)
                 touched.remove(at: next)
-            case .blocked(let keys):
-                missing.append(
-                    MissingRows(
-                        shard: machine.shard,
-                        store: machine.store,
-                        keys: keys,
-                        heads: machine.entry.missingHeads
-                    )
-                )
+            case .blocked:
+                let (keys, heads) = (machine.entry.missing, machine.entry.missingHeads)
+                missing.append(MissingRows(shard: machine.shard, store: machine.store, keys: keys, heads: heads))
                 next += 1
             case .needsWorker:
                 var work = MissingRows(shard: machine.shard, store: machine.store, keys: [], heads: [])
@@ -276,7 +270,10 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         for machine in touched where machine.entry.commands.count < ShardStateMachine<Store>.announcedReadsMin {
             guard machine.computed.isEmpty else { continue }
             for command in machine.entry.commands {
-                guard let key = Request.key(ofCollectionWrite: command.request(in: payload)) else { continue }
+                let request = command.request(in: payload)
+                guard request.first == Operation.collectionWrite.rawValue, let key = Request.key(of: request) else {
+                    continue
+                }
                 TabletRows.withRowKey(of: key) { machine.store.announceRead($0, to: &readPrefetch) }
             }
         }
@@ -306,23 +303,12 @@ package struct MissingRows<Store: RowStore>: Sendable {
         var fetched = FetchedRows()
         fetched.prepared = prepare?()
         for key in keys {
-            var row: [UInt8]?
             let bytesMax = heads.contains(key) ? TabletRows.headerBytesMax : Int.max
-            _ = try key.withUnsafeBufferPointer { (key) throws(StorageError) in
-                try store.withRow(UnsafeRawBufferPointer(key), memoryOnly: false) { row = [UInt8]($0.prefix(bytesMax)) }
-            }
-            fetched.rows.updateValue(row, forKey: key)
+            fetched.rows.updateValue(
+                try store.copyOfRow(key, memoryOnly: false, bytesMax: bytesMax) ?? nil,
+                forKey: key
+            )
         }
         return fetched
-    }
-}
-
-extension Request {
-    /// Reads the first key without decoding the command; nil for any other operation, or a malformed request.
-    fileprivate static func key(ofCollectionWrite bytes: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
-        var reader = ByteReader(bytes)
-        // The operation, the flags and the slot precede the key.
-        guard (try? reader.readBytes(4))?.first == Operation.collectionWrite.rawValue else { return nil }
-        return try? reader.readLengthPrefixed()
     }
 }

@@ -57,7 +57,7 @@ extension ShardStateMachine {
             try readRowsThatMayHaveExpired(replacedBy: fields)
             return entry.missing.isEmpty ? try store(fields, in: request.slot) : nil
         case .runParts: return try leavePartsToWorker()
-        case .history(let fields): return try entry.obeyHistoryOrder(fields)
+        case .history(let fields): return entry.obey(try decoding(HistoryOrder(fields)), encodedAs: fields)
         case .claim(let stamp, let bytes):
             // Run a claim with the built-in size limits, even if the entry has an allowance. The claim's reply must fit
             // into one row and one message.
@@ -197,20 +197,18 @@ extension ShardStateMachine {
         entry.arena.withUnsafeBytes { ReplyFormat.append(reply(answer, in: $0), tag: tag, to: &bytes) }
     }
 
+    /// Decodes a part of a command; a failure makes the whole entry unreadable.
+    @inline(__always)
+    func decoding<Value>(_ decode: @autoclosure () throws(DecodingError) -> Value) throws(ApplyError) -> Value {
+        do { return try decode() } catch { throw .unreadableEntry(index: entry.mark.appliedIndex, error) }
+    }
+
     private func decoded(_ bytes: UnsafeRawBufferPointer) throws(ApplyError) -> Request {
-        do {
-            return try Request(bytes, from: .logged)
-        } catch {
-            throw .unreadableEntry(index: entry.mark.appliedIndex, error)
-        }
+        try decoding(Request(bytes, from: .logged))
     }
 
     func decodedTransaction(_ bytes: UnsafeRawBufferPointer) throws(ApplyError) -> [Request] {
-        do {
-            return try Request.requests(ofTransaction: bytes)
-        } catch {
-            throw .unreadableEntry(index: entry.mark.appliedIndex, error)
-        }
+        try decoding(Request.requests(ofTransaction: bytes))
     }
 
     // MARK: Keys
@@ -291,21 +289,28 @@ extension ShardStateMachine {
                 )
             )
         }
+        return try performOnce(request) { result in
+            session.lastUsed = max(session.lastUsed, time)
+            let dropped = session.keep(stamp.sequence, bytes: result.count, lowestOutstanding: stamp.lowestOutstanding)
+            func write(_ result: [UInt8]?, of sequence: UInt64) -> Bool {
+                entry.write(RecordRows.result(stamp.session, sequence), result)
+            }
+            return entry.write(key, session.encoded)
+                && (!session.hasResult(stamp.sequence) || write(result, of: stamp.sequence))
+                && dropped.allSatisfy { $0 == stamp.sequence || write(nil, of: $0) }
+        }
+    }
+
+    /// Runs a request, and has `keep` store its encoded reply for retries.
+    ///
+    /// If `keep` returns false because the entry is full, the request is rolled back.
+    private func performOnce(_ request: Request, keep: ([UInt8]) -> Bool) throws(ApplyError) -> StagedReply {
         let before = Savepoint(of: &entry)
         let answer = try performOnKeys(request)
         if answer.fault >= 0, entry.faults[answer.fault].code == .overloaded { return answer }
-        var result: [UInt8] = []
-        encode(keepable(answer), tag: 0, to: &result)
-        session.lastUsed = max(session.lastUsed, time)
-        let dropped = session.keep(stamp.sequence, bytes: result.count, lowestOutstanding: stamp.lowestOutstanding)
-        let isKept = session.hasResult(stamp.sequence)
-        let isWritten =
-            entry.write(key, session.encoded)
-            && (!isKept || entry.write(RecordRows.result(stamp.session, stamp.sequence), result))
-            && dropped.filter { $0 != stamp.sequence }.allSatisfy {
-                entry.write(RecordRows.result(stamp.session, $0), nil)
-            }
-        guard isWritten else {
+        var encoded: [UInt8] = []
+        encode(keepable(answer), tag: 0, to: &encoded)
+        guard keep(encoded) else {
             goBack(to: before)
             return entry.failedAsFull()
         }
@@ -399,18 +404,10 @@ extension ShardStateMachine {
             }
             if let kept { return kept }
         }
-        let before = Savepoint(of: &entry)
-        let answer = try performOnKeys(request)
-        if answer.fault >= 0, entry.faults[answer.fault].code == .overloaded { return answer }
-        var reply: [UInt8] = []
-        encode(keepable(answer), tag: 0, to: &reply)
-        let value = TokenRecord.encoded(expiresAt: entry.mark.loggedTime + keepMilliseconds, hash: asked, reply: reply)
-        guard entry.write(key, value) else {
-            goBack(to: before)
-            return entry.failedAsFull()
+        return try performOnce(request) { reply in
+            let expiresAt = entry.mark.loggedTime + keepMilliseconds
+            return entry.write(key, TokenRecord.encoded(expiresAt: expiresAt, hash: asked, reply: reply))
         }
-        entry.mark.flags.insert(.holdsRecords)
-        return answer
     }
 
     private func sweepRecord(_ key: [UInt8]) throws(ApplyError) -> StagedReply? {
@@ -434,16 +431,9 @@ extension ShardStateMachine {
             entry.records.updateValue(row, forKey: key)
             return .some(row)
         }
-        var row: [UInt8]?
-        let presence: RowPresence
-        do {
-            presence = try key.withUnsafeBufferPointer { (key) throws(StorageError) in
-                try store.withRow(UnsafeRawBufferPointer(key), memoryOnly: !isOnWorker) { row = [UInt8]($0) }
-            }
-        } catch {
-            throw .storage(shard, error)
-        }
-        guard presence != .needsDisk else {
+        let found: [UInt8]??
+        do { found = try store.copyOfRow(key, memoryOnly: !isOnWorker) } catch { throw .storage(shard, error) }
+        guard let row = found else {
             entry.missing.append(key)
             return nil
         }

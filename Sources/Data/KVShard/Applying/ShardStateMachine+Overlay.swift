@@ -67,9 +67,7 @@ extension ShardStateMachine {
         let before = (entry.mark.revision, entry.mark.chainedHash)
         // A command on collections reads all its named keys, which notes them. An overlay tracks every write, so key
         // patterns need no note either.
-        if !isOnCollections {
-            do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: entry.mark.appliedIndex, error) }
-        }
+        if !isOnCollections { try decoding(noteKeys(of: request)) }
         guard let answer = try perform(request) else { preconditionFailure("an overlay lacks a row") }
         guard !exchange(&entry.collections.needsWorker, with: false), trialWork <= workEnd else { return nil }
         entry.arena.withUnsafeBytes { body(reply(answer, in: $0)) }

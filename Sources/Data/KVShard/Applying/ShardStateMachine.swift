@@ -9,7 +9,7 @@ package import KVStorage
 ///
 /// 1. `prepare` evaluates an entry's commands in order. Each sees the changes of the commands before it.
 ///    Rows are read only for commands whose result depends on them.
-/// 2. If rows are not in memory, `prepare` changes nothing and returns their keys. A worker fetches them, and
+/// 2. If rows are not in memory, `prepare` changes nothing and notes their keys. A worker fetches them, and
 ///    `deliver` keeps them until the entry is applied, so each retry makes progress despite cache evictions.
 ///    If a command on collections needs the disk or much work, a worker prepares the whole entry on an `overlay`.
 /// 3. `commit` writes all changes in one batch with the new mark (index, term, revision, time, hash).
@@ -99,13 +99,13 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         case ready
         /// The entry was applied before.
         case skipped
-        /// These rows must be read first; nothing has changed.
-        case blocked([[UInt8]])
+        /// The rows in `entry.missing` must be read first; nothing has changed.
+        case blocked
         /// A worker must prepare the entry; nothing has changed.
         case needsWorker
     }
 
-    /// Evaluates `commands`, which were read from `payload`, and stages their changes.
+    /// Evaluates `entry.commands`, which were read from `payload`, and stages their changes.
     ///
     /// - Throws: if a command or a row cannot be read.
     func prepare(
@@ -143,7 +143,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         }
         guard entry.missing.isEmpty, !entry.collections.needsWorker else {
             entry.replies.removeAll(keepingCapacity: true)
-            return entry.collections.needsWorker ? .needsWorker : .blocked(entry.missing)
+            return entry.collections.needsWorker ? .needsWorker : .blocked
         }
         entry.completeBatch()
         entry.isReady = true
@@ -326,23 +326,13 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
                 if request.operation != .sweep, request.operation != .evict { noteUse(of: request.key, row) }
                 return
             }
+            let (key, operation) = (request.key, request.operation)
             if case .splice(let present, let bytes, let offset, let expiresAt) = decision.change {
                 splice(present, bytes, at: offset).withUnsafeBytes {
-                    rowCount = entry.put(
-                        request.key,
-                        .set($0, .empty, expiresAt: expiresAt),
-                        by: request.operation,
-                        &answer
-                    )
+                    rowCount = entry.put(key, .set($0, .empty, expiresAt: expiresAt), by: operation, &answer)
                 }
             } else {
-                rowCount = entry.put(
-                    request.key,
-                    decision.change,
-                    kind: kind,
-                    by: request.operation,
-                    &answer
-                )
+                rowCount = entry.put(key, decision.change, kind: kind, by: operation, &answer)
             }
         }
         if entry.demand.contains(.changes), answer.changed {

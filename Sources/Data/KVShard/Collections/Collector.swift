@@ -39,9 +39,7 @@ package struct Collector: Sendable {
     package mutating func round<Store: RowStore>(_ shard: PinnedShard<Store>) throws(ApplyError) -> [Orphan] {
         hasBacklog = false
         guard shard.mark.flags.contains(.holdsCollections) else { return [] }
-        var reader = shard.reader
-        reader.moment = shard.snapshot
-        var walk = try ShardWalk(reader, at: shard.snapshot, lower: position, upper: [CollectionFormat.pagePrefix])
+        var walk = try ShardWalk(shard.reader, lower: position, upper: [CollectionFormat.pagePrefix])
         var (orphans, heads, pages, ranges) = ([Orphan](), 0, 0, 0)
         while walk.isInside {
             guard heads < Self.headsMax, pages < Self.pagesMax, ranges < Self.rangesMax else {
@@ -49,7 +47,7 @@ package struct Collector: Sendable {
                 hasBacklog = heads < Self.headsMax || orphans.count * 64 >= Self.headsMax
                 return orphans
             }
-            if let head = PageKey(rowKey: walk.rowKey), try Self.isOrphan(head, owner: walk.rowBytes, reader) {
+            if let head = PageKey(rowKey: walk.rowKey), try Self.isOrphan(head, owner: walk.rowBytes, shard.reader) {
                 let orphan = try Self.orphan(head, in: shard)
                 if let count = orphan.pages?.count { pages += count } else { ranges += 1 }
                 orphans.append(orphan)
@@ -78,7 +76,7 @@ package struct Collector: Sendable {
         in shard: PinnedShard<Store>
     ) throws(ApplyError) -> Orphan {
         let bounds = head.pageBounds
-        var walk = try ShardWalk(shard.reader, at: shard.snapshot, lower: bounds.lower, upper: bounds.upper)
+        var walk = try ShardWalk(shard.reader, lower: bounds.lower, upper: bounds.upper)
         var pages: [PageKey] = []
         while walk.isInside, pages.count < singlePagesMax, let page = PageKey(rowKey: walk.rowKey) {
             pages.append(page)
@@ -93,9 +91,7 @@ extension EntryBuilder {
     ///
     /// Each replica rechecks that no key refers to it.
     package mutating func append(_ orphan: Collector.Orphan, shard: ShardID, epoch: Epoch) {
-        var request: [UInt8] = [Operation.collect.rawValue, 0]
-        request.append(littleEndian: orphan.head.slot.rawValue)
-        request.append(varint: 0)
+        var request = [UInt8](request: .collect, in: orphan.head.slot)
         request.append(littleEndian: orphan.head.id)
         request.append(orphan.pages == nil ? 1 : 0)
         for page in orphan.pages ?? [] {
@@ -116,10 +112,7 @@ extension EntryBuilder {
 extension ShardStateMachine {
     /// Removes a collection's rows, unless a key still refers to the collection.
     func collect(_ fields: UnsafeRawBufferPointer, in slot: Slot) throws(ApplyError) -> StagedReply {
-        let orphan: Collector.Orphan
-        do { orphan = try Collector.Orphan(fields, in: slot) } catch {
-            throw .unreadableEntry(index: entry.mark.appliedIndex, error)
-        }
+        let orphan = try decoding(Collector.Orphan(fields, in: slot))
         let (head, pages) = (orphan.head, orphan.pages)
         let isOrphan = try unlessInterrupted {
             try page(head).map { try storedRow(of: $0[...])?.collectionID != head.id } ?? false

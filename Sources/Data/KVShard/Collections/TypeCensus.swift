@@ -120,9 +120,7 @@ private struct ShardCount: Sendable {
         _ budget: inout TypeCensus.Budget
     ) throws(ApplyError) -> Bool {
         guard !budget.isSpent else { return false }
-        var reader = pinned.reader
-        reader.moment = pinned.snapshot
-        var walk = try ShardWalk(reader, at: pinned.snapshot, lower: position, upper: [CollectionFormat.end])
+        var walk = try ShardWalk(pinned.reader, lower: position, upper: [CollectionFormat.end])
         var owner: (id: UInt64, type: ValueType?) = (0, nil)
         defer { budget.rows -= Self.rowsPerLookup }
         while walk.isInside {
@@ -133,7 +131,7 @@ private struct ShardCount: Sendable {
             let size = walk.rowKey.count + walk.rowBytes.count
             if let page = PageKey(rowKey: walk.rowKey) {
                 if page.id != owner.id {
-                    owner = (page.id, try type(ofOwner: page, reader))
+                    owner = (page.id, try type(ofOwner: page, pinned.reader))
                     budget.rows -= Self.rowsPerLookup
                 }
             } else {

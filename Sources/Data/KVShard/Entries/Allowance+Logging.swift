@@ -21,12 +21,7 @@ extension EntryBuilder {
     /// Appends a request that raises the size limits for every command in this entry, regardless of the command's
     /// shard.
     package mutating func appendAllowance(_ limits: AtomicLimits) {
-        var request: [UInt8] = []
-        request.reserveCapacity(24)
-        request.append(Operation.allowance.rawValue)
-        request.append(0)
-        request.append(littleEndian: UInt16(0))
-        request.append(varint: 0)
+        var request = [UInt8](request: .allowance)
         request.append(varint: UInt64(limits.bytesMax))
         request.append(varint: UInt64(limits.readBytesMax))
         _ = request.withUnsafeBytes { append($0, shard: ShardID(0), epoch: Epoch(0)) }

@@ -53,10 +53,7 @@ package struct EntryBuilder: Sendable {
         shard: ShardID,
         epoch: Epoch
     ) -> Int {
-        let range = Int(item.offset)..<Int(item.offset) + Int(item.length)
-        return batch.bytes.withUnsafeBytes {
-            append(UnsafeRawBufferPointer(rebasing: $0[range]), shard: shard, epoch: epoch)
-        }
+        batch.bytes.withUnsafeBytes { append(item.request(in: $0), shard: shard, epoch: epoch) }
     }
 
     /// Adds a command that only advances the shard's logged time to the entry's time.
@@ -70,7 +67,9 @@ package struct EntryBuilder: Sendable {
     /// Adds a command that removes `key` if it still has `version` and has expired by the entry's time.
     @discardableResult
     package mutating func appendSweep(_ key: [UInt8], version: UInt64, shard: ShardID, epoch: Epoch) -> Int {
-        Self.request(.sweep, key, version: version).withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
+        var request = [UInt8](request: .sweep, in: Slot(key: key), key: key)
+        request.append(varint: version)
+        return request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
     }
 
     /// Adds a command that evicts `key` if it still has `version`; version 0 matches any version.
@@ -81,37 +80,23 @@ package struct EntryBuilder: Sendable {
         shard: ShardID,
         epoch: Epoch
     ) {
-        var request = Self.request(.evict, key, version: version)
+        var request = [UInt8](request: .evict, in: Slot(key: key), key: key)
+        request.append(varint: version)
         request.append(needsExpiry ? 1 : 0)
         _ = request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
-    }
-
-    private static func request(_ removal: Operation, _ key: [UInt8], version: UInt64) -> [UInt8] {
-        var request: [UInt8] = []
-        request.reserveCapacity(key.count + 24)
-        request.append(removal.rawValue)
-        request.append(0)
-        request.append(littleEndian: Slot(key: key).rawValue)
-        request.append(lengthPrefixed: key)
-        request.append(varint: version)
-        return request
     }
 
     /// Adds a command that removes a session or idempotency token if it has expired by the entry's time.
     @discardableResult
     package mutating func appendSweep(record rowKey: [UInt8], shard: ShardID, epoch: Epoch) -> Int {
-        var request: [UInt8] = [Operation.sweepRecord.rawValue, 0]
-        request.append(littleEndian: UInt16(0))
-        request.append(lengthPrefixed: Array(rowKey.dropFirst()))
+        let request = [UInt8](request: .sweepRecord, key: Array(rowKey.dropFirst()))
         return request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
     }
 
     /// Adds one step of a shard move or a split; `epoch` is the epoch of that `ShardOrder`.
     @discardableResult
     package mutating func append(_ order: ShardOrder, shard: ShardID, epoch: Epoch) -> Int {
-        var request: [UInt8] = [Operation.shardOrder.rawValue, 0]
-        request.append(littleEndian: UInt16(0))
-        request.append(varint: 0)
+        var request = [UInt8](request: .shardOrder)
         switch order {
         case .freeze: request.append(0)
         case .resume(let since):
@@ -193,5 +178,17 @@ package struct EntryReader {
             offset: reader.offset - length,
             length: length
         )
+    }
+}
+
+extension [UInt8] {
+    /// Starts an internal request, whose fields the caller appends; `fieldBytes` estimates their size.
+    init(request operation: Operation, in slot: Slot = Slot(rawValue: 0), key: [UInt8] = [], fieldBytes: Int = 16) {
+        self.init()
+        reserveCapacity(8 + key.count + fieldBytes)
+        append(operation.rawValue)
+        append(0)
+        append(littleEndian: slot.rawValue)
+        append(lengthPrefixed: key)
     }
 }

@@ -32,9 +32,7 @@ package struct LoggedParts {
     }
 
     var request: [UInt8] {
-        var request: [UInt8] = [Operation.runParts.rawValue, 0]
-        request.append(littleEndian: head.slot.rawValue)
-        request.append(varint: 0)
+        var request = [UInt8](request: .runParts, in: head.slot)
         request.append(littleEndian: head.id)
         request.append(varint: count)
         request.append(littleEndian: secret)

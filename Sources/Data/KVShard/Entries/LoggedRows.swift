@@ -102,12 +102,7 @@ package struct LoggedRows {
     }
 
     private static func header(_ slot: Slot, lastID: UInt64, _ events: KeyEvents) -> [UInt8] {
-        var request: [UInt8] = []
-        request.reserveCapacity(256)
-        request.append(Operation.rows.rawValue)
-        request.append(0)
-        request.append(littleEndian: slot.rawValue)
-        request.append(varint: 0)
+        var request = [UInt8](request: .rows, in: slot, fieldBytes: 248)
         request.append(varint: lastID)
         request.append(lengthPrefixed: events.bytes)
         return request
@@ -137,10 +132,7 @@ package struct LoggedRows {
 extension ShardStateMachine {
     /// Stages the rows that the leader computed.
     func store(_ fields: UnsafeRawBufferPointer, in slot: Slot) throws(ApplyError) -> StagedReply {
-        let rows: LoggedRows
-        do { rows = try LoggedRows(fields, in: slot) } catch {
-            throw .unreadableEntry(index: entry.mark.appliedIndex, error)
-        }
+        let rows = try decoding(LoggedRows(fields, in: slot))
         var changes = rows.changes
         if plantedBugs.contains(.pushWakesNobody) { changes.events = KeyEvents() }
         // Advance the revision past the new collection ids, so that this shard never assigns those ids again.

@@ -21,11 +21,8 @@ final class StoredEtcdRows<Store: RowStore>: EtcdRowSource {
     var firstRevision: Int64 { reader.firstEtcdRevision }
 
     func row(_ key: [UInt8]) throws -> [UInt8]? {
-        var row: [UInt8]?
-        let presence = try key.withUnsafeBytes { key in
-            try reader.store.withRow(key, at: reader.moment, memoryOnly: homeBytesLeft != nil) { row = Array($0) }
-        }
-        guard presence != .needsDisk, homeBytesLeft ?? 0 >= 0 else { throw Interruption.needsWorker }
+        let found = try reader.store.copyOfRow(key, at: reader.moment, memoryOnly: homeBytesLeft != nil)
+        guard let row = found, homeBytesLeft ?? 0 >= 0 else { throw Interruption.needsWorker }
         homeBytesLeft? -= Self.lookupBytes + (row?.count ?? 0)
         return row
     }

@@ -36,7 +36,7 @@ struct ScopeWalk {
         var goesOn = true
         while let start = nextStart {
             budget.spendOnSeek()
-            var walk = try ShardWalk(shard.reader, at: shard.snapshot, lower: start)
+            var walk = try ShardWalk(shard.reader, lower: start)
             while walk.isInside, databases.contains(Database(of: walk.userKey)) {
                 goesOn = body(walk.userKey, try walk.row(), walk.rowBytes.count)
                 budget.spendOnRow(bytes: walk.rowKey.count + walk.rowBytes.count)

@@ -64,19 +64,18 @@ final class ShardMeter {
     /// Reads the pages of the last waiting key.
     private func measurePages(_ shard: PinnedShard<Tablet>, _ budget: inout WorkBudget) throws(ApplyError) {
         let (key, resume) = waiting[waiting.count - 1]
-        var (reader, found): (ShardReader<Tablet>, KeyFacts?) = (shard.reader, nil)
-        reader.moment = shard.snapshot
+        var found: KeyFacts?
         budget.spendOnSeek()
         try key.withUnsafeBufferPointer { (key) throws(ApplyError) in
             let key = UnsafeRawBufferPointer(key)
-            _ = try reader.withRow(key, false) { bytes in
+            _ = try shard.reader.withRow(key, false) { bytes in
                 found = (try? StoredValue(bytes)).map { KeyFacts(key, $0, rowBytes: bytes.count) }
             }
         }
         if let owner = found, let id = owner.collection {
             let bounds = PageKey(slot: Slot(key: key), id: id, part: .head).pageBounds
             let start = resume.flatMap { $0.id == id ? $0.rowKey : nil } ?? bounds.lower
-            var pages = try ShardWalk(reader, at: shard.snapshot, lower: start, upper: bounds.upper)
+            var pages = try ShardWalk(shard.reader, lower: start, upper: bounds.upper)
             while pages.isInside {
                 note(.page(of: owner, pages.rowKey, pages.rowBytes), in: Database(of: key))
                 budget.spendOnRow(bytes: pages.rowBytes.count)

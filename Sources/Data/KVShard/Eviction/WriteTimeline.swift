@@ -1,3 +1,5 @@
+import KVStorage
+
 /// Tells approximately when a shard reached each revision, so that a key's version gives the time of its last write.
 ///
 /// Times are on the clock of `AccessTable`. The error is a small fraction of the write's age.
@@ -20,11 +22,7 @@ struct WriteTimeline {
     }
 
     func time(of version: UInt64) -> UInt64 {
-        var (low, high) = (0, points.count - 1)
-        while low < high {
-            let middle = (low + high) / 2
-            if points[middle].revision < version { low = middle + 1 } else { high = middle }
-        }
+        let low = min(points.partitionPoint { $0.revision >= version }, points.count - 1)
         let after = points[low]
         guard version < after.revision else { return after.time }
         // For writes that predate the timeline, only the order is known. Assume that they were a millisecond apart.

@@ -41,7 +41,7 @@ package struct HistoryOrder: Sendable, Equatable {
             )
         default: throw .invalid(offset: 0, what: "history order \(kind)")
         }
-        guard reader.isAtEnd else { throw .invalid(offset: reader.offset, what: "\(reader.remaining) bytes left over") }
+        try reader.requireEnd()
     }
 
     package var encoded: [UInt8] {
@@ -62,9 +62,7 @@ extension EntryBuilder {
     ///
     /// The same log entry must not contain any client writes.
     package mutating func append(_ order: HistoryOrder, shard: ShardID, epoch: Epoch) {
-        var request: [UInt8] = [Operation.history.rawValue, 0]
-        request.append(littleEndian: UInt16(0))
-        request.append(varint: 0)
-        _ = (request + order.encoded).withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
+        let request = [UInt8](request: .history) + order.encoded
+        _ = request.withUnsafeBytes { append($0, shard: shard, epoch: epoch) }
     }
 }

@@ -127,11 +127,9 @@ package struct PinnedHistory<Store: RowStore>: Sendable {
     ///
     /// An expired value is included too, since its removal will follow as a separate event.
     private func addValue(of key: UnsafeRawBufferPointer, to event: inout ChangeEvent) throws(ApplyError) {
-        var reader = pinned.reader
-        reader.moment = pinned.snapshot
         var damage: DecodingError?
         event.isSuperseded = true
-        _ = try reader.withRow(key, false) { row in
+        _ = try pinned.reader.withRow(key, false) { row in
             do throws(DecodingError) {
                 let stored = try StoredValue(row)
                 guard stored.version == event.revision else { return }
@@ -152,7 +150,7 @@ struct HistoryWalk<Store: RowStore> {
 
     init(_ pinned: PinnedShard<Store>) throws(ApplyError) {
         shard = pinned.shard
-        do { cursor = try pinned.reader.store.makeCursor(at: pinned.snapshot) } catch {
+        do { cursor = try pinned.reader.store.makeCursor(at: pinned.reader.moment) } catch {
             throw .storage(pinned.shard, error)
         }
     }

@@ -47,9 +47,7 @@ extension StagedEntry {
     }
 
     /// Stages an order to start, trim or stop the history.
-    mutating func obeyHistoryOrder(_ fields: UnsafeRawBufferPointer) throws(ApplyError) -> StagedReply {
-        let order: HistoryOrder
-        do { order = try HistoryOrder(fields) } catch { throw .unreadableEntry(index: mark.appliedIndex, error) }
+    mutating func obey(_ order: HistoryOrder, encodedAs fields: UnsafeRawBufferPointer) -> StagedReply {
         let (before, isOn) = (mark.history, mark.flags.contains(.keepsHistory))
         switch order.action {
         case .stop where order.generation > before.generation:

@@ -65,16 +65,8 @@ package final class Participant {
     func firstListed(from start: [UInt8]) -> Grant.Row?? {
         var position = start
         while let stretch = ranges[Self.listingBounds.lower]?.fetched.first(where: { $0.covers(position) }) {
-            var (low, high) = (0, stretch.listed.count)
-            while low < high {
-                let middle = (low + high) / 2
-                if stretch.listed[middle].key.lexicographicallyPrecedes(position) {
-                    low = middle + 1
-                } else {
-                    high = middle
-                }
-            }
-            if low < stretch.listed.count { return stretch.listed[low] }
+            let index = stretch.listed.partitionPoint { !$0.key.lexicographicallyPrecedes(position) }
+            if index < stretch.listed.count { return stretch.listed[index] }
             position = stretch.end
         }
         guard position.lexicographicallyPrecedes(Self.listingBounds.upper) else { return .some(nil) }

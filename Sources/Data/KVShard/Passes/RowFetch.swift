@@ -41,12 +41,10 @@ package struct RowFetch<Store: RowStore>: Sendable {
         guard query.requests.isEmpty, query.stretches.isEmpty else { return nil }
         var (grant, bytes) = (Grant(stamp: stamp), 0)
         for key in query.rowKeys {
-            var row: [UInt8]?
-            let presence = try? key.withUnsafeBytes { key in
-                try reader.store.withRow(key, memoryOnly: true) { row = Array($0.prefix(Self.homeBytesMax)) }
-            }
+            let found = Result { try reader.store.copyOfRow(key, memoryOnly: true, bytesMax: Self.homeBytesMax) }
+            guard case .success(let row?) = found else { return nil }
             bytes += Grant.size(of: (key, row))
-            guard let presence, presence != .needsDisk, bytes <= Self.homeBytesMax else { return nil }
+            guard bytes <= Self.homeBytesMax else { return nil }
             grant.rows.append((key, row))
         }
         return grant.encoded
@@ -70,7 +68,7 @@ package struct RowFetch<Store: RowStore>: Sendable {
 
     private func read(_ stretch: RowQuery.Stretch, _ room: inout Int) throws -> (end: [UInt8], rows: [Grant.Row]) {
         let valueBytesMax = stretch.lower.first == TabletRows.userPrefix ? TabletRows.headerBytesMax : .max
-        var walk = try ShardWalk(reader, at: reader.moment, lower: stretch.lower, upper: stretch.upper)
+        var walk = try ShardWalk(reader, lower: stretch.lower, upper: stretch.upper)
         var rows: [Grant.Row] = []
         let roomMin = max(0, room - stretch.bytesMax)
         while walk.isInside, room > roomMin {

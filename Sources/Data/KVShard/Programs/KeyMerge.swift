@@ -1,5 +1,6 @@
 import KVBase
 import KVRequests
+import KVStorage
 
 /// Iterates over the keys of several overlays in ascending order.
 ///
@@ -63,11 +64,6 @@ struct KeyMerge<Store: RowStore> {
     }
 
     private mutating func insert(_ head: Head) {
-        var (low, high) = (0, heads.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if head.key.lexicographicallyPrecedes(heads[middle].key) { low = middle + 1 } else { high = middle }
-        }
-        heads.insert(head, at: low)
+        heads.insert(head, at: heads.partitionPoint { !head.key.lexicographicallyPrecedes($0.key) })
     }
 }

@@ -144,10 +144,10 @@ extension StoredValue {
 ///
 /// Create it on the home scheduler and read it on any thread. Release it soon, because it keeps overwritten data alive.
 package struct PinnedShard<Store: RowStore>: Sendable {
+    /// Reads at the snapshot.
     let reader: ShardReader<Store>
     /// The shard's applied state at the snapshot.
     package let mark: TabletMark
-    let snapshot: Store.Snapshot
     /// The group's logged time.
     ///
     /// A key that has expired by this time has expired permanently, on every replica.
@@ -176,9 +176,7 @@ extension ShardStateMachine {
     /// Takes a snapshot of this shard's rows and mark.
     ///
     /// Home scheduler only.
-    package func pin() -> PinnedShard<Store> {
-        PinnedShard(reader: reader, mark: mark, snapshot: store.snapshot())
-    }
+    package func pin() -> PinnedShard<Store> { PinnedShard(reader: readerOfNow, mark: mark) }
 
     /// Whether this replica currently serves requests that were routed with the given shard epoch.
     package func serves(_ epoch: Epoch) -> Bool { epoch == mark.epoch && !mark.flags.contains(.frozen) }

@@ -32,11 +32,8 @@ extension [UInt8] {
     ///
     /// - Precondition: at least one byte is below 255. That holds for user row keys, which start with 1.
     var successorOfPrefix: [UInt8] {
-        var bytes = self
-        while bytes.last == .max { bytes.removeLast() }
-        precondition(!bytes.isEmpty, "nothing is greater than all bytes")
-        bytes[bytes.count - 1] += 1
-        return bytes
+        guard let end = KeyRange(prefix: self).end else { preconditionFailure("nothing is greater than all bytes") }
+        return end
     }
 }
 
@@ -91,17 +88,8 @@ package enum ShardScan {
         let (lower, upper) = request.rowBounds
         var page = ScanPage(rows: [], hasMore: false)
         guard lower.lexicographicallyPrecedes(upper) else { return page }
-        var walks: [ShardWalk<Store>] = []
-        for shard in shards {
-            walks.append(
-                try ShardWalk(
-                    shard.reader,
-                    at: shard.snapshot,
-                    lower: lower,
-                    upper: upper,
-                    isReversed: request.isReversed
-                )
-            )
+        var walks = try shards.map { (shard) throws(ApplyError) in
+            try ShardWalk(shard.reader, lower: lower, upper: upper, isReversed: request.isReversed)
         }
         let limit = min(max(request.limit, 1), ScanRequest.limitMax)
         var bytes = 0
@@ -148,7 +136,7 @@ package enum ShardScan {
         let (lower, upper) = ScanRequest(prefix: prefix).rowBounds
         var census = KeyCensus()
         for shard in shards {
-            var walk = try ShardWalk(shard.reader, at: shard.snapshot, lower: lower, upper: upper)
+            var walk = try ShardWalk(shard.reader, lower: lower, upper: upper)
             while walk.isInside {
                 let stored = try walk.row()
                 if !clock.hides(stored, at: walk.userKey, of: shard) {
@@ -171,7 +159,7 @@ package enum ShardScan {
         of shard: PinnedShard<Store>,
         group: GroupID
     ) throws(ApplyError) -> TabletDigest {
-        var walk = try ShardWalk(shard.reader, at: shard.snapshot)
+        var walk = try ShardWalk(shard.reader)
         var hash = ContentHash()
         var keys: UInt64 = 0
         while walk.isInside {
@@ -186,7 +174,7 @@ package enum ShardScan {
         }
         for (lower, upper) in [(TabletRows.userEnd, CollectionFormat.end), (EtcdRowFormat.prefix, EtcdRowFormat.end)]
         where lower != EtcdRowFormat.prefix || shard.mark.flags.contains(.holdsEtcd) {
-            walk = try ShardWalk(shard.reader, at: shard.snapshot, lower: [lower], upper: [upper])
+            walk = try ShardWalk(shard.reader, lower: [lower], upper: [upper])
             while walk.isInside {
                 hash.add(walk.rowKey)
                 hash.add(walk.rowBytes)
@@ -216,17 +204,9 @@ private struct WalkQueue {
     mutating func popNearest() -> (position: Int, key: UnsafeRawBufferPointer)? { heads.popLast() }
 
     mutating func insert(_ position: Int, at key: UnsafeRawBufferPointer) {
-        var (low, high) = (0, heads.count)
-        while low < high {
-            let middle = (low + high) / 2
-            // Keys from different shards are never equal, so "not before" means "after".
-            if key.lexicographicallyPrecedes(heads[middle].key) != isReversed {
-                low = middle + 1
-            } else {
-                high = middle
-            }
-        }
-        heads.insert((position, key), at: low)
+        // Keys from different shards are never equal, so "not before" means "after".
+        let index = heads.partitionPoint { key.lexicographicallyPrecedes($0.key) == isReversed }
+        heads.insert((position, key), at: index)
     }
 }
 
@@ -243,7 +223,6 @@ struct ShardWalk<Store: RowStore> {
     /// Creates an iterator over the rows between the bounds, which by default include all user keys.
     init(
         _ reader: ShardReader<Store>,
-        at snapshot: Store.Snapshot? = nil,
         lower: [UInt8] = [TabletRows.userPrefix],
         upper: [UInt8] = [TabletRows.userEnd],
         isReversed: Bool = false
@@ -253,7 +232,7 @@ struct ShardWalk<Store: RowStore> {
         self.upper = upper
         self.isReversed = isReversed
         do {
-            cursor = try reader.store.makeCursor(at: snapshot)
+            cursor = try reader.store.makeCursor(at: reader.moment)
             if isReversed { try cursor.seek(before: upper) } else { try cursor.seek(to: lower) }
         } catch {
             throw .storage(reader.shard, error)

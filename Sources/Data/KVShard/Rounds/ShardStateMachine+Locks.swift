@@ -126,7 +126,7 @@ extension ShardStateMachine {
         // It is safe to add the keys to `known` only now, because the locks kept the entry's earlier commands from
         // writing those keys.
         for request in requests where !entry.collections.needsWorker {
-            do { try noteKeys(of: request) } catch { throw .unreadableEntry(index: entry.mark.appliedIndex, error) }
+            try decoding(noteKeys(of: request))
             _ = try perform(request)
         }
         return entry.missing.isEmpty && !entry.collections.needsWorker
@@ -158,14 +158,8 @@ extension ShardStateMachine {
 extension ShardReader {
     /// Reads any row, from disk if necessary.
     package func copyOfRow(_ rowKey: [UInt8]) throws(ApplyError) -> [UInt8]? {
-        var row: [UInt8]?
-        do {
-            _ = try rowKey.withUnsafeBufferPointer { key throws(StorageError) in
-                try store.withRow(UnsafeRawBufferPointer(key), at: moment, memoryOnly: false) { row = Array($0) }
-            }
-        } catch {
+        do { return try store.copyOfRow(rowKey, at: moment, memoryOnly: false) ?? nil } catch {
             throw .storage(shard, error)
         }
-        return row
     }
 }

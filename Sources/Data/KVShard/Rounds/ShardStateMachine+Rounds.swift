@@ -9,10 +9,7 @@ import KVStorage
 extension ShardStateMachine {
     /// Stages a step of a round; nil if rows must be read first.
     func performRoundCommand(_ fields: UnsafeRawBufferPointer) throws(ApplyError) -> StagedReply? {
-        let command: RoundCommand
-        do { command = try RoundCommand(fields) } catch {
-            throw .unreadableEntry(index: entry.mark.appliedIndex, error)
-        }
+        let command = try decoding(RoundCommand(fields))
         // Run without size limits. The coordinator has already enforced its limits, and a full entry must not drop half
         // of a committed round.
         let granted = exchange(&entry.allowance, with: .unlimited)

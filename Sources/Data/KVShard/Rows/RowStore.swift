@@ -82,12 +82,23 @@ package protocol RowStore: AnyObject, Sendable {
 }
 
 extension RowStore {
-    /// Reads the latest state of a row.
-    func withRow(
-        _ key: UnsafeRawBufferPointer,
+    /// Copies up to `bytesMax` bytes of a row.
+    ///
+    /// Returns `.some(nil)` if the row is absent, and nil if `memoryOnly` is set and the lookup needs the disk.
+    func copyOfRow(
+        _ key: [UInt8],
+        at moment: Snapshot? = nil,
         memoryOnly: Bool,
-        _ body: (UnsafeRawBufferPointer) -> Void
-    ) throws(StorageError) -> RowPresence { try withRow(key, at: nil, memoryOnly: memoryOnly, body) }
+        bytesMax: Int = .max
+    ) throws(StorageError) -> [UInt8]?? {
+        var row: [UInt8]?
+        let presence = try key.withUnsafeBufferPointer { (key) throws(StorageError) in
+            try withRow(UnsafeRawBufferPointer(key), at: moment, memoryOnly: memoryOnly) {
+                row = Array(UnsafeRawBufferPointer(rebasing: $0.prefix(bytesMax)))
+            }
+        }
+        return presence == .needsDisk ? nil : .some(row)
+    }
 
     /// Throws by default; only etcd keyspaces need this cursor, and a store has none by default.
     package func makeCursor(at snapshot: Snapshot?, below end: [UInt8]) throws(StorageError) -> Cursor { throw .closed }

@@ -71,7 +71,7 @@ package enum RecordRows {
 /// | is below `lowest`             | unknown outcome: the client has declared the request finished |
 /// | is at most `forgotten`        | unknown outcome: the request may have run before              |
 /// | is any other number           | the request runs, and its result is stored                    |
-struct SessionRecord: Equatable {
+struct SessionRecord {
     var lifeMilliseconds: UInt64
     /// The logged time of the session's last request to this shard.
     var lastUsed: UInt64
@@ -152,8 +152,6 @@ struct SessionRecord: Equatable {
         }
         return dropped
     }
-
-    static func == (a: Self, b: Self) -> Bool { a.encoded == b.encoded }
 }
 
 /// The stored outcome of a request with an idempotency token.

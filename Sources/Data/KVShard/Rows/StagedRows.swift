@@ -63,29 +63,32 @@ struct NewRow {
         switch change {
         case .none, .remove: break
         case .splice: preconditionFailure("a splice is put together before it is written")
-        case .setDecimal(let number, let expiresAt):
-            self.expiresAt = expiresAt
-            var count = TabletRows.writeHeader(version: version, expiresAt: expiresAt, to: scratch)
-            for digit in number.text.utf8 {
-                scratch[count] = digit
-                count += 1
-            }
-            header = UnsafeRawBufferPointer(rebasing: scratch[..<count])
+        case .setDecimal(let number, let expiresAt): set(number.text, version, expiresAt, scratch)
+        case .setNumber(let number, let expiresAt): set(String(number), version, expiresAt, scratch)
         case .set(let first, let second, let expiresAt):
             self.expiresAt = expiresAt
             self.first = first
             self.second = second
             let count = TabletRows.writeHeader(version: version, expiresAt: expiresAt, kind: kind, to: scratch)
             header = UnsafeRawBufferPointer(rebasing: scratch[..<count])
-        case .setNumber(let number, let expiresAt):
-            self.expiresAt = expiresAt
-            var count = TabletRows.writeHeader(version: version, expiresAt: expiresAt, to: scratch)
-            for digit in String(number).utf8 {
-                scratch[count] = digit
-                count += 1
-            }
-            header = UnsafeRawBufferPointer(rebasing: scratch[..<count])
         }
+    }
+
+    /// Stores a number as a string, in the header's buffer.
+    @inline(__always)
+    private mutating func set(
+        _ digits: String,
+        _ version: UInt64,
+        _ expiresAt: UInt64,
+        _ scratch: UnsafeMutableRawBufferPointer
+    ) {
+        self.expiresAt = expiresAt
+        var count = TabletRows.writeHeader(version: version, expiresAt: expiresAt, to: scratch)
+        for digit in digits.utf8 {
+            scratch[count] = digit
+            count += 1
+        }
+        header = UnsafeRawBufferPointer(rebasing: scratch[..<count])
     }
 }
 

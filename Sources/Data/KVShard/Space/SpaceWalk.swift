@@ -70,7 +70,6 @@ package struct SpaceWalk<Store: RowStore> {
     private mutating func measure(_ range: KeyRange) throws(ApplyError) -> SpaceCursor? {
         var keys = try ShardWalk(
             shard.reader,
-            at: shard.snapshot,
             lower: [TabletRows.userPrefix] + (range.contains(cursor.key) ? cursor.key : range.start),
             upper: range.end.map { [TabletRows.userPrefix] + $0 } ?? [TabletRows.userEnd]
         )
@@ -106,7 +105,7 @@ package struct SpaceWalk<Store: RowStore> {
             (lower, bytes) = (cursor.page, cursor.pageBytes)
         }
         budget.spendOnSeek()
-        var pages = try ShardWalk(shard.reader, at: shard.snapshot, lower: lower, upper: upper)
+        var pages = try ShardWalk(shard.reader, lower: lower, upper: upper)
         while pages.isInside {
             let size = pages.rowKey.count + pages.rowBytes.count
             bytes &+= UInt64(size)
@@ -147,12 +146,12 @@ package struct SpaceWalk<Store: RowStore> {
         case .sortedSet: command = .zcard
         case .stream: command = .xlen
         }
-        var (batch, reader, count) = (RequestBatch(), shard.reader, Int64(0))
+        var (batch, count) = (RequestBatch(), Int64(0))
         batch.collection(command, [key.key], tag: 0)
-        reader.moment = shard.snapshot
         try batch.bytes.withUnsafeBufferPointer { (bytes) throws(ApplyError) in
             guard let request = try? Request(UnsafeRawBufferPointer(bytes), from: .logged) else { return }
-            _ = try reader.read(request, loggedTime: shard.loggedTime, wallTime: shard.loggedTime, memoryOnly: false) {
+            let time = shard.loggedTime
+            _ = try shard.reader.read(request, loggedTime: time, wallTime: time, memoryOnly: false) {
                 var result = ByteReader($0.value ?? .empty)
                 if case .integer(let number) = try? result.readToken() { count = number }
             }

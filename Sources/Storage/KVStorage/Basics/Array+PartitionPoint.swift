@@ -2,7 +2,7 @@ extension Array {
     /// Finds the index of the first element that satisfies `isReached`, or `count` if none does.
     ///
     /// This is a binary search, so all later elements must satisfy `isReached` too.
-    func partitionPoint(_ isReached: (Element) -> Bool) -> Int {
+    package func partitionPoint(_ isReached: (Element) -> Bool) -> Int {
         var (low, high) = (0, count)
         while low < high {
             let middle = (low + high) / 2

@@ -331,7 +331,7 @@ private struct Copy {
                 budget: HistoryBudget(events: limit)
             )
         else {
-            (rows, position) = (Self.content(of: pinned.snapshot), pinned.mark.revision)
+            (rows, position) = (Self.content(of: pinned.reader.moment ?? [:]), pinned.mark.revision)
             listings += 1
             return
         }
@@ -344,6 +344,6 @@ private struct Copy {
         (position, eventCount) = (through, eventCount + events.count)
         guard !hasMore else { return }
         comparisons += 1
-        #expect(rows == Self.content(of: pinned.snapshot))
+        #expect(rows == Self.content(of: pinned.reader.moment ?? [:]))
     }
 }
