@@ -46,10 +46,7 @@ package enum LogFormat {
     }
 
     /// The name of the segment with this number.
-    package static func segmentName(_ number: UInt32) -> String {
-        let digits = String(number)
-        return String(repeating: "0", count: max(0, 8 - digits.count)) + digits + segmentSuffix
-    }
+    package static func segmentName(_ number: UInt32) -> String { paddedNumber(UInt64(number)) + segmentSuffix }
 
     /// Parses a segment's file name; nil for any other name.
     package static func segmentNumber(_ name: String) -> UInt32? {
@@ -117,4 +114,10 @@ package struct LogRecordKind: Hashable, Sendable, RawRepresentable, CustomString
         default: "kind \(rawValue)"
         }
     }
+}
+
+/// Formats a file number with at least eight decimal digits.
+package func paddedNumber(_ number: UInt64) -> String {
+    let digits = String(number)
+    return String(repeating: "0", count: max(0, 8 - digits.count)) + digits
 }

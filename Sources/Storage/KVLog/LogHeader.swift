@@ -12,15 +12,9 @@ package struct LogHeader: Equatable, Sendable {
     package var lastSequence: UInt64
     /// Opaque bytes that identify the log's owner.
     package var identity: [UInt8]
+}
 
-    init(start: UInt64, predecessorNumber: UInt32, predecessorLength: UInt64, lastSequence: UInt64, identity: [UInt8]) {
-        self.start = start
-        self.predecessorNumber = predecessorNumber
-        self.predecessorLength = predecessorLength
-        self.lastSequence = lastSequence
-        self.identity = identity
-    }
-
+extension LogHeader {
     /// Frames this header as the first record of file `number`.
     ///
     /// Everything before `start` must be durable.

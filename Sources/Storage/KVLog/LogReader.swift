@@ -19,8 +19,6 @@ package struct LogSegment: Equatable, Sendable {
     package var start: UInt64
     /// The number of valid log bytes that were read from this segment.
     package var length: UInt64
-    /// The number of records in the log before this segment.
-    package var sequenceBefore: UInt64
     /// The number of records read from this segment, excluding the header.
     package var recordCount: UInt64
 }
@@ -241,14 +239,7 @@ package enum LogReader {
         defer { opened.file.close() }
         let header = opened.header
         let path = opened.file.path
-        var segment = LogSegment(
-            number: opened.number,
-            path: path,
-            start: header.start,
-            length: 0,
-            sequenceBefore: header.lastSequence,
-            recordCount: 0
-        )
+        var segment = LogSegment(number: opened.number, path: path, start: header.start, length: 0, recordCount: 0)
         contents.lastSequence = header.lastSequence
         contents.segments.append(segment)
         let reader: LogSegmentReader
@@ -286,18 +277,7 @@ package enum LogReader {
             contents.lastSequence += 1
             contents.end = header.start + reader.endOffset
             contents.segments[contents.segments.count - 1] = segment
-            try body(
-                LogRecord(
-                    kind: reader.kind,
-                    payload: reader.payload,
-                    location: LogRecordLocation(
-                        number: segment.number,
-                        offset: reader.recordOffset,
-                        position: header.start + reader.recordOffset
-                    ),
-                    sequence: contents.lastSequence
-                )
-            )
+            try body(reader.record(sequence: contents.lastSequence, start: header.start))
         }
         segment.length = reader.endOffset
         contents.segments[contents.segments.count - 1] = segment

@@ -6,10 +6,4 @@ package struct LogRecordLocation: Equatable, Sendable {
     package var offset: UInt64
     /// The same location as `offset`, counted from the start of the whole log.
     package var position: UInt64
-
-    package init(number: UInt32, offset: UInt64, position: UInt64) {
-        self.number = number
-        self.offset = offset
-        self.position = position
-    }
 }

@@ -20,8 +20,6 @@ package final class LogSegmentReader {
     package private(set) var recordOffset: UInt64 = 0
     /// The file offset just after the last complete record.
     package private(set) var endOffset: UInt64 = 0
-    /// The durable log position recorded in the most recently read chunk.
-    package private(set) var claimedPosition: UInt64 = 0
     /// The highest durable log position recorded in any chunk read so far.
     package private(set) var provenThrough: UInt64 = 0
     /// How the file ends, after `next` returned false.
@@ -90,6 +88,12 @@ package final class LogSegmentReader {
     /// Where the last whole record ends.
     package var endLocation: LogLocation { location(endOffset) }
 
+    /// The record that `next` has found, in a file that begins at the position `start`.
+    func record(sequence: UInt64, start: UInt64) -> LogRecord {
+        let location = LogRecordLocation(number: number, offset: recordOffset, position: start + recordOffset)
+        return LogRecord(kind: kind, payload: payload, location: location, sequence: sequence)
+    }
+
     private func location(_ offset: UInt64) -> LogLocation {
         LogLocation(path: file.path, offset: offset, position: start &+ offset)
     }
@@ -154,7 +158,6 @@ package final class LogSegmentReader {
 
     private func note(_ chunk: Chunk) {
         offset += UInt64(LogFormat.chunkHeaderBytes + chunk.payload.count)
-        claimedPosition = chunk.synced
         provenThrough = max(provenThrough, chunk.synced)
     }
 
@@ -346,12 +349,7 @@ package final class LogSegmentReader {
         if !isThere {
             windowStart = block
             windowCount = 0
-            while windowCount < window.count {
-                let rest = UnsafeMutableRawBufferPointer(rebasing: window[windowCount...])
-                let count = try file.read(into: rest, at: block + UInt64(windowCount))
-                if count == 0 { break }
-                windowCount += count
-            }
+            try file.fill(window, at: block, count: &windowCount)
             // Ignore bytes that were appended after reading began.
             windowCount = Int(min(UInt64(windowCount), size > block ? size - block : 0))
         }

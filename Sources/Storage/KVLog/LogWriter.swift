@@ -304,12 +304,7 @@ package final class LogWriter {
     package func sync() throws(LogError) {
         try flush()
         guard durablePosition < position else { return }
-        do {
-            try file.synchronize()
-        } catch {
-            throw poison(error)
-        }
-        durablePosition = position
+        try synchronize()
         hasUnsyncedRecords = false
         syncsInFile += 1
     }
@@ -389,12 +384,7 @@ package final class LogWriter {
         durablePosition = position
         frames.putEmptyChunk(.endOfFile, number: number, synced: durablePosition)
         try flush()
-        do {
-            try file.synchronize()
-        } catch {
-            throw poison(error)
-        }
-        durablePosition = position
+        try synchronize()
         isClosed = true
         file.close()
     }
@@ -461,6 +451,11 @@ package final class LogWriter {
 
     /// A buffer that exceeds this size is flushed early.
     private static let bufferBytesMax = 4 << 20
+
+    private func synchronize() throws(LogError) {
+        do { try file.synchronize() } catch { throw poison(error) }
+        durablePosition = position
+    }
 
     private func checkUsable() throws(LogError) {
         if let failure { throw .poisoned(failure) }

@@ -92,10 +92,7 @@ package final class SegmentPreparer: Sendable {
 
     /// Hands over the spare file, which still has a temporary name; nil if there is none.
     func takeSpare() -> (any File)? {
-        state.withLock { state in
-            defer { state.spare = nil }
-            return state.spare
-        }
+        state.withLock { $0.spare.take() }
     }
 
     /// Frees space by removing the prepared file, and reports a full disk.

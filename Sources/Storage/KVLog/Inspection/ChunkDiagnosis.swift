@@ -2,7 +2,7 @@ import KVBase
 package import KVEnvironment
 
 /// The diagnosis of an invalid chunk.
-package struct ChunkDiagnosis: Equatable, Sendable {
+package struct ChunkDiagnosis: Sendable {
     /// The chunk's expected offset in the file.
     package var offset: UInt64
     /// The stored and the computed checksum; nil if the chunk's length exceeds its block.
@@ -13,11 +13,6 @@ package struct ChunkDiagnosis: Equatable, Sendable {
     package var flippedByte: UInt64?
     /// The flipped bit within `flippedByte`; 0 is the least significant bit.
     package var flippedBit: Int?
-
-    package static func == (a: Self, b: Self) -> Bool {
-        a.offset == b.offset && a.checksums?.stored == b.checksums?.stored && a.checksums?.found == b.checksums?.found
-            && a.resumesAt == b.resumesAt && a.flippedByte == b.flippedByte && a.flippedBit == b.flippedBit
-    }
 }
 
 extension LogInspection {
@@ -39,14 +34,8 @@ extension LogInspection {
         let blockEnd = (offset / UInt64(LogFormat.blockBytes) + 1) * UInt64(LogFormat.blockBytes)
         var chunk = [UInt8](repeating: 0, count: Int(blockEnd - offset))
         var count = 0
-        while count < chunk.count {
-            let done = count
-            let more = try chunk.withUnsafeMutableBufferPointer { (bytes) throws(FileError) in
-                let rest = UnsafeMutableRawBufferPointer(UnsafeMutableBufferPointer(rebasing: bytes[done...]))
-                return try file.read(into: rest, at: offset + UInt64(done))
-            }
-            if more == 0 { break }
-            count += more
+        try chunk.withUnsafeMutableBufferPointer { (bytes) throws(FileError) in
+            try file.fill(UnsafeMutableRawBufferPointer(bytes), at: offset, count: &count)
         }
         chunk.removeLast(chunk.count - count)
         guard count >= LogFormat.chunkHeaderBytes else { return result }
@@ -82,19 +71,13 @@ extension LogInspection {
         return copy
     }
 
-    private static func length(_ chunk: [UInt8]) -> Int {
-        Int(chunk[LogFormat.lengthOffset]) | Int(chunk[LogFormat.lengthOffset + 1]) << 8
-    }
-
-    private static func field(_ chunk: [UInt8], at offset: Int) -> UInt32 {
-        (0..<4).reduce(0) { $0 | UInt32(chunk[offset + $1]) << UInt32($1 * 8) }
-    }
+    private static func length(_ chunk: [UInt8]) -> Int { Int(chunk.number(UInt16.self, at: LogFormat.lengthOffset)) }
 
     private static func checksums(_ chunk: [UInt8]) -> (stored: UInt32, found: UInt32)? {
         let end = LogFormat.chunkHeaderBytes + length(chunk)
         guard end <= chunk.count else { return nil }
         return (
-            field(chunk, at: LogFormat.checksumOffset),
+            chunk.number(UInt32.self, at: LogFormat.checksumOffset),
             CRC32C.checksum(Array(chunk[LogFormat.lengthOffset..<end]))
         )
     }
@@ -105,6 +88,6 @@ extension LogInspection {
         let position = LogFormat.Position(rawValue: chunk[LogFormat.positionOffset])
         guard let position, position != .zeroed else { return false }
         return chunk[LogFormat.flagsOffset] == 0
-            && (number == 0 || field(chunk, at: LogFormat.numberOffset) == number)
+            && (number == 0 || chunk.number(UInt32.self, at: LogFormat.numberOffset) == number)
     }
 }

@@ -38,18 +38,7 @@ extension LogInspection {
                 guard reader.recordOffset < end else { return gaps }
                 if reader.kind == .header { continue }
                 sequence += 1
-                try body(
-                    LogRecord(
-                        kind: reader.kind,
-                        payload: reader.payload,
-                        location: LogRecordLocation(
-                            number: reader.number,
-                            offset: reader.recordOffset,
-                            position: (header?.start ?? 0) + reader.recordOffset
-                        ),
-                        sequence: sequence
-                    )
-                )
+                try body(reader.record(sequence: sequence, start: header?.start ?? 0))
             }
             switch reader.verdict {
             case .inputOutput(let error): throw error
