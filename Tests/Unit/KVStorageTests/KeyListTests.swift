@@ -160,7 +160,7 @@ struct KeyListTests {
             while true {
                 let key = shape.key(arrival.number(index, of: 12_000))
                 // An overrun would trap.
-                guard memtable.fits(entries: 1, bytes: key.count) else { break }
+                guard memtable.fits(bytes: Memtable.worstCase(entries: 1, bytes: key.count)) else { break }
                 index += 1
                 key.withView { memtable.insert($0, EntryTag.make(index, WriteKind.put), ByteView($0.base, 0)) }
             }

@@ -38,7 +38,7 @@ import Testing
         try store.append(edit)
         store.close()
         disk.crash(.loseAll)
-        let found = try ManifestStore.load(disk, "t").state
+        let found = try ManifestStore.load(disk, "t")
         #expect(Set(found.tables.keys) == Set(1...299))
         #expect(found.tables[299] == state.added[298])
         #expect(found.identity == 7 && found.mark == state.mark)

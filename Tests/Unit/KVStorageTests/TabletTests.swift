@@ -337,3 +337,13 @@ struct TabletTests {
         #expect(try bytes() == bytes())
     }
 }
+
+extension Tablet {
+    /// The size of the oldest unflushed memtable and the monotonic time of its first batch; nil if all are flushed.
+    ///
+    /// Home scheduler only.
+    fileprivate var oldestUnflushed: (bytes: Int, sinceNanoseconds: UInt64)? {
+        let oldest = background.withLock { $0.sealed.first { !$0.isClean } } ?? active
+        return oldest.isClean ? nil : (oldest.used, oldest.bornNanoseconds)
+    }
+}

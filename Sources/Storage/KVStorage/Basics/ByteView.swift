@@ -116,3 +116,18 @@ private func foldedProduct(_ a: UInt64, _ b: UInt64) -> UInt64 {
     let product = a.multipliedFullWidth(by: b)
     return product.high ^ product.low
 }
+
+/// Reads eight bytes of `key`, starting at offset `skip`, as a big-endian number.
+///
+/// A shorter key is padded with zeros. A smaller number implies a smaller key.
+@inline(__always)
+func orderedWord(_ key: ByteView, from skip: Int) -> UInt64 {
+    let left = key.count &- skip
+    if left >= 8 { return UInt64(bigEndian: key.base.loadUnaligned(fromByteOffset: skip, as: UInt64.self)) }
+    guard left > 0 else { return 0 }
+    var number: UInt64 = 0
+    for offset in skip..<key.count {
+        number = number &<< 8 | UInt64(key.base.load(fromByteOffset: offset, as: UInt8.self))
+    }
+    return number &<< UInt64(truncatingIfNeeded: 64 &- 8 &* left)
+}

@@ -5,7 +5,7 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A file operation failed.
     case file(FileError)
     /// Stored bytes are corrupt; they were not returned to the caller.
-    case corruption(file: String, offset: UInt64, length: UInt64, what: String)
+    case corruption(file: String, offset: UInt64 = 0, length: UInt64 = 0, what: String)
     /// A file is of a format that this version does not read.
     case unsupported(file: String, what: String)
     /// The memtables are full because flushing has fallen behind; retry later.

@@ -44,9 +44,6 @@ extension CompactionPicker {
             inputLevel: best.level,
             outputLevel: best.level,
             inputs: [best.file],
-            overlapped: [],
-            grandparents: [],
-            isTrivialMove: false,
             shadowing: best.shadowing
         )
     }
@@ -87,14 +84,7 @@ extension CompactionPicker {
             return fits
         }
         guard inputs.count > 1 else { return nil }
-        return CompactionPlan(
-            inputLevel: 0,
-            outputLevel: 0,
-            inputs: Array(inputs),
-            overlapped: [],
-            grandparents: [],
-            isTrivialMove: false
-        )
+        return CompactionPlan(inputLevel: 0, outputLevel: 0, inputs: Array(inputs))
     }
 }
 

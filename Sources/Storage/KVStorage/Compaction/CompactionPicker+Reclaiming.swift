@@ -74,15 +74,9 @@ extension CompactionPicker {
     /// Whether the deletions in level 0 remove a significant part of the tablet's data.
     private func isWorthReclaiming(_ files: [SSTableFile], _ version: Version, _ share: UInt64) -> Bool {
         guard files.contains(where: \.metadata.hasDeletions) else { return false }
-        var entries: UInt64 = 0
-        var bytes: UInt64 = 0
-        for level in version.levels {
-            for file in level.files { entries += file.metadata.entryCount }
-            bytes += level.bytes
-        }
-        guard bytes >= options.reclaimBytesMin else { return false }
+        guard version.bytes >= options.reclaimBytesMin else { return false }
         if files.contains(where: { $0.metadata.rangeCount > 0 }) { return true }
-        return files.reduce(0) { $0 + $1.metadata.tombstoneCount } * share >= entries
+        return files.reduce(0) { $0 + $1.metadata.tombstoneCount } * share >= version.entryCount
     }
 
     /// Whether deletions make up a significant part of the table.

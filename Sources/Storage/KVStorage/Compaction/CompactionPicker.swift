@@ -5,13 +5,13 @@ struct CompactionPlan {
     /// Tables of the input level; newest first for level 0.
     let inputs: [SSTableFile]
     /// The tables of the output level that overlap `inputs`.
-    let overlapped: [SSTableFile]
+    var overlapped: [SSTableFile] = []
     /// The overlapping tables one level below the output level.
     ///
     /// The output is split so that no new table overlaps too many of these tables.
-    let grandparents: [SSTableFile]
+    var grandparents: [SSTableFile] = []
     /// Whether the inputs can change their level without being rewritten.
-    let isTrivialMove: Bool
+    var isTrivialMove = false
     /// For an in-place rewrite, the newer tables that delete or replace entries of the input; otherwise empty.
     ///
     /// These tables are only read.
@@ -26,14 +26,7 @@ struct CompactionPlan {
 extension CompactionPlan {
     /// Creates a plan that replaces one table without moving it to another level.
     init(inPlace file: SSTableFile, level: Int, isTrivialMove: Bool = false) {
-        self.init(
-            inputLevel: level,
-            outputLevel: level,
-            inputs: [file],
-            overlapped: [],
-            grandparents: [],
-            isTrivialMove: isTrivialMove
-        )
+        self.init(inputLevel: level, outputLevel: level, inputs: [file], isTrivialMove: isTrivialMove)
     }
 }
 
@@ -95,7 +88,7 @@ struct CompactionPicker {
         let files = version.levels[0].files
         let movable = files.filter { file in
             let metadata = file.metadata
-            if !movesDeletions, metadata.tombstoneCount > 0 || metadata.rangeCount > 0 { return false }
+            if !movesDeletions, metadata.hasDeletions { return false }
             func overlaps(_ other: SSTableFile) -> Bool {
                 other.metadata.overlaps(smallest: metadata.smallest, largest: metadata.largest)
             }
@@ -104,14 +97,7 @@ struct CompactionPicker {
                 && isLight(grandparents(version, baseLevel, metadata.smallest, metadata.largest))
         }
         if movable.isEmpty { return make(version, 0, baseLevel, files) }
-        return CompactionPlan(
-            inputLevel: 0,
-            outputLevel: baseLevel,
-            inputs: movable,
-            overlapped: [],
-            grandparents: [],
-            isTrivialMove: true
-        )
+        return CompactionPlan(inputLevel: 0, outputLevel: baseLevel, inputs: movable, isTrivialMove: true)
     }
 
     private func grandparents(
@@ -151,15 +137,13 @@ struct CompactionPicker {
     func make(_ version: Version, _ level: Int, _ outputLevel: Int, _ inputs: [SSTableFile]) -> CompactionPlan {
         var smallest = inputs[0].metadata.smallest
         var largest = inputs[0].metadata.largest
-        for file in inputs.dropFirst() {
+        func widen(to file: SSTableFile) {
             if compareKeys(file.metadata.smallest, smallest) < 0 { smallest = file.metadata.smallest }
             if compareKeys(file.metadata.largest, largest) > 0 { largest = file.metadata.largest }
         }
+        inputs.forEach(widen)
         let overlapped = version.levels[outputLevel].overlapping(smallest: smallest, largest: largest)
-        for file in overlapped {
-            if compareKeys(file.metadata.smallest, smallest) < 0 { smallest = file.metadata.smallest }
-            if compareKeys(file.metadata.largest, largest) > 0 { largest = file.metadata.largest }
-        }
+        overlapped.forEach(widen)
         let grandparents = grandparents(version, outputLevel, smallest, largest)
         return CompactionPlan(
             inputLevel: level,

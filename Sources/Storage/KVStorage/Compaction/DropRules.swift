@@ -63,14 +63,7 @@ struct DropRules {
     /// The number of snapshots that are too old to see `sequence`.
     @inline(__always)
     private func stripe(_ sequence: UInt64) -> Int {
-        if snapshots.isEmpty { return 0 }
-        var low = 0
-        var high = snapshots.count
-        while low < high {
-            let middle = (low &+ high) / 2
-            if snapshots[middle] < sequence { low = middle &+ 1 } else { high = middle }
-        }
-        return low
+        snapshots.isEmpty ? 0 : snapshots.partitionPoint { $0 >= sequence }
     }
 
     private func isCovered(_ key: ByteView, _ sequence: UInt64) -> Bool {

@@ -21,12 +21,9 @@ extension Tablet {
 
     /// Whether the active memtable's deletions remove a significant part of the tablet's data.
     private var isWorthReclaiming: Bool {
-        var (entries, bytes) = (UInt64(active.entryCount), UInt64(active.used))
-        for level in background.withLock({ $0.version }).levels {
-            for file in level.files { entries += file.metadata.entryCount }
-            bytes += level.bytes
-        }
-        guard bytes >= options.reclaimBytesMin else { return false }
+        let version = background.withLock { $0.version }
+        let entries = UInt64(active.entryCount) + version.entryCount
+        guard UInt64(active.used) + version.bytes >= options.reclaimBytesMin else { return false }
         if active.rangeTombstones != nil { return true }
         return active.tombstoneCount > 0 && UInt64(active.tombstoneCount) * CompactionPicker.reclaimShare >= entries
     }

@@ -88,10 +88,7 @@ extension Tablet {
     /// Rewrites a table in its level, dropping the entries that newer tables delete or replace.
     private func reclaim(_ plan: CompactionPlan, _ version: Version, _ job: UInt64) throws(StorageError) {
         let file = plan.inputs[0]
-        var newer: [RangeTombstone] = []
-        for other in plan.shadowing where other.metadata.rangeCount > 0 {
-            if let ranges = try other.openReader().ranges { newer += ranges.tombstones }
-        }
+        let newer = try rangeTombstones(in: plan.shadowing)
         let own = try file.metadata.rangeCount > 0 ? file.openReader().ranges : nil
         let below = plan.outputLevel == 0 ? nil : Array(version.levels[(plan.outputLevel + 1)...])
         let isBottom = below?.allSatisfy { $0.files.isEmpty } ?? false
@@ -163,10 +160,7 @@ extension Tablet {
         if !plan.overlapped.isEmpty {
             runs.append(SSTableRun(Level(plan.overlapped), 0..<plan.overlapped.count, fillCache: false))
         }
-        var tombstones: [RangeTombstone] = []
-        for file in plan.inputs + plan.overlapped where file.metadata.rangeCount > 0 {
-            if let ranges = try file.openReader().ranges { tombstones += ranges.tombstones }
-        }
+        let tombstones = try rangeTombstones(in: plan.inputs + plan.overlapped)
         // If the output stays in level 0, keep all deletions, because older level-0 tables may hold the deleted keys.
         let isWithinZero = plan.outputLevel == 0
         let below = isWithinZero ? nil : Array(version.levels[(plan.outputLevel + 1)...])
@@ -277,5 +271,13 @@ extension Tablet {
         }
         for waiter in waiters { waiter(.failure(error)) }
         scheduleWork()
+    }
+
+    private func rangeTombstones(in files: [SSTableFile]) throws(StorageError) -> [RangeTombstone] {
+        var tombstones: [RangeTombstone] = []
+        for file in files where file.metadata.rangeCount > 0 {
+            tombstones += try file.openReader().ranges?.tombstones ?? []
+        }
+        return tombstones
     }
 }

@@ -20,7 +20,7 @@ extension Tablet {
             try options.fileSystem.createDirectory(options.directory)
             try options.fileSystem.synchronizeDirectory(parentDirectory(of: options.directory))
         } catch { throw .file(error) }
-        return try start(options, state, manifestNumber: 1, oldManifest: nil)
+        return try start(options, state, manifestNumber: 1)
     }
 
     /// Opens the tablet in `options.directory`.
@@ -29,8 +29,7 @@ extension Tablet {
     /// removed. Call this from a storage thread.
     /// - Throws: `file`, `corruption`, `unsupported`.
     package static func open(_ options: TabletOptions) throws(StorageError) -> Tablet {
-        let contents = try ManifestStore.load(options.fileSystem, options.directory)
-        var state = contents.state
+        var state = try ManifestStore.load(options.fileSystem, options.directory)
         let names: [String]
         do throws(FileError) { names = try options.fileSystem.list(options.directory) } catch { throw .file(error) }
         // Never reuse a file number, even one that the manifest does not know.
@@ -39,7 +38,7 @@ extension Tablet {
         }
         let number = state.nextFileNumber
         state.nextFileNumber += 1
-        return try start(options, state, manifestNumber: number, oldManifest: contents.number)
+        return try start(options, state, manifestNumber: number)
     }
 
     /// Whether `directory` holds a tablet.
@@ -50,8 +49,7 @@ extension Tablet {
     private static func start(
         _ options: TabletOptions,
         _ contents: ManifestState,
-        manifestNumber: UInt64,
-        oldManifest: UInt64?
+        manifestNumber: UInt64
     ) throws(StorageError) -> Tablet {
         let environment = SSTableEnvironment(
             fileSystem: options.fileSystem,
@@ -69,27 +67,12 @@ extension Tablet {
         }
         let version = Version.empty.applying(removed: [], added: tables)
         if let violation = version.invariantViolation() {
-            throw .corruption(
-                file: options.directory + "/" + ManifestStore.currentName,
-                offset: 0,
-                length: 0,
-                what: violation
-            )
+            throw .corruption(file: options.directory + "/" + ManifestStore.currentName, what: violation)
         }
         for (_, file) in version.allFiles {
             let size: UInt64
-            do throws(FileError) { size = try options.fileSystem.size(file.path) } catch {
-                guard error.reason == .notFound else { throw .file(error) }
-                throw .corruption(file: file.path, offset: 0, length: file.metadata.size, what: "the file is missing")
-            }
-            guard size == file.metadata.size else {
-                throw .corruption(
-                    file: file.path,
-                    offset: 0,
-                    length: size,
-                    what: "\(size) bytes, the manifest says \(file.metadata.size)"
-                )
-            }
+            do throws(FileError) { size = try options.fileSystem.size(file.path) } catch { throw file.failure(error) }
+            try file.check(size: size)
         }
         let active = Memtable(
             id: 1,

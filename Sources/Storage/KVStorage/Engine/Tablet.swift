@@ -125,14 +125,6 @@ package final class Tablet: @unchecked Sendable {
         background.withLock { $0.sealed.first { !$0.isClean }?.firstIndex } ?? active.firstIndex
     }
 
-    /// The size of the oldest unflushed memtable and the monotonic time of its first batch; nil if all are flushed.
-    ///
-    /// Home scheduler only.
-    package var oldestUnflushed: (bytes: Int, sinceNanoseconds: UInt64)? {
-        let oldest = background.withLock { $0.sealed.first { !$0.isClean } } ?? active
-        return oldest.isClean ? nil : (oldest.used, oldest.bornNanoseconds)
-    }
-
     /// The health of the background work; thread-safe.
     package var state: TabletState { background.withLock { $0.state } }
 
@@ -184,10 +176,7 @@ package final class Tablet: @unchecked Sendable {
         activeBytesMax.store(sealedBytes == 0 ? .max : options.memtablesBytesMax - sealedBytes, ordering: .releasing)
         mayBeBehind.store(!hasRoom(state), ordering: .releasing)
         // The old view may hold the last references to tables, so release it outside the lock.
-        let old = viewSlot.withLock { slot -> ReadView in
-            defer { slot = view }
-            return slot
-        }
+        let old = viewSlot.withLock { exchange(&$0, with: view) }
         withExtendedLifetime(old) {}
     }
 

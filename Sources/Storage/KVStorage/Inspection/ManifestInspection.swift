@@ -60,63 +60,34 @@ package enum ManifestInspection {
     package static func read(_ fileSystem: any FileSystem, _ directory: String) -> ManifestReport {
         var report = ManifestReport()
         let currentPath = directory + "/" + ManifestStore.currentName
+        func note(_ what: String, length: UInt64 = 0, flip: FlippedBit? = nil) {
+            var finding = InspectionFinding(file: currentPath, length: length, what: what, part: "CURRENT")
+            finding.flip = flip
+            report.findings.append(finding)
+        }
         let bytes: [UInt8]
         do throws(FileError) {
             let size = try fileSystem.size(currentPath)
             guard size < 4096 else {
-                report.findings.append(
-                    InspectionFinding(
-                        file: currentPath,
-                        offset: 0,
-                        length: size,
-                        what: "invalid size for a CURRENT file: \(size) bytes",
-                        part: "CURRENT"
-                    )
-                )
+                note("invalid size for a CURRENT file: \(size) bytes", length: size)
                 return report
             }
             bytes = try fileSystem.readAll(currentPath)
         } catch {
             if error.reason == .notFound {
-                report.findings.append(
-                    InspectionFinding(
-                        file: currentPath,
-                        offset: 0,
-                        length: 0,
-                        what: "the file is missing",
-                        part: "CURRENT"
-                    )
-                )
+                note("the file is missing")
             } else {
                 report.findings.append(InspectionFinding(unreadable: currentPath, "\(error)"))
             }
             return report
         }
         guard let number = CurrentFile.decode(bytes) else {
-            var finding = InspectionFinding(
-                file: currentPath,
-                offset: 0,
-                length: UInt64(bytes.count),
-                what: "expected the name of a MANIFEST and its checksum",
-                part: "CURRENT"
-            )
-            finding.flip = flip(bytes)
-            report.findings.append(finding)
+            let flip = bytes.count < 64 ? FlippedBit(in: bytes) { CurrentFile.decode($0) != nil } : nil
+            note("expected the name of a MANIFEST and its checksum", length: UInt64(bytes.count), flip: flip)
             return report
         }
         readManifest(fileSystem, directory, directory + "/" + ManifestFormat.name(number), &report)
         return report
-    }
-
-    private static func flip(_ bytes: [UInt8]) -> FlippedBit? {
-        guard bytes.count < 64 else { return nil }
-        var bytes = bytes
-        for bit in 0..<(bytes.count * 8) {
-            bytes[bit / 8] ^= 1 << UInt8(bit % 8)
-            if CurrentFile.decode(bytes) != nil { return FlippedBit(byte: UInt64(bit / 8), bit: bit % 8) }
-            bytes[bit / 8] ^= 1 << UInt8(bit % 8)
-        }
-        return nil
     }
 
     private static func readManifest(
@@ -144,7 +115,7 @@ package enum ManifestInspection {
         report = found
         if case .inputOutput(let error) = file.verdict, error.reason == .notFound {
             report.findings.append(
-                InspectionFinding(file: path, offset: 0, length: 0, what: "the MANIFEST that CURRENT names is missing")
+                InspectionFinding(file: path, what: "the MANIFEST that CURRENT names is missing")
             )
             return
         }
@@ -154,19 +125,14 @@ package enum ManifestInspection {
         guard let state else {
             if report.findings.isEmpty {
                 report.findings.append(
-                    InspectionFinding(
-                        file: path,
-                        offset: 0,
-                        length: file.size,
-                        what: "the MANIFEST has no complete initial state"
-                    )
+                    InspectionFinding(file: path, length: file.size, what: "the MANIFEST has no complete initial state")
                 )
             }
             return
         }
         if state.isFilePadded, let problem = file.verdict.lossOfEnd(ofPadded: file.size) {
             report.findings.append(
-                InspectionFinding(file: path, offset: file.size, length: 0, what: problem, part: "the end")
+                InspectionFinding(file: path, offset: file.size, what: problem, part: "the end")
             )
         }
         report.tables = state.tables.values.map { InspectedSSTable($0.table, level: $0.level, in: directory) }.ordered {
@@ -216,7 +182,7 @@ package enum LogFindings {
     package static func findings(of file: LogFileReport, _ fileSystem: any FileSystem) -> [InspectionFinding] {
         if let refusal = file.refusal {
             return [
-                InspectionFinding(file: file.path, offset: 0, length: file.size, what: "\(refusal)", part: "header")
+                InspectionFinding(file: file.path, length: file.size, what: "\(refusal)", part: "header")
             ]
         }
         var findings: [InspectionFinding] = []
@@ -251,7 +217,6 @@ package enum LogFindings {
         var finding = InspectionFinding(
             file: location.path,
             offset: location.offset,
-            length: 0,
             what: "\(damage); bytes before position \(proven) were durable",
             part: "record log"
         )

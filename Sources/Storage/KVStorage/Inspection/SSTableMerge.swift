@@ -1,18 +1,13 @@
 import KVEnvironment
 
 /// A key with all its entries from the merged tables.
-package struct MergedKey: Equatable, Sendable {
+package struct MergedKey: Sendable {
     /// The stored key.
     package var key: [UInt8]
     /// The key's entries from all tables, newest first, each with the index of its table.
     package var entries: [(entry: InspectedEntry, table: Int)]
     /// The sequence of the newest range deletion that covers the key; 0 for none.
     package var rangeSequence: UInt64
-
-    package static func == (a: Self, b: Self) -> Bool {
-        a.key == b.key && a.rangeSequence == b.rangeSequence
-            && a.entries.elementsEqual(b.entries) { $0.entry == $1.entry && $0.table == $1.table }
-    }
 
     /// The entry that a reader sees; nil if the key is deleted.
     package var visible: InspectedEntry? {

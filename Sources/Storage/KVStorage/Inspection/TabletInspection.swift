@@ -35,7 +35,7 @@ package enum TabletInspection {
             added: manifest.tables.map { ($0.level, SSTableFile($0.metadata, environment)) }
         )
         if let violation = version.invariantViolation() {
-            report.findings.append(InspectionFinding(file: directory, offset: 0, length: 0, what: violation))
+            report.findings.append(InspectionFinding(file: directory, what: violation))
         }
         noteStrays(fileSystem, directory, manifest, &report)
         return report
@@ -53,7 +53,7 @@ package enum TabletInspection {
         } catch {
             var finding =
                 error.reason == .notFound
-                ? InspectionFinding(file: table.path, offset: 0, length: table.size, what: "the file is missing")
+                ? InspectionFinding(file: table.path, length: table.size, what: "the file is missing")
                 : InspectionFinding(unreadable: table.path, "\(error)")
             finding.lost = manifest.loss(of: table)
             finding.isLive = true

@@ -118,23 +118,14 @@ final class ManifestStore: @unchecked Sendable {
         return pieces
     }
 
-    /// The decoded CURRENT and MANIFEST.
-    struct Contents {
-        var number: UInt64
-        var state: ManifestState
-        var verdict: LogVerdict
-        var editCount: Int
-    }
-
     /// Reads CURRENT and the MANIFEST it names.
-    static func load(_ fileSystem: any FileSystem, _ directory: String) throws(StorageError) -> Contents {
+    static func load(_ fileSystem: any FileSystem, _ directory: String) throws(StorageError) -> ManifestState {
         let currentPath = directory + "/" + currentName
         let bytes: [UInt8]
         do throws(FileError) { bytes = try fileSystem.readAll(currentPath) } catch { throw .file(error) }
         guard let number = CurrentFile.decode(bytes) else {
             throw .corruption(
                 file: currentPath,
-                offset: 0,
                 length: UInt64(bytes.count),
                 what: "expected the name of a MANIFEST and its checksum"
             )
@@ -148,12 +139,11 @@ final class ManifestStore: @unchecked Sendable {
             reader = try LogSegmentReader(file)
         } catch {
             if error.reason == .notFound {
-                throw .corruption(file: path, offset: 0, length: 0, what: "the MANIFEST that CURRENT names is missing")
+                throw .corruption(file: path, what: "the MANIFEST that CURRENT names is missing")
             }
             throw .file(error)
         }
         var state: ManifestState?
-        var editCount = 0
         while reader.next() {
             if reader.kind == .header { continue }
             let offset = reader.recordOffset
@@ -168,32 +158,18 @@ final class ManifestStore: @unchecked Sendable {
             if edit.isSnapshot { state = ManifestState() }
             guard state != nil else { throw corrupt("the first edit does not hold the whole state") }
             if let problem = state?.apply(edit) { throw corrupt(problem) }
-            editCount += 1
         }
-        switch reader.verdict {
-        case .cleanEnd, .tornTail: break
-        case .corruption(let location, let proven, let damage):
-            throw .corruption(
-                file: location.path,
-                offset: location.offset,
-                length: proven > location.position ? proven - location.position : 0,
-                what: "\(damage)"
-            )
-        case .inputOutput(let error): throw .file(error)
-        case nil: throw .corruption(file: path, offset: 0, length: 0, what: "cannot read the MANIFEST to its end")
+        guard let verdict = reader.verdict else {
+            throw .corruption(file: path, what: "cannot read the MANIFEST to its end")
         }
-        guard let state, let verdict = reader.verdict else {
-            throw .corruption(
-                file: path,
-                offset: 0,
-                length: 0,
-                what: "the MANIFEST that CURRENT names has no complete initial state"
-            )
+        guard verdict.isUsable else { throw StorageError(.damaged(verdict), path) }
+        guard let state else {
+            throw .corruption(file: path, what: "the MANIFEST that CURRENT names has no complete initial state")
         }
         if state.isFilePadded, let problem = verdict.lossOfEnd(ofPadded: size) {
-            throw .corruption(file: path, offset: size, length: 0, what: problem)
+            throw .corruption(file: path, offset: size, what: problem)
         }
-        return Contents(number: number, state: state, verdict: verdict, editCount: editCount)
+        return state
     }
 }
 
@@ -214,9 +190,9 @@ extension StorageError {
             } else if case .inputOutput(let error) = verdict {
                 self = .file(error)
             } else {
-                self = .corruption(file: path, offset: 0, length: 0, what: "\(verdict)")
+                self = .corruption(file: path, what: "\(verdict)")
             }
-        case .foreign(let path, _, _): self = .corruption(file: path, offset: 0, length: 0, what: "\(error)")
+        case .foreign(let path, _, _): self = .corruption(file: path, what: "\(error)")
         case .unsupportedVersion(let path, _): self = .unsupported(file: path, what: "\(error)")
         }
     }

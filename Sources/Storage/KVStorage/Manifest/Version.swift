@@ -74,10 +74,7 @@ final class Version: Sendable {
 
 extension SSTableMetadata {
     /// Whether every key of the table is before `key`.
-    func endsBefore(_ key: [UInt8]) -> Bool {
-        let order = compareKeys(largest, key)
-        return largestIsExclusive ? order <= 0 : order < 0
-    }
+    func endsBefore(_ key: [UInt8]) -> Bool { key.withView { endsBefore($0) } }
 
     /// Whether every key of the table is before `key`.
     func endsBefore(_ key: ByteView) -> Bool {
@@ -179,4 +176,8 @@ final class Level: @unchecked Sendable {
 
 extension Version {
     var bytesBelowLevelZero: UInt64 { levels.dropFirst().reduce(0) { $0 + $1.bytes } }
+
+    var bytes: UInt64 { levels[0].bytes + bytesBelowLevelZero }
+
+    var entryCount: UInt64 { levels.reduce(0) { $1.files.reduce($0) { $0 + $1.metadata.entryCount } } }
 }

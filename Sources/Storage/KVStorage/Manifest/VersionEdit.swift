@@ -1,4 +1,5 @@
 import KVBase
+import KVLog
 
 /// One change of a tablet's durable state, written to the MANIFEST as one record: it takes effect whole or not at
 /// all.
@@ -160,19 +161,7 @@ extension VersionEdit.Added {
 
     init(decoding bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         typealias Tag = ManifestFormat.Table
-        var table = SSTableMetadata(
-            number: 0,
-            uid: 0,
-            size: 0,
-            smallest: [],
-            largest: [],
-            largestIsExclusive: false,
-            sequenceMin: 0,
-            sequenceMax: 0,
-            entryCount: 0,
-            tombstoneCount: 0,
-            rangeCount: 0
-        )
+        var table = SSTableMetadata()
         var level: UInt64 = 0
         var reader = ByteReader(bytes)
         while !reader.isAtEnd {

@@ -97,28 +97,13 @@ extension KeyList {
         Int(truncatingIfNeeded: order &>> UInt64(truncatingIfNeeded: 4 &+ 4 &* position)) & 15
     }
 
-    /// Reads eight bytes of `key`, starting at offset `skip`, as a big-endian number.
-    ///
-    /// A shorter key is padded with zeros. A smaller number implies a smaller key.
-    @inline(__always)
-    static func number(_ key: ByteView, _ skip: Int) -> UInt64 {
-        let left = key.count &- skip
-        if left >= 8 { return UInt64(bigEndian: key.base.loadUnaligned(fromByteOffset: skip, as: UInt64.self)) }
-        guard left > 0 else { return 0 }
-        var number: UInt64 = 0
-        for offset in skip..<key.count {
-            number = number &<< 8 | UInt64(key.base.load(fromByteOffset: offset, as: UInt8.self))
-        }
-        return number &<< UInt64(truncatingIfNeeded: 64 &- 8 &* left)
-    }
-
     /// Counts a node's entries before the key, including an equal entry unless `strictly` is set.
     ///
     /// If `isGuess` is set and exactly one entry matches the key's eight compared bytes, that entry is assumed to be
     /// equal. This avoids reading the entry's full key.
     @inline(__always)
     func rank(_ node: UInt32, _ order: UInt64, _ key: ByteView, strictly: Bool, isGuess: Bool = false) -> Int {
-        let number = Self.number(key, skip(node))
+        let number = orderedWord(key, from: skip(node))
         let numbers = numbers(node)
         // Count the smaller entries without branching, to avoid branch mispredictions. It is safe to include unused
         // slots, because they never compare as smaller.

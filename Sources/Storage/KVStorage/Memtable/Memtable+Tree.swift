@@ -60,7 +60,7 @@ extension Memtable {
                 kv_prefetch(list.base + Int(child))
                 let next = position < Int(truncatingIfNeeded: order & 15) ? list.child(node, order, position) : 0
                 let number = list.numbers(node)[KeyList.slot(order, position &- 1)].load(ordering: .relaxed)
-                guard number == KeyList.number(key, list.skip(node)), child != KeyList.head else {
+                guard number == orderedWord(key, from: list.skip(node)), child != KeyList.head else {
                     return (child, next, false)
                 }
                 return (child, next, compareBytes(list.key(child), key) == 0)
@@ -269,7 +269,7 @@ extension Memtable {
 
     @inline(__always)
     private func number(of anchor: UInt32, _ skip: Int) -> UInt64 {
-        anchor == KeyList.head ? 0 : KeyList.number(list.key(anchor), skip)
+        anchor == KeyList.head ? 0 : orderedWord(list.key(anchor), from: skip)
     }
 
     // MARK: Nodes

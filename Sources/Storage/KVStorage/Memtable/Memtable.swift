@@ -32,7 +32,7 @@ final class Memtable: @unchecked Sendable {
     /// The node that was stored last.
     private var lastNode: UInt32 = 0
     private(set) var mark: TabletMark
-    private(set) var firstIndex: LogIndexOrNone = .none
+    private(set) var firstIndex: UInt64?
     private(set) var lastSequence: UInt64
     /// The sequence of the first entry.
     private var firstSequence: UInt64 = 0
@@ -68,9 +68,6 @@ final class Memtable: @unchecked Sendable {
     private(set) var rangeCount = 0
     private let hasRanges = Atomic<Bool>(false)
     private let ranges = Mutex<RangeTombstoneSet>(RangeTombstoneSet([]))
-
-    /// The applied index of a memtable's first batch, if there was one.
-    typealias LogIndexOrNone = UInt64?
 
     private let ledger: MemoryLedger
     private let isArenaReused: Bool
@@ -159,9 +156,6 @@ final class Memtable: @unchecked Sendable {
 
     /// Whether the memtable has outgrown the CPU cache.
     var isWorthPrefetching: Bool { used > 256 << 10 }
-
-    /// Whether `entries` entries are guaranteed to fit, if their keys and values total `bytes`.
-    func fits(entries: Int, bytes: Int) -> Bool { fits(bytes: Self.worstCase(entries: entries, bytes: bytes)) }
 
     /// Whether the arena has room for `bytes` more bytes.
     func fits(bytes: Int) -> Bool { bytes <= room }

@@ -1,5 +1,6 @@
 import KVBase
 import KVEnvironment
+import KVLog
 
 /// Reads and checks whole blocks of a file.
 struct BlockFile {
@@ -100,23 +101,9 @@ extension File {
     /// - Throws: `corruption` if the file ends before the buffer is full.
     func readWhole(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(StorageError) {
         var done = 0
-        while done < buffer.count {
-            let count: Int
-            do throws(FileError) {
-                count = try read(
-                    into: UnsafeMutableRawBufferPointer(rebasing: buffer[done...]),
-                    at: offset + UInt64(done)
-                )
-            } catch { throw .file(error) }
-            guard count > 0 else {
-                throw .corruption(
-                    file: path,
-                    offset: offset,
-                    length: UInt64(buffer.count),
-                    what: "the file ends after \(done) of these bytes"
-                )
-            }
-            done += count
-        }
+        do throws(FileError) { try fill(buffer, at: offset, count: &done) } catch { throw .file(error) }
+        guard done < buffer.count else { return }
+        let what = "the file ends after \(done) of these bytes"
+        throw .corruption(file: path, offset: offset, length: UInt64(buffer.count), what: what)
     }
 }

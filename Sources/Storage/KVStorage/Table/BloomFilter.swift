@@ -75,3 +75,43 @@ struct KeyHashes {
 
     var pieces: [[UInt64]] { full + [last] }
 }
+
+/// A loaded Bloom filter.
+struct BloomView {
+    struct Malformed: Error { let what: String }
+
+    private let raw: Block
+    private let lines: UInt32
+    private let probes: Int
+
+    var byteCount: Int { raw.count }
+
+    init(_ raw: Block) throws(Malformed) {
+        guard raw.count >= BloomFilter.trailerBytes else { throw Malformed(what: "filter too short") }
+        let trailer = raw.count - BloomFilter.trailerBytes
+        lines = UInt32(littleEndian: raw.base.loadUnaligned(fromByteOffset: trailer, as: UInt32.self))
+        probes = Int(UInt32(littleEndian: raw.base.loadUnaligned(fromByteOffset: trailer + 4, as: UInt32.self)))
+        guard Int(lines) * BloomFilter.lineBytes == trailer, lines > 0, probes <= 64 else {
+            throw Malformed(what: "filter of \(lines) lines in \(trailer) bytes")
+        }
+        self.raw = raw
+    }
+
+    @inline(__always)
+    func mayContain(_ hash: UInt64) -> Bool { BloomFilter.mayContain(raw.base, lines, probes, hash) }
+
+    /// Measures the false-positive rate with `samples` pseudo-random hashes from a fixed seed.
+    func falsePositiveRate(samples: Int = 20_000) -> Double {
+        var state: UInt64 = 0x1234_5678_9abc_def1
+        var passed = 0
+        for _ in 0..<samples {
+            // SplitMix64; any generator works, as long as it is independent of the key hash.
+            state &+= 0x9e37_79b9_7f4a_7c15
+            var mixed = state
+            mixed = (mixed ^ mixed >> 30) &* 0xbf58_476d_1ce4_e5b9
+            mixed = (mixed ^ mixed >> 27) &* 0x94d0_49bb_1331_11eb
+            if mayContain(mixed ^ mixed >> 31) { passed += 1 }
+        }
+        return Double(passed) / Double(samples)
+    }
+}

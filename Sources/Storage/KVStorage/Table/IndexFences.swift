@@ -41,7 +41,7 @@ final class IndexFences: @unchecked Sendable {
                 let handle = BlockHandle(ByteView(layout.base + entry.valueOffset, entry.valueLength))
             else { return nil }
             let key = ByteView(layout.base + entry.keyOffset, entry.unshared)
-            numbers[position] = Self.number(key, from: min(shared.count, key.count))
+            numbers[position] = orderedWord(key, from: min(shared.count, key.count))
             let fits = handle.offset < 1 << 40 && handle.length < 1 << 24
             locations[position] = fits ? handle.offset << 24 | UInt64(handle.length) : Self.unfit
         }
@@ -71,7 +71,7 @@ final class IndexFences: @unchecked Sendable {
         // A key that sorts before the common prefix, or is a proper prefix of it, precedes all index keys.
         if order < 0 { return 0..<0 }
         if order > 0 { return count..<count }
-        let number = Self.number(key, from: shared.count)
+        let number = orderedWord(key, from: shared.count)
         var low = 0
         var high = count
         while low < high {
@@ -88,20 +88,5 @@ final class IndexFences: @unchecked Sendable {
             if numbers[middle] == number { high = middle &+ 1 } else { end = middle }
         }
         return low..<high
-    }
-
-    /// Eight key bytes as an order-preserving number, padded with zeros.
-    @inline(__always)
-    private static func number(_ key: ByteView, from start: Int) -> UInt64 {
-        if start &+ 8 <= key.count {
-            return UInt64(bigEndian: key.base.loadUnaligned(fromByteOffset: start, as: UInt64.self))
-        }
-        var number: UInt64 = 0
-        var shift: UInt64 = 56
-        for offset in start..<key.count {
-            number |= UInt64(key.base.load(fromByteOffset: offset, as: UInt8.self)) << shift
-            shift &-= 8
-        }
-        return number
     }
 }

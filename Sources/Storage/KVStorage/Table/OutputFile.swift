@@ -25,8 +25,7 @@ final class OutputFile {
     }
 
     func append(_ bytes: [UInt8]) throws(StorageError) {
-        bytes.withView { pending.append($0) }
-        if pending.count >= Self.pieceBytes { try writePending() }
+        try bytes.withView { (bytes) throws(StorageError) in try append(bytes) }
     }
 
     /// Returns after everything is on stable storage.

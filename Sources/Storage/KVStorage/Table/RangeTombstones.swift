@@ -37,16 +37,7 @@ final class RangeTombstoneSet: Sendable {
 
     /// The fragment that covers `key`.
     func fragmentIndex(covering key: ByteView) -> Int? {
-        var low = 0
-        var high = fragments.count
-        while low < high {
-            let middle = (low + high) / 2
-            if fragments[middle].end.withView({ compareBytes($0, key) }) <= 0 {
-                low = middle + 1
-            } else {
-                high = middle
-            }
-        }
+        let low = fragments.partitionPoint { $0.end.withView { compareBytes($0, key) } > 0 }
         guard low < fragments.count, fragments[low].start.withView({ compareBytes($0, key) }) <= 0 else { return nil }
         return low
     }

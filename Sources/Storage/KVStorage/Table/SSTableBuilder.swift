@@ -3,18 +3,18 @@ import KVEnvironment
 
 /// The description of a finished table, as stored in the manifest.
 struct SSTableMetadata: Equatable, Sendable {
-    var number: UInt64
-    var uid: UInt64
-    var size: UInt64
-    var smallest: [UInt8]
-    var largest: [UInt8]
+    var number: UInt64 = 0
+    var uid: UInt64 = 0
+    var size: UInt64 = 0
+    var smallest: [UInt8] = []
+    var largest: [UInt8] = []
     /// True if `largest` is the exclusive end of a range deletion.
-    var largestIsExclusive: Bool
-    var sequenceMin: UInt64
-    var sequenceMax: UInt64
-    var entryCount: UInt64
-    var tombstoneCount: UInt64
-    var rangeCount: UInt64
+    var largestIsExclusive = false
+    var sequenceMin: UInt64 = 0
+    var sequenceMax: UInt64 = 0
+    var entryCount: UInt64 = 0
+    var tombstoneCount: UInt64 = 0
+    var rangeCount: UInt64 = 0
     /// The range of the table's expiry times, in `ExpiryIndex` steps.
     ///
     /// It is empty if no row expires, and nil if it is unknown.
@@ -356,6 +356,17 @@ enum SSTableChecksum {
         let seed = CRC32C.checksum(of: offset, seed: CRC32C.checksum(of: uid))
         let head = CRC32C.checksum(ByteView(header.base, 12).buffer, seed: seed)
         return CRC32C.checksum(payload.buffer, seed: head)
+    }
+
+    /// The checksum of a block as it is stored, with its header.
+    static func ofBlock(uid: UInt64, offset: UInt64, stored: [UInt8]) -> UInt32 {
+        stored.withView { bytes in
+            let payload = ByteView(
+                bytes.base + SSTableFormat.blockHeaderSize,
+                bytes.count - SSTableFormat.blockHeaderSize
+            )
+            return ofBlock(uid: uid, offset: offset, header: bytes, payload: payload)
+        }
     }
 
     /// The header's checksum, which covers everything except the checksum field at bytes 12 ..< 16.

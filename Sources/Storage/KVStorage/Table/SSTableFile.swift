@@ -51,10 +51,7 @@ final class SSTableFile: Sendable {
     private func openNow() throws(StorageError) -> SSTableReader {
         let file: any File
         do throws(FileError) { file = try environment.fileSystem.open(path, .read) } catch {
-            if error.reason == .notFound {
-                throw .corruption(file: path, offset: 0, length: metadata.size, what: "the file is missing")
-            }
-            throw .file(error)
+            throw failure(error)
         }
         let opened = try SSTableReader(
             file,
@@ -62,17 +59,21 @@ final class SSTableFile: Sendable {
             cache: environment.blockCache,
             scratches: environment.scratches
         )
-        guard opened.size == metadata.size else {
-            throw .corruption(
-                file: path,
-                offset: 0,
-                length: opened.size,
-                what: "\(opened.size) bytes, the manifest says \(metadata.size)"
-            )
-        }
+        try check(size: opened.size)
         let kept = slot.keep(opened)
         if kept === opened { environment.tableCache.opened(slot, bytes: kept.memoryBytes) }
         return kept
+    }
+
+    /// Reports a missing file as damage, because the manifest lists it.
+    func failure(_ error: FileError) -> StorageError {
+        error.reason == .notFound
+            ? .corruption(file: path, length: metadata.size, what: "the file is missing") : .file(error)
+    }
+
+    func check(size: UInt64) throws(StorageError) {
+        guard size != metadata.size else { return }
+        throw .corruption(file: path, length: size, what: "\(size) bytes, the manifest says \(metadata.size)")
     }
 }
 
@@ -109,9 +110,6 @@ final class ObsoleteFiles: Sendable {
     var hasAny: Bool { files.withLock { !$0.isEmpty } }
 
     func takeAll() -> [(number: UInt64, uid: UInt64)] {
-        files.withLock { files in
-            defer { files = [] }
-            return files
-        }
+        files.withLock { exchange(&$0, with: []) }
     }
 }

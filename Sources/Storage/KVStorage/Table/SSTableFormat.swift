@@ -1,3 +1,5 @@
+import KVLog
+
 /// The constants of the table format, described in docs/formats/sstable.md.
 enum SSTableFormat {
     static let headerMagic: UInt64 = 0x3154_5353_5645_564b
@@ -59,12 +61,6 @@ enum SSTableFormat {
 
     /// The name of table `number`.
     static func name(_ number: UInt64) -> String { paddedNumber(number) + ".sst" }
-}
-
-/// Formats a file number with at least eight decimal digits.
-func paddedNumber(_ number: UInt64) -> String {
-    let digits = String(number)
-    return String(repeating: "0", count: max(0, 8 - digits.count)) + digits
 }
 
 /// The offset and length of a block in its file, including the block's header.

@@ -1,6 +1,7 @@
 import CMemory
 import KVBase
 import KVEnvironment
+import KVLog
 
 /// An open table, which keeps its index and filter in memory and reads data blocks through the shared cache.
 ///
@@ -20,9 +21,7 @@ final class SSTableReader: Sendable {
     private let scratches: ReadScratchPool
     private let index: Block
     private let fences: IndexFences
-    private let filter: Block
-    private let filterLines: UInt32
-    private let filterProbes: Int
+    private let filter: BloomView
 
     /// The result of looking up one key.
     enum Lookup {
@@ -53,16 +52,8 @@ final class SSTableReader: Sendable {
         }
         let blocks = BlockFile(file: file, uid: footer.uid, size: size, scratches: scratches)
         index = try blocks.read(footer.index, type: SSTableFormat.BlockType.index)
-        filter = try blocks.read(footer.filter, type: SSTableFormat.BlockType.filter)
-        guard filter.count >= BloomFilter.trailerBytes else { throw blocks.corrupt(footer.filter, "filter too short") }
-        let trailer = filter.count - BloomFilter.trailerBytes
-        filterLines = UInt32(littleEndian: filter.base.loadUnaligned(fromByteOffset: trailer, as: UInt32.self))
-        filterProbes = Int(
-            UInt32(littleEndian: filter.base.loadUnaligned(fromByteOffset: trailer + 4, as: UInt32.self))
-        )
-        guard Int(filterLines) * BloomFilter.lineBytes == trailer, filterLines > 0, filterProbes <= 64 else {
-            throw blocks.corrupt(footer.filter, "filter of \(filterLines) lines in \(trailer) bytes")
-        }
+        let filterBlock = try blocks.read(footer.filter, type: SSTableFormat.BlockType.filter)
+        do { filter = try BloomView(filterBlock) } catch { throw blocks.corrupt(footer.filter, error.what) }
         guard let layout = BlockLayout(index.view), let fences = IndexFences(layout) else {
             throw blocks.corrupt(footer.index, "not a block of index entries")
         }
@@ -87,12 +78,12 @@ final class SSTableReader: Sendable {
     /// The approximate memory that the open table uses.
     var memoryBytes: Int {
         let pages = (properties.expiryIndex?.pages.count ?? 0) * MemoryLayout<ExpiryIndex.Page>.stride
-        return index.count + filter.count + fences.count * 2 * MemoryLayout<UInt64>.size + pages
+        return index.count + filter.byteCount + fences.count * 2 * MemoryLayout<UInt64>.size + pages
     }
 
     /// Finds the newest entry for `key` whose sequence number is at most the one in `seekTag`.
     func find(_ key: ByteView, _ hash: UInt64, _ seekTag: UInt64, memoryOnly: Bool) throws(StorageError) -> Lookup {
-        guard BloomFilter.mayContain(filter.base, filterLines, filterProbes, hash) else {
+        guard filter.mayContain(hash) else {
             cache.countFilterNegative()
             return .absent
         }
@@ -128,9 +119,7 @@ final class SSTableReader: Sendable {
     }
 
     /// Whether the filter may hold a key with this hash.
-    func filterMayContain(_ hash: UInt64) -> Bool {
-        BloomFilter.mayContain(filter.base, filterLines, filterProbes, hash)
-    }
+    func filterMayContain(_ hash: UInt64) -> Bool { filter.mayContain(hash) }
 
     /// A data block from the cache, else from the file.
     func dataBlock(_ handle: BlockHandle, fillCache: Bool = true) throws(StorageError) -> Block {
@@ -234,7 +223,7 @@ final class SSTableReader: Sendable {
     }
 
     private func indexCorrupt() -> StorageError {
-        .corruption(file: path, offset: 0, length: size, what: "malformed index entries")
+        .corruption(file: path, length: size, what: "malformed index entries")
     }
 }
 
@@ -248,78 +237,42 @@ struct SSTableFooter {
 
     init(_ file: any File, size: UInt64) throws(StorageError) {
         guard size >= UInt64(SSTableFormat.headerSize + SSTableFormat.footerSize) else {
-            throw .corruption(file: file.path, offset: 0, length: size, what: "too short for a table")
+            throw .corruption(file: file.path, length: size, what: "too short for a table")
         }
         let offset = size - UInt64(SSTableFormat.footerSize)
         let bytes = try Self.read(file, offset, SSTableFormat.footerSize)
-        func corrupt(_ what: String) -> StorageError {
-            .corruption(file: file.path, offset: offset, length: UInt64(SSTableFormat.footerSize), what: what)
+        func require(_ holds: Bool, at field: Int, _ what: @autoclosure () -> String) throws(StorageError) {
+            guard !holds else { return }
+            let what = "footer: \(DecodingError.invalid(offset: field, what: what()))"
+            throw .corruption(file: file.path, offset: offset, length: UInt64(SSTableFormat.footerSize), what: what)
         }
-        do throws(DecodingError) {
-            let numbers = try Self.parse(bytes)
-            guard numbers.magic == SSTableFormat.footerMagic else {
-                throw DecodingError.invalid(offset: 56, what: "footer magic \(hexadecimal(numbers.magic))")
-            }
-            guard numbers.crc == SSTableChecksum.ofFooter(bytes) else {
-                throw DecodingError.invalid(offset: 52, what: "footer checksum")
-            }
-            meta = numbers.handles[0]
-            index = numbers.handles[1]
-            filter = numbers.handles[2]
-            uid = numbers.uid
-            blockCount = numbers.blockCount
-            guard numbers.version == UInt32(SSTableFormat.version) else {
-                throw DecodingError.invalid(offset: 44, what: "format version \(numbers.version)")
-            }
-            guard [meta, index, filter].allSatisfy({ $0.isInside(offset) }) else {
-                throw DecodingError.invalid(offset: 0, what: "a block outside the file")
-            }
-        } catch { throw corrupt("footer: \(error)") }
+        func handle(at field: Int) -> BlockHandle {
+            BlockHandle(offset: bytes.number(UInt64.self, at: field), length: bytes.number(UInt32.self, at: field + 8))
+        }
+        (meta, index, filter) = (handle(at: 0), handle(at: 12), handle(at: 24))
+        uid = bytes.number(UInt64.self, at: 36)
+        let version = bytes.number(UInt32.self, at: 44)
+        blockCount = bytes.number(UInt32.self, at: 48)
+        let magic = bytes.number(UInt64.self, at: 56)
+        try require(magic == SSTableFormat.footerMagic, at: 56, "footer magic \(hexadecimal(magic))")
+        try require(bytes.number(UInt32.self, at: 52) == SSTableChecksum.ofFooter(bytes), at: 52, "footer checksum")
+        try require(version == UInt32(SSTableFormat.version), at: 44, "format version \(version)")
+        try require([meta, index, filter].allSatisfy { $0.isInside(offset) }, at: 0, "a block outside the file")
     }
 
     /// Validates the table's 32-byte header.
     static func checkHeader(_ file: any File, uid: UInt64) throws(StorageError) {
         let bytes = try read(file, 0, SSTableFormat.headerSize)
-        let isGood = bytes.withUnsafeBytes { raw in
-            UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: 0, as: UInt64.self)) == SSTableFormat.headerMagic
-                && UInt16(littleEndian: raw.loadUnaligned(fromByteOffset: 8, as: UInt16.self)) == SSTableFormat.version
-                && UInt32(littleEndian: raw.loadUnaligned(fromByteOffset: 12, as: UInt32.self))
-                    == SSTableChecksum.ofHeader(bytes)
-                && UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: 16, as: UInt64.self)) == uid
-        }
-        guard isGood else {
+        guard bytes.number(UInt64.self, at: 0) == SSTableFormat.headerMagic,
+            bytes.number(UInt16.self, at: 8) == SSTableFormat.version,
+            bytes.number(UInt32.self, at: 12) == SSTableChecksum.ofHeader(bytes),
+            bytes.number(UInt64.self, at: 16) == uid
+        else {
             throw .corruption(
                 file: file.path,
-                offset: 0,
                 length: UInt64(SSTableFormat.headerSize),
                 what: "header does not match the footer"
             )
-        }
-    }
-
-    private struct Numbers {
-        var handles: [BlockHandle] = []
-        var uid: UInt64 = 0
-        var version: UInt32 = 0
-        var blockCount: UInt32 = 0
-        var crc: UInt32 = 0
-        var magic: UInt64 = 0
-    }
-
-    private static func parse(_ bytes: [UInt8]) throws(DecodingError) -> Numbers {
-        try bytes.withUnsafeBufferPointer { (buffer) throws(DecodingError) in
-            var reader = ByteReader(UnsafeRawBufferPointer(buffer))
-            var numbers = Numbers()
-            for _ in 0..<3 {
-                let offset = try reader.readLittleEndian(UInt64.self)
-                numbers.handles.append(BlockHandle(offset: offset, length: try reader.readLittleEndian()))
-            }
-            numbers.uid = try reader.readLittleEndian()
-            numbers.version = try reader.readLittleEndian()
-            numbers.blockCount = try reader.readLittleEndian()
-            numbers.crc = try reader.readLittleEndian()
-            numbers.magic = try reader.readLittleEndian()
-            return numbers
         }
     }
 

@@ -109,10 +109,7 @@ final class ReaderSlot: Sendable {
 
     func close() {
         // Reads in progress hold their own references, so the file closes when they finish.
-        let closed = reader.withLock { slot -> SSTableReader? in
-            defer { slot = nil }
-            return slot
-        }
+        let closed = reader.withLock { $0.take() }
         withExtendedLifetime(closed) {}
     }
 

@@ -9,6 +9,19 @@ package struct FlippedBit: Equatable, Sendable {
         self.byte = byte
         self.bit = bit
     }
+
+    /// Finds the bit whose flip makes `bytes`, which begin at `offset`, pass `isGood`.
+    ///
+    /// This is a brute-force search, so use it only on short inputs.
+    init?(in bytes: [UInt8], at offset: UInt64 = 0, _ isGood: ([UInt8]) -> Bool) {
+        let found = (0..<bytes.count * 8).first { bit in
+            var flipped = bytes
+            flipped[bit / 8] ^= 1 << UInt8(bit % 8)
+            return isGood(flipped)
+        }
+        guard let found else { return nil }
+        self.init(byte: offset + UInt64(found / 8), bit: found % 8)
+    }
 }
 
 /// A problem in a stored file, with details for the operator.
@@ -38,7 +51,7 @@ package struct InspectionFinding: Error, Equatable, Sendable, CustomStringConver
     /// Whether this is an I/O error, in which case the stored bytes may be intact.
     package var isInputOutput = false
 
-    package init(file: String, offset: UInt64, length: UInt64, what: String, part: String? = nil) {
+    package init(file: String, offset: UInt64 = 0, length: UInt64 = 0, what: String, part: String? = nil) {
         self.file = file
         self.offset = offset
         self.length = length
@@ -48,7 +61,7 @@ package struct InspectionFinding: Error, Equatable, Sendable, CustomStringConver
 
     /// Creates a finding for a file that could not be read.
     package init(unreadable file: String, _ what: String) {
-        self.init(file: file, offset: 0, length: 0, what: what)
+        self.init(file: file, what: what)
         isInputOutput = true
     }
 
@@ -57,7 +70,7 @@ package struct InspectionFinding: Error, Equatable, Sendable, CustomStringConver
         case .corruption(let file, let offset, let length, let what):
             self.init(file: file, offset: offset, length: length, what: what)
         case .file(let error): self.init(unreadable: error.path, "\(error)")
-        default: self.init(file: path, offset: 0, length: 0, what: "\(error)")
+        default: self.init(file: path, what: "\(error)")
         }
     }
 

@@ -1,4 +1,5 @@
 package import KVEnvironment
+import KVLog
 
 /// Verifies a table's checksums without decoding its entries.
 package enum SSTableCheck {
@@ -14,7 +15,7 @@ package enum SSTableCheck {
         do throws(FileError) { file = try fileSystem.open(path, .read) } catch { throw .file(error) }
         defer { file.close() }
         let header = try SSTableFooter.read(file, 0, SSTableFormat.headerSize)
-        let uid = header[16..<24].reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+        let uid = header.number(UInt64.self, at: 16)
         try SSTableFooter.checkHeader(file, uid: uid)
         return uid
     }
@@ -42,7 +43,7 @@ package enum SSTableCheck {
             let headerBytes = UInt64(SSTableFormat.blockHeaderSize)
             guard headerBytes <= end - offset else { throw corrupt("\(end - offset) extra bytes after the last block") }
             let header = try SSTableFooter.read(file, offset, SSTableFormat.blockHeaderSize)
-            let stored = header[4..<8].reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+            let stored = UInt64(header.number(UInt32.self, at: 4))
             guard stored <= end - offset - headerBytes else { throw corrupt("a block longer than the table") }
             let payload = try SSTableFooter.read(file, offset + headerBytes, Int(stored))
             let found = header.withView { header in
@@ -50,9 +51,7 @@ package enum SSTableCheck {
                     SSTableChecksum.ofBlock(uid: footer.uid, offset: offset, header: header, payload: $0)
                 }
             }
-            guard found == header[12..<16].reversed().reduce(UInt32(0), { $0 << 8 | UInt32($1) }) else {
-                throw corrupt("block checksum")
-            }
+            guard found == header.number(UInt32.self, at: 12) else { throw corrupt("block checksum") }
             offset += headerBytes + stored
         }
     }

@@ -1,5 +1,6 @@
 import KVBase
 package import KVEnvironment
+import KVLog
 
 /// An entry of a table as it is stored.
 package struct InspectedEntry: Equatable, Sendable {
@@ -50,6 +51,11 @@ package struct InspectedBlock: Equatable, Sendable {
     package var length: UInt32
     /// For a data block, its index key, which is at or after its last key; nil if the index is unreadable.
     package var separator: [UInt8]?
+
+    init(_ kind: Kind, _ handle: BlockHandle, number: Int = 0, separator: [UInt8]? = nil) {
+        (self.kind, self.number, self.separator) = (kind, number, separator)
+        (offset, length) = (handle.offset, handle.length)
+    }
 
     var handle: BlockHandle { BlockHandle(offset: offset, length: length) }
 
@@ -148,9 +154,9 @@ package final class SSTableInspector {
             var finding = InspectionFinding(error, path)
             finding.part = "footer"
             if let bytes = read(offset, SSTableFormat.footerSize) {
-                finding.flip = flip(offset, bytes) { bytes in
-                    number(bytes, 56, 8) == SSTableFormat.footerMagic
-                        && UInt32(truncatingIfNeeded: number(bytes, 52, 4)) == SSTableChecksum.ofFooter(bytes)
+                finding.flip = FlippedBit(in: bytes, at: offset) { bytes in
+                    bytes.number(UInt64.self, at: 56) == SSTableFormat.footerMagic
+                        && bytes.number(UInt32.self, at: 52) == SSTableChecksum.ofFooter(bytes)
                 }
             }
             findings.append(finding)
@@ -160,71 +166,52 @@ package final class SSTableInspector {
 
     private func readHeader(_ footerUID: UInt64?) {
         guard let bytes = read(0, SSTableFormat.headerSize) else { return }
-        let magic = number(bytes, 0, 8)
-        let stored = UInt32(truncatingIfNeeded: number(bytes, 12, 4))
+        let magic = bytes.number(UInt64.self, at: 0)
+        let stored = bytes.number(UInt32.self, at: 12)
         let found = SSTableChecksum.ofHeader(bytes)
-        let headerUID = number(bytes, 16, 8)
+        let headerUID = bytes.number(UInt64.self, at: 16)
         var problem: String?
         if magic != SSTableFormat.headerMagic {
             problem = "magic \(hexadecimal(magic)), expected \(hexadecimal(SSTableFormat.headerMagic))"
         } else if stored != found {
             problem = "header checksum \(hexadecimal(UInt64(found))), stored \(hexadecimal(UInt64(stored)))"
-        } else if number(bytes, 8, 2) != UInt64(SSTableFormat.version) {
-            problem = "format version \(number(bytes, 8, 2)); this program reads version \(SSTableFormat.version)"
+        } else if bytes.number(UInt16.self, at: 8) != SSTableFormat.version {
+            problem =
+                "format version \(bytes.number(UInt16.self, at: 8)); this program reads version \(SSTableFormat.version)"
         } else if let footerUID, footerUID != headerUID {
             problem = "uid \(hexadecimal(headerUID)), the footer says \(hexadecimal(footerUID))"
         }
         guard let problem else {
             uid = headerUID
-            createdMilliseconds = number(bytes, 24, 8)
+            createdMilliseconds = bytes.number(UInt64.self, at: 24)
             return
         }
         var finding = InspectionFinding(
             file: path,
-            offset: 0,
             length: UInt64(SSTableFormat.headerSize),
             what: problem,
             part: "header"
         )
-        finding.flip = flip(0, bytes) { bytes in
-            number(bytes, 0, 8) == SSTableFormat.headerMagic
-                && UInt32(truncatingIfNeeded: number(bytes, 12, 4)) == SSTableChecksum.ofHeader(bytes)
+        finding.flip = FlippedBit(in: bytes) { bytes in
+            bytes.number(UInt64.self, at: 0) == SSTableFormat.headerMagic
+                && bytes.number(UInt32.self, at: 12) == SSTableChecksum.ofHeader(bytes)
         }
         findings.append(finding)
-    }
-
-    /// Flips each bit in turn, and returns the first flip that makes `isGood` accept the bytes.
-    ///
-    /// This is a brute-force search, so use it only on short inputs.
-    private func flip(_ offset: UInt64, _ bytes: [UInt8], _ isGood: ([UInt8]) -> Bool) -> FlippedBit? {
-        var bytes = bytes
-        for bit in 0..<(bytes.count * 8) {
-            bytes[bit / 8] ^= 1 << UInt8(bit % 8)
-            if isGood(bytes) { return FlippedBit(byte: offset + UInt64(bit / 8), bit: bit % 8) }
-            bytes[bit / 8] ^= 1 << UInt8(bit % 8)
-        }
-        return nil
     }
 
     // MARK: Index, filter, properties
 
     /// Reads the index; returns true on success, in which case `blocks` is complete.
     private func readIndex(_ footer: SSTableFooter) -> Bool {
-        let index = InspectedBlock(kind: .index, number: 0, offset: footer.index.offset, length: footer.index.length)
-        let filterBlock = InspectedBlock(
-            kind: .filter,
-            number: 0,
-            offset: footer.filter.offset,
-            length: footer.filter.length
-        )
-        let meta = InspectedBlock(kind: .meta, number: 0, offset: footer.meta.offset, length: footer.meta.length)
+        let (index, meta) = (InspectedBlock(.index, footer.index), InspectedBlock(.meta, footer.meta))
+        let filterBlock = InspectedBlock(.filter, footer.filter)
         readFilter(filterBlock)
         readMeta(meta)
         var found = [filterBlock, index, meta]
         if let handle = properties?.ranges, !handle.isInside(size) {
             add(meta, "points to range deletions outside the file")
         } else if let handle = properties?.ranges {
-            let block = InspectedBlock(kind: .ranges, number: 0, offset: handle.offset, length: handle.length)
+            let block = InspectedBlock(.ranges, handle)
             readRanges(block)
             found.append(block)
         } else if properties != nil {
@@ -240,15 +227,7 @@ package final class SSTableInspector {
                 add(index, "entry \(number) does not point to a block inside the file")
                 return false
             }
-            found.append(
-                InspectedBlock(
-                    kind: .data,
-                    number: number,
-                    offset: handle.offset,
-                    length: handle.length,
-                    separator: entry.key
-                )
-            )
+            found.append(InspectedBlock(.data, handle, number: number, separator: entry.key))
         }
         blocks = found.ordered { $0.offset < $1.offset }
         return true
@@ -256,7 +235,7 @@ package final class SSTableInspector {
 
     private func readFilter(_ block: InspectedBlock) {
         guard let raw = content(of: block) else { return }
-        filter = BloomView(raw)
+        filter = try? BloomView(raw)
         if filter == nil { add(block, "not a filter: \(raw.count) bytes") }
     }
 
@@ -287,7 +266,7 @@ package final class SSTableInspector {
         while let (kind, handle) = scanner.next() {
             let number = numbers[kind, default: 0]
             numbers[kind] = number + 1
-            let block = InspectedBlock(kind: kind, number: number, offset: handle.offset, length: handle.length)
+            let block = InspectedBlock(kind, handle, number: number)
             blocks.append(block)
             switch kind {
             case .data, .index: break
@@ -342,18 +321,8 @@ package final class SSTableInspector {
         guard UInt64(block.length) <= size, let bytes = read(block.offset, Int(block.length)),
             bytes.count > SSTableFormat.blockHeaderSize
         else { return nil }
-        let found = bytes.withView { bytes in
-            SSTableChecksum.ofBlock(
-                uid: uid,
-                offset: block.offset,
-                header: bytes,
-                payload: ByteView(
-                    bytes.base + SSTableFormat.blockHeaderSize,
-                    bytes.count - SSTableFormat.blockHeaderSize
-                )
-            )
-        }
-        let difference = found ^ UInt32(truncatingIfNeeded: number(bytes, 12, 4))
+        let found = SSTableChecksum.ofBlock(uid: uid, offset: block.offset, stored: bytes)
+        let difference = found ^ bytes.number(UInt32.self, at: 12)
         if difference.nonzeroBitCount == 1 {
             let bit = difference.trailingZeroBitCount
             return FlippedBit(byte: block.offset + 12 + UInt64(bit / 8), bit: bit % 8)
@@ -427,20 +396,9 @@ package final class SSTableInspector {
 
     /// Reads `count` bytes at `offset`; on failure, records a finding and returns nil.
     private func read(_ offset: UInt64, _ count: Int) -> [UInt8]? {
-        var bytes = [UInt8](repeating: 0, count: count)
-        do throws(StorageError) {
-            try bytes.withUnsafeMutableBufferPointer { (buffer) throws(StorageError) in
-                try file.readWhole(into: UnsafeMutableRawBufferPointer(buffer), at: offset)
-            }
-            return bytes
-        } catch {
+        do throws(StorageError) { return try SSTableFooter.read(file, offset, count) } catch {
             findings.append(InspectionFinding(error, path))
             return nil
         }
     }
-}
-
-/// Decodes a little-endian number of `count` bytes, which must be within `bytes`.
-private func number(_ bytes: [UInt8], _ offset: Int, _ count: Int) -> UInt64 {
-    (0..<count).reduce(0) { $0 | UInt64(bytes[offset + $1]) << UInt64($1 * 8) }
 }
