@@ -47,11 +47,11 @@ extension RequestBatch {
     }
 
     /// Adds a request that removes all keys from the shard that owns `slot`.
-    package mutating func clear(_ slot: Slot, tag: UInt64) { addKeyless(.clear, slot, tag: tag) { _ in } }
+    package mutating func clear(_ slot: Slot, tag: UInt64) { add(.clear, [], .empty, slot, tag: tag) { _ in } }
 
     /// Adds a request that opens a session in the shard that owns `slot`.
     package mutating func openSession(_ session: UInt64, lifeMilliseconds: UInt64, _ slot: Slot, tag: UInt64) {
-        addKeyless(.openSession, slot, tag: tag) {
+        add(.openSession, [], .empty, slot, tag: tag) {
             $0.append(littleEndian: session)
             $0.append(varint: lifeMilliseconds)
         }
@@ -59,12 +59,12 @@ extension RequestBatch {
 
     /// Adds a keep-alive for a session in the shard that has `slot`.
     package mutating func keepSession(_ session: UInt64, _ slot: Slot, tag: UInt64) {
-        addKeyless(.keepSession, slot, tag: tag) { $0.append(littleEndian: session) }
+        add(.keepSession, [], .empty, slot, tag: tag) { $0.append(littleEndian: session) }
     }
 
     /// Adds a request that ends a session in the shard that owns `slot`.
     package mutating func endSession(_ session: UInt64, _ slot: Slot, tag: UInt64) {
-        addKeyless(.endSession, slot, tag: tag) { $0.append(littleEndian: session) }
+        add(.endSession, [], .empty, slot, tag: tag) { $0.append(littleEndian: session) }
     }
 
     /// Whether all of `items[first...]` are read-only.
@@ -90,7 +90,7 @@ extension RequestBatch {
         let isView = flags.contains(.allOrNothing) && onlyReads(from: first)
         let needs = Needs(items[first...])
         removeItems(from: first)
-        addKeyless(.transaction, slot, flags: flags, tag: tag) { $0.append(contentsOf: body) }
+        add(.transaction, flags, .empty, slot, tag: tag) { $0.append(contentsOf: body) }
         items[items.count - 1].isWrite = !isView
         pass(needs)
     }
@@ -134,7 +134,7 @@ extension RequestBatch {
         }
         removeItems(from: first)
         for (index, link) in links.enumerated() {
-            addKeyless(.transaction, link.slot, tag: tag + UInt64(index)) { $0.append(contentsOf: link.body) }
+            add(.transaction, [], .empty, link.slot, tag: tag + UInt64(index)) { $0.append(contentsOf: link.body) }
             pass(link.needs)
             guard index > 0 else { continue }
             items[items.count - 1].joinsPrevious = true
@@ -147,12 +147,7 @@ extension RequestBatch {
         var body: [UInt8] = []
         body.reserveCapacity(items.reduce(0) { $0 + Int($1.length) + 3 })
         bytes.withUnsafeBytes { bytes in
-            for item in items {
-                let start = Int(item.offset)
-                body.append(
-                    lengthPrefixed: UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
-                )
-            }
+            for item in items { body.append(lengthPrefixed: item.request(in: bytes)) }
         }
         return body
     }
@@ -193,21 +188,11 @@ extension RequestBatch {
         let needs = Needs(items.suffix(1))
         let inner = Array(bytes[Int(last.offset)...])
         removeItems(from: items.count - 1)
-        addKeyless(operation, last.slot, flags: flags, tag: tag ?? last.tag) {
+        add(operation, flags, .empty, last.slot, tag: tag ?? last.tag) {
             header(&$0)
             $0.append(contentsOf: inner)
         }
         pass(needs)
-    }
-
-    private mutating func addKeyless(
-        _ operation: Operation,
-        _ slot: Slot,
-        flags: RequestFlags = [],
-        tag: UInt64,
-        _ fields: (inout [UInt8]) -> Void
-    ) {
-        add(operation, flags, .init(start: nil, count: 0), slot, tag: tag, fields)
     }
 
     private mutating func add(

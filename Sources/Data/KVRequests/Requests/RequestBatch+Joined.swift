@@ -112,13 +112,7 @@ extension RequestBatch {
     func append(_ indices: Range<Int>, to rest: inout RequestBatch) {
         bytes.withUnsafeBytes { bytes in
             for item in items[indices] {
-                let request = bytes[Int(item.offset)..<Int(item.offset) + Int(item.length)]
-                rest.append(
-                    UnsafeRawBufferPointer(rebasing: request),
-                    like: item,
-                    tag: item.tag,
-                    joinsPrevious: item.joinsPrevious
-                )
+                rest.append(item.request(in: bytes), like: item, tag: item.tag, joinsPrevious: item.joinsPrevious)
             }
         }
     }

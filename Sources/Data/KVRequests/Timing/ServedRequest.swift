@@ -39,9 +39,7 @@ package struct KeyStart: Sendable {
 
     /// The first key of one request in a batch.
     package init(of item: RequestBatch.Item, in batch: borrowing RequestBatch) {
-        self = batch.bytes.withUnsafeBytes { bytes in
-            KeyStart(request: UnsafeRawBufferPointer(rebasing: bytes[Int(item.offset)...].prefix(Int(item.length))))
-        }
+        self = batch.withRequest(item) { KeyStart(request: $0) }
     }
 
     /// The first key of an encoded request.
