@@ -45,7 +45,7 @@ package struct StreamContents {
     }
 
     package func forEachEntry(_ body: (StreamID, _ fields: [Bytes]) throws -> Void) throws {
-        try visit(StreamEntry.prefix) { (entry: StreamEntry) in
+        try stream.forEach(stream.ranks(StreamEntry.prefix)) { (entry: StreamEntry) in
             let fields = try entry.fields()
             guard !fields.isEmpty, fields.count.isMultiple(of: 2) else {
                 throw DecodingError.inconsistent("an entry with \(fields.count) fields and values")
@@ -68,7 +68,7 @@ package struct StreamContents {
         in group: Bytes,
         _ body: (StreamID, _ deliveredAt: Int64, _ deliveries: Int64) throws -> Void
     ) throws {
-        try visit(find(group).pendingPrefix) { (entry: PendingEntry) in
+        try stream.forEach(stream.ranks(find(group).pendingPrefix)) { (entry: PendingEntry) in
             try body(entry.id, entry.deliveredAt, entry.deliveries)
         }
     }
@@ -78,13 +78,8 @@ package struct StreamContents {
     }
 
     package func forEachOwned(of consumer: Bytes, in group: Bytes, _ body: (StreamID) throws -> Void) throws {
-        try visit(find(consumer, in: group).ownedPrefix) { (entry: OwnedEntry) in try body(entry.id) }
-    }
-
-    private func visit<Record: StreamRecord>(_ prefix: [UInt8], _ body: (Record) throws -> Void) throws {
-        try stream.visit(stream.ranks(prefix)) { (record: Record) in
-            try body(record)
-            return true
+        try stream.forEach(stream.ranks(find(consumer, in: group).ownedPrefix)) { (entry: OwnedEntry) in
+            try body(entry.id)
         }
     }
 

@@ -11,9 +11,7 @@ extension CommandRun {
 
     /// KV.REPAIR.
     func repairTable() throws {
-        guard let cursor = arguments[4].withUnsafeBytes(scanCursor) else {
-            throw ServiceError.refused("invalid cursor")
-        }
+        let cursor = try cursor(4)
         reply(Int(clamping: try collectionWithBuckets(arguments[0], for: edit)?.repair(from: cursor) ?? 0))
     }
 

@@ -80,9 +80,7 @@ extension CommandRun {
         if workspace.context.stopsAtDamage, arguments[1].elementsEqual(CollectionRepair.checkWord) {
             return try checkTable()
         }
-        guard var cursor = arguments[1].withUnsafeBytes(scanCursor) else {
-            throw ServiceError.refused("invalid cursor")
-        }
+        var cursor = try cursor(1)
         let wanted = try integer(2, atLeast: 0, ServiceError.mustBePositive)
         guard let row = try workspace.row(of: arguments[0]) else { return reply(.null) }
         guard row.kind.type != .string else {

@@ -139,6 +139,11 @@ final class CommandRun {
         return score
     }
 
+    func cursor(_ index: Int) throws -> UInt64 {
+        guard let cursor = scanCursor(arguments.view(index)) else { throw ServiceError.refused("invalid cursor") }
+        return cursor
+    }
+
     /// Parses an argument that must be one of two keywords.
     ///
     /// Returns true for the first keyword and false for the second. Any other argument causes a syntax error.

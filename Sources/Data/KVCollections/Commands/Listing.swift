@@ -103,9 +103,7 @@ extension CommandRun {
 
     /// Runs HSCAN, SSCAN or ZSCAN.
     func scan(_ type: ValueType) throws {
-        guard var position = arguments[1].withUnsafeBytes(scanCursor) else {
-            throw ServiceError.refused("invalid cursor")
-        }
+        var position = try cursor(1)
         reply(.array(2))
         guard let collection = try read(arguments[0], type) else {
             try reply(Bytes(text: "0"))

@@ -126,10 +126,7 @@ extension CommandRun {
         _ body: (Record) throws -> Void
     ) throws {
         reply(.array(ranks.count))
-        try stream.visit(ranks) { (record: Record) in
-            try body(record)
-            return true
-        }
+        try stream.forEach(ranks, body)
     }
 
     private static func moment(_ milliseconds: Int64) -> ResultToken { .moment(milliseconds: UInt64(milliseconds)) }

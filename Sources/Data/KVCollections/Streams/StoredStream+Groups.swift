@@ -84,10 +84,9 @@ extension StoredStream {
         let (owned, pendingRanks) = (try ranks(consumer.ownedPrefix), try ranks(group.pendingPrefix))
         if Self.isScanCheaper(owned, pendingRanks) {
             var (runs, rank) = ([Range<Int>](), pendingRanks.lowerBound)
-            try visit(pendingRanks) { (pending: PendingEntry) in
+            try forEach(pendingRanks) { (pending: PendingEntry) in
                 defer { rank += 1 }
                 if pending.consumer == consumer.number { runs.append(rank: rank) }
-                return true
             }
             for run in runs.reversed() { try records.remove(run) }
         } else {

@@ -116,14 +116,13 @@ extension StoredStream {
                 try require(number < state.nextNumber && numbers.insert(number).inserted, "a number that is used twice")
             }
             for consumer in consumers {
-                try visit(ranks(consumer.ownedPrefix)) { (owned: OwnedEntry) in
+                try forEach(ranks(consumer.ownedPrefix)) { (owned: OwnedEntry) in
                     let pending = try pending(owned)
                     try require(
                         pending.consumer == consumer.number && pending.consumerName == consumer.name,
                         "an entry that is pending for another consumer"
                     )
                     indexed += 1
-                    return true
                 }
             }
         }

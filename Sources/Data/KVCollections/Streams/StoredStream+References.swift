@@ -60,10 +60,7 @@ extension StoredStream {
 
     private func entryIDs(_ ranks: Range<Int>) throws -> [StreamID] {
         var ids: [StreamID] = []
-        try visit(ranks) { (entry: StreamEntry) in
-            ids.append(entry.id)
-            return true
-        }
+        try forEach(ranks) { (entry: StreamEntry) in ids.append(entry.id) }
         return ids
     }
 
@@ -72,10 +69,9 @@ extension StoredStream {
         let wanted = Set(ids)
         var found: [PendingEntry] = []
         for group in groups {
-            try visit(ranks(group.pendingPrefix, from: ids.first, through: ids.last ?? .zero)) {
+            try forEach(ranks(group.pendingPrefix, from: ids.first, through: ids.last ?? .zero)) {
                 (pending: PendingEntry) in
                 if wanted.contains(pending.id) { found.append(pending) }
-                return true
             }
         }
         return found

@@ -90,6 +90,13 @@ final class StoredStream {
         try records.visit(ranks) { try body(Record(record: $0.member)) }
     }
 
+    func forEach<Record: StreamRecord>(_ ranks: Range<Int>, _ body: (Record) throws -> Void) throws {
+        try visit(ranks) { (record: Record) in
+            try body(record)
+            return true
+        }
+    }
+
     /// Reads all records in a range of ranks into an array.
     func all<Record: StreamRecord>(_ ranks: Range<Int>, as type: Record.Type) throws -> [Record] {
         var found: [Record] = []
