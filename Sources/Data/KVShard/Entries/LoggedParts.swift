@@ -32,9 +32,7 @@ package struct LoggedParts {
     }
 
     var request: [UInt8] {
-        var request: [UInt8] = [Operation.runParts.rawValue, 0]
-        request.append(littleEndian: head.slot.rawValue)
-        request.append(varint: 0)
+        var request = [UInt8](request: .runParts, in: head.slot)
         request.append(littleEndian: head.id)
         request.append(varint: count)
         request.append(littleEndian: secret)
@@ -81,9 +79,9 @@ extension ShardStateMachine {
     /// must be malformed or duplicated, so the method throws.
     func leavePartsToWorker() throws(ApplyError) -> StagedReply? {
         guard !isOnWorker else {
-            throw .unreadableEntry(index: staged.appliedIndex, .invalid(offset: 0, what: "parts that cannot run"))
+            throw .unreadableEntry(index: entry.mark.appliedIndex, .invalid(offset: 0, what: "parts that cannot run"))
         }
-        collections.needsWorker = true
+        entry.collections.needsWorker = true
         return nil
     }
 
@@ -91,7 +89,7 @@ extension ShardStateMachine {
     ///
     /// Returns the payload with those commands appended.
     func expandingParts(of payload: [UInt8], at index: LogIndex) throws(ApplyError) -> [UInt8] {
-        for (position, command) in commands.enumerated() where index > mark.appliedIndex && isServed(command) {
+        for (position, command) in entry.commands.enumerated() where index > mark.appliedIndex && isServed(command) {
             guard let parts = payload.withUnsafeBytes({ LoggedParts(request: command.request(in: $0)) }) else {
                 continue
             }
@@ -114,10 +112,10 @@ extension ShardStateMachine {
             } catch {
                 throw ApplyError(error, in: shard)
             }
-            commands.replaceSubrange(position...position, with: stored)
+            entry.commands.replaceSubrange(position...position, with: stored)
             // Run the parts without size limits. The leader has already enforced its limits, and the result must not
             // depend on this replica's settings.
-            (allowance, trialInputs.secret) = (.unlimited, parts.secret)
+            (entry.allowance, trialInputs.secret) = (.unlimited, parts.secret)
             return expanded
         }
         return payload
