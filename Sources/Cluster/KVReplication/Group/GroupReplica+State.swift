@@ -24,6 +24,8 @@ extension GroupReplica {
     /// The progress of each replica; meaningful only on the leader.
     package var progress: [ReplicaProgress] { core.progress }
     package var tablets: [HostedTablet] { machine.tablets }
+    /// The shards' state machine; nil in group 0, or if the replica is stopped or quarantined.
+    var workingShards: ShardGroupMachine? { stopReason == nil && !isQuarantined ? shards : nil }
     /// The node on which a replica lives.
     package func node(of replica: ReplicaID) -> NodeID? { membership.node(of: replica) }
     /// Whether this node's disk is full.

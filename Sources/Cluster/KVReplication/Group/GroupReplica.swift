@@ -27,6 +27,8 @@ package final class GroupReplica: @unchecked Sendable {
     let host: GroupHost
     let settings: GroupSettings
     let machine: any GroupStateMachine
+    /// The same object as `machine`; nil in group 0, which has no shards.
+    let shards: ShardGroupMachine?
     let store: GroupStore
     let openTablet: TabletOpener
     weak var observer: (any GroupObserver)?
@@ -106,6 +108,7 @@ package final class GroupReplica: @unchecked Sendable {
         self.host = host
         self.settings = settings
         self.machine = machine
+        shards = machine as? ShardGroupMachine
         self.core = core
         self.membership = membership
         self.store = store

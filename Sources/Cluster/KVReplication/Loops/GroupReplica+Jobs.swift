@@ -11,11 +11,6 @@ extension GroupReplica {
     /// The estimated cost of one read, expressed as the equivalent number of log entry bytes to apply.
     private static let workOfRead = 128
 
-    /// The state machine, if this replica holds shards and may use them.
-    private var workingShards: ShardGroupMachine? {
-        stopReason == nil && !isQuarantined ? machine as? ShardGroupMachine : nil
-    }
-
     /// The size of the next entry, or 0 if it cannot be applied on another loop.
     ///
     /// A `ShardOrder` is always applied on the home scheduler, because it involves other groups.

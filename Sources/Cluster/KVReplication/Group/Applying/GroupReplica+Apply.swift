@@ -30,7 +30,7 @@ extension GroupReplica {
         guard core.log.commit < core.log.lastIndex else { return false }
         guard reads.count == 0, barriers.count == 0, proposals.waiters.isEmpty else { return false }
         // Readers of changes and etcd watches do not wait at the replica, so assume that there are some.
-        return !host.reportsHistory && (machine as? ShardGroupMachine)?.mayHoldEtcd == false
+        return !host.reportsHistory && shards?.mayHoldEtcd == false
     }
 
     /// Applies entries in order.
@@ -113,7 +113,6 @@ extension GroupReplica {
         let origins = beginCommands(entry)
         var moving: Set<Int> = []
         let shift = origins.isEmpty ? MomentShift(milliseconds: 0) : momentShift
-        let shards = machine as? ShardGroupMachine
         let demand = shards?.demandAhead ?? eventDemand
         shards?.record(demand)
         let transactions = shift.milliseconds > 0 ? transactions(in: entry) : []
@@ -164,7 +163,7 @@ extension GroupReplica {
 
     /// Raises the shards' revision counters after a recovery; returns false if the entry cannot be applied yet.
     private func continueVersions(_ entry: Entry) -> Bool {
-        guard let shards = machine as? ShardGroupMachine else { return true }
+        guard let shards else { return true }
         do {
             try shards.continueRevisions(from: store.state.versionsFrom, at: entry)
             handover.mayHaveMissedJump = true

@@ -43,7 +43,7 @@ extension GroupReplica {
     /// The state machine that is used to estimate the memory needs of writes.
     ///
     /// It is nil in group 0, and if the node has no memory limit.
-    private var weighedShards: ShardGroupMachine? { host.replyBudget == nil ? nil : machine as? ShardGroupMachine }
+    private var weighedShards: ShardGroupMachine? { host.replyBudget == nil ? nil : shards }
 
     /// Pauses applying, between two entries, until flushes and clients have caught up.
     func pauseIfShortOfMemory() {

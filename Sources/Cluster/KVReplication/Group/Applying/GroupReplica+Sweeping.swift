@@ -24,8 +24,7 @@ extension GroupReplica {
 
     /// Proposes the pending removals of expired rows, and starts the next search if there is room for more.
     func continueSweep() {
-        guard core.role == .leader, core.term == expirySweep.term, stopReason == nil,
-            let shards = machine as? ShardGroupMachine
+        guard core.role == .leader, core.term == expirySweep.term, stopReason == nil, let shards
         else { return expirySweep.reset() }
         expirySweep.applied(through: core.log.applied)
         defer {
@@ -80,11 +79,7 @@ extension GroupReplica {
         if isGoingOn, !orphanSearch.hasBacklog { return }
         // Discard the counts, which would be stale if this replica leads again.
         if core.role != .leader { orphanSearch.census = TypeCensus() }
-        guard core.role == .leader, stopReason == nil, !orphanSearch.isRunning,
-            let shards = machine as? ShardGroupMachine
-        else {
-            return
-        }
+        guard core.role == .leader, stopReason == nil, !orphanSearch.isRunning, let shards else { return }
         // A sleeping group does not change, so searching it once is enough.
         guard !isAsleep || !orphanSearch.isFinished(at: core.log.applied) else { return }
         let pinned = shards.pin().filter { !host.isPlacementOn || !$0.mark.flags.contains(.released) }

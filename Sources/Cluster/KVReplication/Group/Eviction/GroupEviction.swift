@@ -148,15 +148,13 @@ extension GroupReplica {
     package func enforce(_ rules: EvictionRules, _ accesses: AccessTable, shardCount: Int) {
         if eviction?.isCurrent == false { endEviction() }
         // Until a new leader has applied the entries of earlier terms, it would choose keys from an outdated state.
-        guard !rules.measured.isEmpty, isLeader, hasAppliedItsTerm, stopReason == nil, !isQuarantined,
-            let shards = machine as? ShardGroupMachine
-        else { return endEviction() }
+        guard !rules.measured.isEmpty, hasAppliedItsTerm, let shards = workingShards else { return endEviction() }
         if eviction == nil { eviction = GroupEviction(self, shards, accesses, shardCount: shardCount) }
         eviction?.follow(rules)
     }
 
     fileprivate func endEviction() {
         guard eviction.take() != nil else { return }
-        (machine as? ShardGroupMachine)?.sizeChanges = nil
+        shards?.sizeChanges = nil
     }
 }

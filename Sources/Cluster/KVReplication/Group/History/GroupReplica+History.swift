@@ -7,22 +7,17 @@ package import KVStorage
 // `GroupObserver.historyChanged` is called when there may be new changes.
 
 extension GroupReplica {
-    /// The shards' state machine; nil in group 0, or if the replica is stopped or quarantined.
-    private var readableShards: ShardGroupMachine? {
-        stopReason == nil && !isQuarantined ? machine as? ShardGroupMachine : nil
-    }
-
     /// The histories of all shards whose data is here, ascending by shard.
-    package var histories: [ShardHistory] { readableShards?.histories ?? [] }
+    package var histories: [ShardHistory] { workingShards?.histories ?? [] }
 
     /// A shard's present revision and the extent of its history.
     ///
     /// The result is nil if the shard's data is not here, or if this replica has stopped or is in quarantine.
-    package func history(of shard: ShardID) -> ShardHistory? { readableShards?.history(of: shard) }
+    package func history(of shard: ShardID) -> ShardHistory? { workingShards?.history(of: shard) }
 
     /// Returns a consistent view from which a worker can read the shard's changes; nil if `history(of:)` is nil.
     package func pinHistory(of shard: ShardID) -> PinnedHistory<Tablet>? {
-        guard var pinned = readableShards?.pin(shard) else { return nil }
+        guard var pinned = workingShards?.pin(shard) else { return nil }
         pinned.millisecondsAhead = millisecondsAhead
         return PinnedHistory(pinned, plantedBugs: settings.plantedBugs)
     }

@@ -50,7 +50,7 @@ extension GroupReplica {
 
     /// As leader, trims the histories that exceed the retention limits; called about once a second.
     package func trimHistory(_ policy: HistoryPolicy, on workers: any WorkerPool) {
-        guard mayOrderHistory, !historyUpkeep.isSearching, let shards = machine as? ShardGroupMachine else { return }
+        guard mayOrderHistory, !historyUpkeep.isSearching, let shards else { return }
         let time = logTime
         let due = shards.histories.filter { !$0.isFrozen && policy.isTrimDue($0, at: time) }
             .compactMap { shards.pin($0.shard) }

@@ -189,7 +189,7 @@ struct LockKeeper {
 
 extension GroupReplica {
     /// The lock keeper of this replica; nil for group 0, which has no shards.
-    var lockKeeper: LockKeeper? { (machine as? ShardGroupMachine).map { LockKeeper(group: self, shards: $0) } }
+    var lockKeeper: LockKeeper? { shards.map { LockKeeper(group: self, shards: $0) } }
 
     /// Whether the leader executor must let the coordinator go first; the group's writes are not held meanwhile.
     func pausesExecutor() -> Bool {

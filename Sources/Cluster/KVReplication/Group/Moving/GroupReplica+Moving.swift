@@ -127,7 +127,7 @@ extension GroupReplica {
             state.nextNumber = max(state.nextNumber, arrived.name.number + 1)
             state.highestEpoch[arrived.shard] = arrived.epoch
         } completion: { [weak self] error in
-            guard let self, let shards = self.machine as? ShardGroupMachine else { return }
+            guard let self, let shards else { return }
             if let error {
                 self.handover.linkingFailed()
                 return self.stop("its manifest cannot be written: \(error)")

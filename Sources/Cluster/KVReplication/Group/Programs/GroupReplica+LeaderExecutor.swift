@@ -18,7 +18,7 @@ extension GroupReplica {
     func advanceExecutor() {
         if let round = executor.logging?.round { return logParts(of: round) }
         guard !executor.isRunning, isLeader, !mayBeReplaced, takesWrites, core.log.applied + 1 >= core.lastIndex,
-            !pausesExecutor(), let shards = machine as? ShardGroupMachine
+            !pausesExecutor(), let shards
         else { return }
         let continued = core.log.applied == core.lastIndex ? nil : trialOfLastEntry
         guard continued != nil || core.log.applied == core.lastIndex else { return }
@@ -162,7 +162,6 @@ extension GroupReplica {
             return
         }
         proposals.wait(filled, index: proposed.index, term: proposed.term)
-        let shards = machine as? ShardGroupMachine
         for changes in round.changes { shards?.machine(of: changes.shard)?.expect(changes) }
         if round.trial.canContinue, proposed.index == round.stamp.index { executor.lastTrial = round.trial }
         counters.programs += UInt64(filled.origins.count)

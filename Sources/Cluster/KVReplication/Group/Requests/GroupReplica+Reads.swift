@@ -44,7 +44,7 @@ extension GroupReplica {
             passViewRequests(of: &batch)
             guard !batch.items.isEmpty else { continue }
             let now = batch.leaderTime ?? logTime
-            let rest = batch.serve(prefetchingIn: machine as? ShardGroupMachine) { request, origin in
+            let rest = batch.serve(prefetchingIn: shards) { request, origin in
                 bytes += serve(request, origin: origin, now: now)
                 return bytes < settings.readBytesMax
             }
@@ -141,7 +141,7 @@ extension GroupReplica {
         } deliver: { [weak self, workerReads] answer in
             if isAlone { largeReads.leave() }
             guard workerReads.end(ticket) else { return }
-            if let self, let shards = self.machine as? ShardGroupMachine, !shards.serves(held.shard, held.epoch) {
+            if let self, let shards, !shards.serves(held.shard, held.epoch) {
                 // The shard was frozen, and perhaps released, during the read, so the result is invalid.
                 return held.withRequest { self.observer?.shardMoves($0.bytes, item: $0.item, origin: origin) }
             }

@@ -6,7 +6,7 @@ import KVRequests
 extension GroupReplica {
     /// Serves a read over several shards; returns the number of reply bytes built synchronously.
     func serveView(_ request: RoutedRequest, origin: Origin, now: UInt64?) -> Int {
-        guard let shards = machine as? ShardGroupMachine, let locate = observer?.shardLocator else {
+        guard let shards, let locate = observer?.shardLocator else {
             origin.fail(ServiceError(.unavailable, "the leader is still starting"))
             return 0
         }
@@ -66,7 +66,7 @@ extension GroupReplica {
             return (answer: part, bytes: (try? part.get())?.replies.count ?? 0)
         } deliver: { [weak self, workerReads] (part: Result<GroupView.Part?, any Error>) in
             guard workerReads.end(ticket) else { return }
-            guard let self, let shards = machine as? ShardGroupMachine else { return origin.fail(Self.viewIsGone) }
+            guard let self, let shards else { return origin.fail(Self.viewIsGone) }
             defer { askForTurn() }
             guard view.isServed(by: shards) else {
                 guard id == nil else { return origin.fail(Self.viewIsGone) }

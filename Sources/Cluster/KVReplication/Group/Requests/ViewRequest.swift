@@ -84,7 +84,7 @@ extension GroupReplica {
         guard !batch.viewRequests.isEmpty else { return }
         let barrier = PassedBarrier(group: id, index: core.log.applied, leaderTime: batch.leaderTime)
         let publisher = ShardPublisher(
-            shards: millisecondsAhead == 0 ? machine as? ShardGroupMachine : nil,
+            shards: millisecondsAhead == 0 ? shards : nil,
             wallTime: batch.leaderTime ?? logTime,
             plantedBugs: settings.plantedBugs
         )

@@ -40,7 +40,7 @@ struct FullDiskGate {
     ///
     /// A write in flight may remove those rows first. The renewal then takes their place, and still adds nothing.
     private func isRenewal(_ request: RoutedRequest) -> Bool {
-        guard let renewal = Renewal(request.bytes), let shards = group.machine as? ShardGroupMachine,
+        guard let renewal = Renewal(request.bytes), let shards = group.shards,
             let machine = shards.machine(of: request.shard), machine.serves(request.epoch)
         else { return false }
         let time = shards.loggedTime
