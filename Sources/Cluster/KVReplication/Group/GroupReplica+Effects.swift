@@ -61,6 +61,7 @@ extension GroupReplica {
         durability.writeFinished(ticket, at: host.clock.monotonicNanoseconds)
         if let last { entryClock.sync(through: last, began: host.log.lastWrite.began, ended: host.log.lastWrite.ended) }
         core.persisted(ticket: ticket)
+        beginTermIfElected()
         if let last {
             retention.entriesWritten(through: last, bytes: bytes)
             evictOldEntries()

@@ -43,6 +43,7 @@ extension GroupReplica {
         // A refused message is dropped; the sender's timeouts make it try again.
         do {
             try core.step(message)
+            beginTermIfElected()
             readHealth(message)
         } catch .logLost(let last, let needed) {
             noticeLostLog(last: last, needed: needed)

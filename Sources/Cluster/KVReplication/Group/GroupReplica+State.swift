@@ -8,8 +8,10 @@ package import KVShard
 extension GroupReplica {
     /// Whether any caller is waiting for this replica to complete a write.
     package var hasWritesInFlight: Bool {
-        !proposals.waiters.isEmpty || !proposals.filling.isEmpty || executor.holdsWrites
+        !loggedWrites.isEmpty || leaderTerm?.proposals.filling.isEmpty == false || executorHoldsWrites
     }
+    /// The total size of the pending writes, whether or not they have been proposed yet.
+    var pendingWriteBytes: Int { loggedWrites.bytes + (leaderTerm?.proposals.bytes ?? 0) }
     package var role: Role { core.role }
     package var term: Term { core.term }
     /// The candidate that this replica voted for in the current term.
@@ -32,6 +34,8 @@ extension GroupReplica {
     package var isOwnDiskFull: Bool { pressure.local.isDiskFull }
     /// Whether full disks make the group refuse writes.
     package var refusesWrites: Bool { pressure.isFull }
+    /// Whether too few replicas have free disk space to form a quorum; only a leader knows.
+    var lacksQuorumWithRoom: Bool { leaderTerm?.followerDisks.lacksQuorum(in: core.peek { $0.configuration }) == true }
     /// Nil while the group has space for ordinary writes.
     package var diskShortage: DiskShortage? { pressure.isFull ? FullDiskGate(self).shortage : nil }
     /// Whether writes wait because memtables are not flushed fast enough.

@@ -17,7 +17,7 @@ import KVStorage
 /// 5. Entries that are committed and durable here are applied in order, and their callers are answered.
 ///
 /// Each subfolder covers one subject. Its structs hold the state and make the decisions, and its extensions of this
-/// class carry the decisions out.
+/// class carry the decisions out. The state that only a leader has is in `LeaderTerm`.
 ///
 /// SENDABLE: touched on the home scheduler only; jobs on other threads carry their own inputs, and post their results
 /// to the home scheduler.
@@ -42,19 +42,23 @@ package final class GroupReplica: @unchecked Sendable {
     /// Messages from replica ids below this value are dropped, because a recovery has declared those replicas lost.
     var peerReplicaMin: UInt64
     var leadership = Leadership()
+    /// Never nil while the core's role is leader.
+    var leaderTerm: LeaderTerm?
     var standings: ReplicaStandings
     var quickElection: (any ScheduledJob)?
 
     // Waiting requests.
-    var proposals: Proposals
+    var loggedWrites = LoggedWrites()
     var reads = PendingReads()
     var followerReadPause = FollowerReadPause()
     let workerReads = WorkerReads()
     var expiryReads = ExpiryReads()
     var barriers = Barriers()
-    var executor = LeaderExecutor()
-    var locks: LockKeeper.State
-    var splitPause = SplitPause()
+    var executorWorker = ExecutorWorker()
+    /// Whether locks have changed since the lock queue and `lockFetches` were last served.
+    var hasLockNews = false
+    /// The coordinator's row queries that can now be answered, because their locks have just been applied.
+    var lockFetches: [LockFetch] = []
     var longReplies = LongReplies()
 
     // The log and the tablets.
@@ -64,8 +68,6 @@ package final class GroupReplica: @unchecked Sendable {
     var pipeline = ApplyPipeline()
     var handover = ShardHandover()
     var expirySweep = ExpirySweep()
-    /// Nil unless this replica leads and the cluster has eviction rules.
-    package internal(set) var eviction: GroupEviction?
     var orphanSearch = OrphanSearch()
     var historyUpkeep = HistoryUpkeep()
 
@@ -119,8 +121,6 @@ package final class GroupReplica: @unchecked Sendable {
             truncation: TruncationPoint(index: store.state.truncatedIndex, term: store.state.truncatedTerm),
             memoryBytesMax: settings.logBytesInMemoryMax
         )
-        proposals = Proposals(entryBytesMax: settings.entryBytesMax, plantedBugs: settings.plantedBugs)
-        locks = LockKeeper.State(queue: LockQueue(plantedBugs: settings.plantedBugs))
         standings = ReplicaStandings(silenceNanoseconds: settings.silenceNanoseconds)
         machine.advanceTime(to: store.state.loggedTime)
     }
@@ -140,13 +140,13 @@ package final class GroupReplica: @unchecked Sendable {
         leaveLeadershipToFitterNode(now)
         releaseRequestsFromDisk(at: now)
         if core.role == .leader, mayBeReplaced { expireHeldRequests(at: now) }
-        if proposals.hasLateUnproposed(at: now) { proposals.expireUnproposed(at: now, with: unproposedError) }
-        proposals.expireLogged(at: now, cause: diskProblem)
+        leaderTerm?.expireWrites(at: now, in: self)
+        loggedWrites.expire(at: now, cause: diskProblem)
         pipeline.deferral.tick(count)
         followerReads.tick(at: now)
         reads.expire(at: now)
-        executor.expire(at: now)
-        if locks.isActive, core.role == .leader { lockKeeper?.tick() }
+        leaderTerm?.expirePrograms(at: now, in: self)
+        if core.role == .leader, mayHaveLocks { lockKeeper?.tick() }
         longReplies.expire(at: now)
         failLateExpiryReads(at: now)
         if barriers.count > 0 {
@@ -172,7 +172,7 @@ package final class GroupReplica: @unchecked Sendable {
             case .healthy, .diskFull, .damaged: break
             }
         }
-        pressure.measured(local, in: core.peek { $0.configuration })
+        pressure.measured(local, lacksQuorum: lacksQuorumWithRoom)
         if !isQuarantined {
             for hosted in tablets {
                 guard case .damaged(let error) = hosted.tablet.state, hasHeir() else { continue }
@@ -189,13 +189,7 @@ package final class GroupReplica: @unchecked Sendable {
     package func endTurn() {
         guard stopReason == nil else { return }
         if core.role == .leader, !mayBeReplaced {
-            if executor.holdsWrites, !pausesExecutor() {
-                if executor.isRunning { StepBypass(group: self).advance() }
-                advanceExecutor()
-                if executor.isRunning, settings.plantedBugs.contains(.releasesExecutorEarly) { proposeWrites() }
-            } else {
-                proposeWrites()
-            }
+            leaderTerm?.advanceWrites(in: self)
             if reads.isFillingLeased { serveByLease() }
             if reads.isFilling { beginReadRound() }
         }
@@ -217,7 +211,7 @@ package final class GroupReplica: @unchecked Sendable {
         quickElection?.cancel()
         failApplying("the group stopped on this node: \(reason)")
         barriers.failAll(stoppedError(reason))
-        proposals.failAllWaiters()
+        loggedWrites.failAll()
         giveBack()
         for batch in reads.takeAll() { returnToRouter(batch) }
         if mayHaveRequestsAtBadDisk { rerouteWorkerRequests() }

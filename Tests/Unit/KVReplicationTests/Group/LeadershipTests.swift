@@ -10,11 +10,9 @@ struct LeadershipTests {
             .init(node: NodeID(2), match: 9, hasWrongClock: true), .init(node: NodeID(3), match: 8, isDiskFull: true),
             .init(node: NodeID(4), match: 7),
         ]
-        var leadership = Leadership()
-        #expect(leadership.successor(among: candidates) == NodeID(4))
-        leadership.transferStarted(to: NodeID(4))
-        #expect(leadership.successor(among: candidates) == NodeID(3))
-        #expect(leadership.successor(among: [candidates[2]]) == NodeID(4))
+        #expect(Leadership.successor(among: candidates, lastTarget: nil) == NodeID(4))
+        #expect(Leadership.successor(among: candidates, lastTarget: NodeID(4)) == NodeID(3))
+        #expect(Leadership.successor(among: [candidates[2]], lastTarget: NodeID(4)) == NodeID(4))
     }
 
     @Test func `a leader that is heard from again is not counted as a change`() {

@@ -80,21 +80,21 @@ struct ProposalsTests {
     }
 
     @Test func `a leader elected again takes back the places of its earlier reign`() throws {
-        var proposals = Proposals(entryBytesMax: 1_000)
+        var (proposals, logged) = (Proposals(entryBytesMax: 1_000), LoggedWrites())
         let old = try filled(&proposals, tag: 1)
-        proposals.wait(old, index: 5, term: 1)
+        logged.wait(old, index: 5, term: 1)
         let new = try filled(&proposals, tag: 2)
-        proposals.wait(new, index: 4, term: 3)
+        logged.wait(new, index: 4, term: 3)
         #expect(listener.heard == [1: .unknownOutcome])
-        #expect(proposals.takeWaiter(at: 4, term: 3)?.origins?.map(\.tag) == [2])
-        #expect(proposals.bytes == 0)
+        #expect(logged.takeWaiter(at: 4, term: 3)?.origins?.map(\.tag) == [2])
+        #expect(proposals.bytes == 0 && logged.bytes == 0)
     }
 
     @Test func `another term's entry at the place is an unknown outcome, never an answer`() throws {
-        var proposals = Proposals(entryBytesMax: 1_000)
+        var (proposals, logged) = (Proposals(entryBytesMax: 1_000), LoggedWrites())
         let entry = try filled(&proposals, tag: 1)
-        proposals.wait(entry, index: 7, term: 2)
-        #expect(proposals.takeWaiter(at: 7, term: 3) == nil)
+        logged.wait(entry, index: 7, term: 2)
+        #expect(logged.takeWaiter(at: 7, term: 3) == nil)
         #expect(listener.heard == [1: .unknownOutcome])
     }
 
@@ -108,15 +108,15 @@ struct ProposalsTests {
     }
 
     @Test func `what was never proposed in time is refused, what was is unknown`() throws {
-        var proposals = Proposals(entryBytesMax: 50)
+        var (proposals, logged) = (Proposals(entryBytesMax: 50), LoggedWrites())
         let entry = try filled(&proposals, tag: 1)
-        proposals.wait(entry, index: 1, term: 1)
+        logged.wait(entry, index: 1, term: 1)
         add(&proposals, tag: 2)
-        proposals.expireUnproposed(at: 100, with: ServiceError(.overloaded, "busy"))
-        proposals.expireLogged(at: 100)
+        proposals.expire(at: 100, with: ServiceError(.overloaded, "busy"))
+        logged.expire(at: 100)
         #expect(listener.heard == [1: .unknownOutcome, 2: .overloaded])
-        proposals.expireLogged(at: 200)
-        #expect(proposals.takeWaiter(at: 1, term: 1)?.origins == nil)
-        #expect(proposals.bytes == 0)
+        logged.expire(at: 200)
+        #expect(logged.takeWaiter(at: 1, term: 1)?.origins == nil)
+        #expect(proposals.bytes == 0 && logged.bytes == 0)
     }
 }

@@ -1,6 +1,7 @@
 import KVBase
-import KVReplication
 import Testing
+
+@testable import KVReplication
 
 struct ReplicaHealthTests {
     private let own = ReplicaID(1)
@@ -12,58 +13,59 @@ struct ReplicaHealthTests {
 
     /// Records another replica's report, and returns whether the leader's state now differs from the majority's state.
     private func isWrong(
-        _ health: inout ReplicaHealth,
+        _ reports: inout HealthReports,
+        _ health: ReplicaHealth,
         _ sample: ReplicaHealth.Sample,
         _ replica: ReplicaID,
         _ voters: [ReplicaID]
     ) -> Bool {
-        health.reported(sample, by: replica, own: own, voters: voters)
+        reports.reported(sample, by: replica, to: (own, health.own), voters: voters)
     }
 
     @Test func `what two of three say is what heartbeats tell, and the third is named until it says the same again`() {
-        var health = ReplicaHealth()
+        var (health, reports) = (ReplicaHealth(), HealthReports())
         health.note(sample(64, 7))
-        let wrong1 = isWrong(&health, sample(64, 8), ReplicaID(2), voters)
+        let wrong1 = isWrong(&reports, health, sample(64, 8), ReplicaID(2), voters)
         #expect(!wrong1)
-        #expect(health.agreed == nil)
-        let wrong2 = isWrong(&health, sample(64, 7), ReplicaID(3), voters)
+        #expect(reports.agreed == nil)
+        let wrong2 = isWrong(&reports, health, sample(64, 7), ReplicaID(3), voters)
         #expect(!wrong2)
-        #expect(health.agreed == sample(64, 7))
-        #expect(health.differing == [ReplicaID(2): 64])
+        #expect(reports.agreed == sample(64, 7))
+        #expect(reports.differing == [ReplicaID(2): 64])
         health.note(sample(128, 9))
-        _ = health.reported(sample(128, 9), by: ReplicaID(2), own: own, voters: voters)
-        #expect(health.differing == [:])
-        #expect(health.agreed == sample(128, 9))
+        _ = isWrong(&reports, health, sample(128, 9), ReplicaID(2), voters)
+        #expect(reports.differing == [:])
+        #expect(reports.agreed == sample(128, 9))
     }
 
     @Test func `a leader that differs from the majority is the one that is wrong`() {
-        var health = ReplicaHealth()
+        var (health, reports) = (ReplicaHealth(), HealthReports())
         health.note(sample(64, 7))
-        let wrong3 = isWrong(&health, sample(64, 8), ReplicaID(2), voters)
+        let wrong3 = isWrong(&reports, health, sample(64, 8), ReplicaID(2), voters)
         #expect(!wrong3)
-        let wrong4 = isWrong(&health, sample(64, 8), ReplicaID(3), voters)
+        let wrong4 = isWrong(&reports, health, sample(64, 8), ReplicaID(3), voters)
         #expect(wrong4)
-        #expect(health.agreed == sample(64, 8))
+        #expect(reports.agreed == sample(64, 8))
     }
 
     @Test func `of two voters that differ nobody is judged, and the other is named`() {
-        var health = ReplicaHealth()
+        var (health, reports) = (ReplicaHealth(), HealthReports())
         health.note(sample(64, 7))
         let two = Array(voters.prefix(2))
-        let wrong5 = isWrong(&health, sample(64, 8), ReplicaID(2), two)
+        let wrong5 = isWrong(&reports, health, sample(64, 8), ReplicaID(2), two)
         #expect(!wrong5)
-        #expect(health.agreed == nil)
-        #expect(health.differing == [ReplicaID(2): 64])
+        #expect(reports.agreed == nil)
+        #expect(reports.differing == [ReplicaID(2): 64])
     }
 
     @Test func `learners have no say`() {
-        var health = ReplicaHealth()
+        var (health, reports) = (ReplicaHealth(), HealthReports())
         health.note(sample(64, 7))
-        let wrong6 = isWrong(&health, sample(64, 8), ReplicaID(4), voters)
+        let wrong6 = isWrong(&reports, health, sample(64, 8), ReplicaID(4), voters)
         #expect(!wrong6)
-        let wrong7 = isWrong(&health, sample(64, 8), ReplicaID(5), voters)
+        let wrong7 = isWrong(&reports, health, sample(64, 8), ReplicaID(5), voters)
         #expect(!wrong7)
-        #expect(health.agreed == nil)
+        #expect(reports.agreed == nil)
     }
 
     @Test func `a follower is wrong only at an index that it noted itself`() {

@@ -7,10 +7,10 @@ import Testing
 struct StoragePressureTests {
     @Test func `full followers stop writes only when the rest are too few to commit`() {
         let three = Configuration(voters: [ReplicaID(1), ReplicaID(2), ReplicaID(3)])
-        var pressure = StoragePressure()
+        var (pressure, disks) = (StoragePressure(), FollowerDisks())
         func isFull(after replica: UInt64, reports isDiskFull: Bool) -> Bool {
-            pressure.followerReported(ReplicaID(replica), isDiskFull: isDiskFull)
-            pressure.measured(StoragePressure.Local(), in: three)
+            disks.note(ReplicaID(replica), isDiskFull: isDiskFull)
+            pressure.measured(StoragePressure.Local(), lacksQuorum: disks.lacksQuorum(in: three))
             return pressure.isFull
         }
         #expect(!isFull(after: 2, reports: true))

@@ -71,7 +71,7 @@ struct ApplyPipeline {
     /// Stores the callers that wait for the next entry, so that they can be answered once the entry is applied.
     ///
     /// `waiter` is nil if none of the entry's callers is on this node.
-    mutating func beginCommands(for waiter: Proposals.Waiter?) {
+    mutating func beginCommands(for waiter: LoggedWrites.Waiter?) {
         origins = waiter?.origins ?? OriginList()
         items = waiter?.items ?? []
     }

@@ -12,11 +12,10 @@ extension GroupReplica {
         guard stopReason == nil else { return }
         let bytesLeft = settings.applyBytesMax - exchange(&pipeline.bytesInRounds, with: 0)
         if !defersApplying { applyCommitted(bytesMax: bytesLeft) }
-        if core.role == .leader, splitPause.lasts(in: core.term) { resumeAfterSplit() }
-        if locks.hasNews { followLocks() }
+        if isPausedForSplit { resumeAfterSplit() }
+        if hasLockNews { followLocks() }
         serveReads()
-        dropAppliedTrial()
-        if executor.holdsWrites { advanceExecutor() }
+        leaderTerm?.continueExecutor(in: self)
         if expirySweep.hasWork { continueSweep() }
         eviction?.advance()
         // The core may now hand over the next page of entries, or leave a joint configuration.
@@ -28,7 +27,7 @@ extension GroupReplica {
         guard core.role == .follower, settings.followersApplyInRuns, pipeline.deferral.mayWait else { return false }
         // If the whole log is committed, the writes may have ended, and the run would not grow.
         guard core.log.commit < core.log.lastIndex else { return false }
-        guard reads.count == 0, barriers.count == 0, proposals.waiters.isEmpty else { return false }
+        guard reads.count == 0, barriers.count == 0, loggedWrites.isEmpty else { return false }
         // Readers of changes and etcd watches do not wait at the replica, so assume that there are some.
         return !host.reportsHistory && shards?.mayHoldEtcd == false
     }
@@ -70,11 +69,11 @@ extension GroupReplica {
             guard entry.index != store.state.versionsIndex || continueVersions(entry) else { return false }
             // A new leader's first entry is empty. Once it is applied, the leader knows all locks from earlier terms,
             // so check the waiting requests again.
-            locks.noteChange()
-            _ = proposals.takeWaiter(at: entry.index, term: entry.term)
+            noteLockChange()
+            _ = loggedWrites.takeWaiter(at: entry.index, term: entry.term)
             return true
         case .configuration:
-            _ = proposals.takeWaiter(at: entry.index, term: entry.term)
+            _ = loggedWrites.takeWaiter(at: entry.index, term: entry.term)
             applyConfiguration(entry)
             return true
         case .commands:
@@ -84,7 +83,7 @@ extension GroupReplica {
                 if case .adopt = order.order {
                     guard adopt(order, entry) else { return false }
                     machine.advanceTime(to: entry.time)
-                    _ = proposals.takeWaiter(at: entry.index, term: entry.term)
+                    _ = loggedWrites.takeWaiter(at: entry.index, term: entry.term)
                     return true
                 }
                 if waitsToRelease(order) || waitsForUpperHalf(order, entry) { return false }
@@ -99,7 +98,7 @@ extension GroupReplica {
     /// Returns the callers that wait for `entry`; a retry of the entry gets the same callers.
     func beginCommands(_ entry: Entry) -> OriginList {
         if pipeline.origins == nil {
-            let waiter = proposals.takeWaiter(at: entry.index, term: entry.term)
+            let waiter = loggedWrites.takeWaiter(at: entry.index, term: entry.term)
             pipeline.beginCommands(for: waiter)
         }
         return pipeline.origins ?? OriginList()
@@ -149,7 +148,7 @@ extension GroupReplica {
         pipeline.commandsApplied()
         if !moving.isEmpty { returnMoving(moving, entry, origins) }
         if !origins.isEmpty, shards?.hasRefusedForSize == true { requestAllowances() }
-        if shards?.hasChangedLocks == true { locks.noteChange() }
+        if shards?.hasChangedLocks == true { noteLockChange() }
         if shards?.hasChangedEtcd == true {
             // Send the commit index now instead of at the next tick, because followers serve etcd watches.
             core.announceCommit()

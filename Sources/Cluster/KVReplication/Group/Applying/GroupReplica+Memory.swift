@@ -21,20 +21,6 @@ extension GroupReplica {
         return isAdmitted
     }
 
-    /// Estimates the memory needed to apply this write, and starts a new entry if the current entry would need too
-    /// much.
-    @inline(__always)
-    func weigh(_ request: RoutedRequest) {
-        guard
-            WriteScale.mayWeigh(
-                request.bytes,
-                request.item.operation,
-                hasLongElements: weighedShards?.hasLongElements(in: request.shard) == true
-            ), let shards = weighedShards
-        else { return }
-        proposals.weigh(request) { shards.storedValue(of: $0, in: request.shard) }
-    }
-
     /// How many bytes an applied entry counts toward `applyBytesMax`.
     ///
     /// This is the entry's size plus 1/64 of the bytes that were processed to apply it.
@@ -43,7 +29,7 @@ extension GroupReplica {
     /// The state machine that is used to estimate the memory needs of writes.
     ///
     /// It is nil in group 0, and if the node has no memory limit.
-    private var weighedShards: ShardGroupMachine? { host.replyBudget == nil ? nil : shards }
+    var weighedShards: ShardGroupMachine? { host.replyBudget == nil ? nil : shards }
 
     /// Pauses applying, between two entries, until flushes and clients have caught up.
     func pauseIfShortOfMemory() {

@@ -33,7 +33,7 @@ extension GroupReplica {
         }
         // The leader executor can start only once the whole log is applied. While it waits or runs, hold back removals
         // like all other writes.
-        if !executor.holdsWrites { proposeRemovals() }
+        if !executorHoldsWrites { leaderTerm?.proposeRemovals(in: self) }
         guard expirySweep.wantsRound else { return }
         let seeds = shards.seeds.values.filter { TabletRows.expiry.applies(to: $0.mark) }.ordered {
             $0.shard < $1.shard
@@ -47,28 +47,6 @@ extension GroupReplica {
                 self?.continueSweep()
             }
         }
-    }
-
-    /// Proposes the expiries and evictions that have been found.
-    func proposeRemovals() {
-        defer { eviction?.proposeEvictions() }
-        while let payload = expirySweep.nextPayload, takesWrites, !mayBeReplaced {
-            // Replicas use the entry's timestamp to decide whether a row has expired. If that timestamp is earlier than
-            // the time that the search used, the rows might not count as expired, so start the search over.
-            let time = logTime
-            guard time >= expirySweep.time else { return expirySweep.reset() }
-            guard let index = propose(removals: payload, time: time) else { return }
-            expirySweep.proposed(at: index)
-        }
-    }
-
-    /// Proposes an entry of expiries or evictions, and returns its index; nil if the entry must wait.
-    func propose(removals payload: [UInt8], time: UInt64? = nil) -> LogIndex? {
-        guard takesWrites, !mayBeReplaced else { return nil }
-        if locks.isActive, lockKeeper?.holds(.removals, payload: payload) == true { return nil }
-        guard let proposed = try? propose(.commands, payload, time: time) else { return nil }
-        askForTurn()
-        return proposed.index
     }
 
     /// Searches part of a shard for orphaned collections, and counts keys by type; called about once a second.
@@ -110,16 +88,6 @@ extension GroupReplica {
         var entry = EntryBuilder()
         for orphan in orphans { entry.append(orphan, shard: shard, epoch: epoch) }
         counters.collections += UInt64(orphans.count)
-        proposeUpkeep(entry.take())
-    }
-
-    /// Proposes an entry for garbage collection or history maintenance.
-    ///
-    /// A refused proposal is dropped, because a later round finds the same work again.
-    func proposeUpkeep(_ payload: [UInt8]) {
-        guard !executor.isRunning else { return executor.postpone(payload) }
-        if locks.isActive, lockKeeper?.holds(.collection(payload), payload: payload) == true { return }
-        _ = try? propose(.commands, payload)
-        askForTurn()
+        leaderTerm?.proposeUpkeep(entry.take(), in: self)
     }
 }

@@ -6,7 +6,7 @@ package import KVStorage
 
 /// Runs a leader's `Evictor` on a worker, and logs the evictions that the evictor chooses.
 ///
-/// An instance lasts for one term.
+/// An instance belongs to a `LeaderTerm`, and lasts no longer than that term.
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class GroupEviction: @unchecked Sendable {
@@ -24,7 +24,6 @@ package final class GroupEviction: @unchecked Sendable {
     private let shards: ShardGroupMachine
     private let accesses: AccessTable
     private let shardCount: Int
-    private let term: Term
     private let changes = SizeChangeLog()
     private var evictor: Evictor
     private var rules = EvictionRules()
@@ -45,15 +44,11 @@ package final class GroupEviction: @unchecked Sendable {
 
     fileprivate init(_ group: GroupReplica, _ shards: ShardGroupMachine, _ accesses: AccessTable, shardCount: Int) {
         (self.group, self.shards, self.accesses, self.shardCount) = (group, shards, accesses, shardCount)
-        term = group.core.term
         evictor = Evictor(accesses, shardCount: shardCount, plantedBugs: group.settings.plantedBugs)
         shards.sizeChanges = changes
     }
 
-    fileprivate var isCurrent: Bool {
-        group.isLeader && group.core.term == term && group.stopReason == nil && !group.isQuarantined
-            && shards.sizeChanges === changes
-    }
+    fileprivate var isCurrent: Bool { group.isLeader && !group.isQuarantined && shards.sizeChanges === changes }
 
     fileprivate func follow(_ next: EvictionRules) {
         if exchange(&rules, with: next) != next {
@@ -88,7 +83,7 @@ package final class GroupEviction: @unchecked Sendable {
             while queues[scope]?.takeApplied(through: group.core.log.applied) != nil {}
             if queues[scope]?.cost == 0 { queues[scope] = nil }
         }
-        if !group.executor.holdsWrites { proposeEvictions() }
+        if !group.executorHoldsWrites { proposeEvictions() }
         if changes.pending.count > Self.pendingRowsMax {
             _ = changes.take()
             evictor = Evictor(accesses, shardCount: shardCount, plantedBugs: group.settings.plantedBugs)
@@ -103,7 +98,9 @@ package final class GroupEviction: @unchecked Sendable {
     func proposeEvictions() {
         guard !queues.isEmpty, isCurrent, isConfirmed else { return }
         for scope in queues.keys.ordered() {
-            while let payload = queues[scope]?.nextPayload, let index = group.propose(removals: payload) {
+            while let payload = queues[scope]?.nextPayload,
+                let index = group.leaderTerm?.propose(removals: payload, in: group)
+            {
                 queues[scope]?.proposed(at: index)
             }
         }
@@ -142,6 +139,9 @@ package final class GroupEviction: @unchecked Sendable {
 }
 
 extension GroupReplica {
+    /// Nil unless this replica leads and the cluster has eviction rules.
+    package var eviction: GroupEviction? { leaderTerm?.eviction }
+
     /// Starts, continues or ends the leader's eviction; call it several times a second, and when the rules change.
     ///
     /// `shardCount` is the number of shards with which the cluster was created.
@@ -149,12 +149,12 @@ extension GroupReplica {
         if eviction?.isCurrent == false { endEviction() }
         // Until a new leader has applied the entries of earlier terms, it would choose keys from an outdated state.
         guard !rules.measured.isEmpty, hasAppliedItsTerm, let shards = workingShards else { return endEviction() }
-        if eviction == nil { eviction = GroupEviction(self, shards, accesses, shardCount: shardCount) }
+        if eviction == nil { leaderTerm?.eviction = GroupEviction(self, shards, accesses, shardCount: shardCount) }
         eviction?.follow(rules)
     }
 
-    fileprivate func endEviction() {
-        guard eviction.take() != nil else { return }
+    func endEviction() {
+        guard leaderTerm?.eviction.take() != nil else { return }
         shards?.sizeChanges = nil
     }
 }

@@ -8,7 +8,7 @@ package import KVRequests
 extension GroupReplica {
     /// Whether the follower on `node` reports a disk that hangs or fails; meaningful only on the leader.
     package func hasSuspectDisk(on node: NodeID) -> Bool {
-        pressure.suspectReplicas.contains { membership.node(of: $0) == node }
+        leaderTerm?.followerDisks.suspect.contains { membership.node(of: $0) == node } == true
     }
 
     /// Whether stale reads and scans go to another replica, because a disk of this node hangs or fails.
@@ -55,7 +55,7 @@ extension GroupReplica {
 
     /// Takes the reads and programs away from the workers; this replica must not be the leader.
     func rerouteWorkerRequests() {
-        let requests = executor.abandonRound() + workerReads.takeAll()
+        let requests = executorWorker.abandonRound() + workerReads.takeAll()
         for request in requests { reroute(request) }
     }
 

@@ -7,8 +7,8 @@ import KVShard
 extension GroupReplica {
     /// The nodes whose state is known to differ from that of the majority; empty unless this replica is the leader.
     package var differingNodes: [NodeID] {
-        guard isLeader else { return [] }
-        return health.differing.keys.compactMap { membership.node(of: $0) }.ordered()
+        guard isLeader, let leaderTerm else { return [] }
+        return leaderTerm.healthReports.differing.keys.compactMap { membership.node(of: $0) }.ordered()
     }
 
     /// Samples the state's digest if `index` is a multiple of `ReplicaHealth.interval`, or if `isOrder` is true.
@@ -47,7 +47,9 @@ extension GroupReplica {
             heartbeat.offersSleep = sleep.state == .willing
             if heartbeat.offersSleep { sleep.note(message.to, accepts: false) }
             heartbeat.standings = standings.note
-            if let agreed = health.agreed { heartbeat.agreedState = .init(index: agreed.index, digest: agreed.digest) }
+            if let agreed = leaderTerm?.healthReports.agreed {
+                heartbeat.agreedState = .init(index: agreed.index, digest: agreed.digest)
+            }
             message.payload = .heartbeat(heartbeat)
         case .heartbeatResponse(var response):
             response.isDiskFull = isOwnDiskFull
@@ -75,21 +77,26 @@ extension GroupReplica {
                 if heartbeat.offersSleep, maySleep { sleep.becomeWilling(awaiting: []) }
             }
         case .appendRefused(let refusal) where refusal.wantsRebuild && core.role == .leader:
-            health.rebuildAskedAt[message.from] = host.clock.monotonicNanoseconds
+            leaderTerm?.healthReports.rebuildAskedAt[message.from] = host.clock.monotonicNanoseconds
         case .heartbeatResponse(let response) where core.role == .leader:
-            if message.term == core.term { standings.heard(from: message.from, at: host.clock.monotonicNanoseconds) }
-            pressure.followerReported(message.from, isDiskFull: response.isDiskFull)
-            pressure.followerReported(
-                message.from,
+            guard let leaderTerm else { return }
+            let sender = message.from
+            if message.term == core.term { standings.heard(from: sender, at: host.clock.monotonicNanoseconds) }
+            leaderTerm.followerDisks.note(sender, isDiskFull: response.isDiskFull)
+            leaderTerm.followerDisks.note(
+                sender,
                 isDiskSuspect: response.isDiskSuspect,
                 at: host.clock.monotonicNanoseconds
             )
             guard let sample = comparable(response.state, in: message) else { return }
-            if health.reported(sample, by: message.from, own: replica, voters: core.configuration.voters) {
-                quarantine(difference(sample), isKept: true)
-            } else if let agreed = health.agreed {
-                health.verify(against: agreed)
-            }
+            let voters = core.configuration.voters
+            let differs = leaderTerm.healthReports.reported(
+                sample,
+                by: sender,
+                to: (replica, health.own),
+                voters: voters
+            )
+            followMajority(at: sample, differs: differs)
         default: break
         }
     }
@@ -108,10 +115,16 @@ extension GroupReplica {
     /// A follower may have reported its digest for an index before the leader applied that index.
     func judgeOwnState() {
         if core.role == .leader { judgeStandings() }
-        guard !isQuarantined, core.role == .leader, let newest = health.newest else { return }
-        if health.judgeNewest(own: replica, voters: core.configuration.voters) {
-            quarantine(difference(newest), isKept: true)
-        } else if let agreed = health.agreed {
+        guard !isQuarantined, core.role == .leader, let leaderTerm, let newest = health.newest else { return }
+        let differs = leaderTerm.healthReports.judgeNewest(of: (replica, health.own), voters: core.configuration.voters)
+        followMajority(at: newest, differs: differs)
+    }
+
+    /// Quarantines a leader whose state differs from the majority's, or else records how far it agrees.
+    private func followMajority(at sample: ReplicaHealth.Sample, differs: Bool) {
+        if differs {
+            quarantine(difference(sample), isKept: true)
+        } else if let agreed = leaderTerm?.healthReports.agreed {
             health.verify(against: agreed)
         }
     }

@@ -60,7 +60,8 @@ extension GroupReplica {
     /// As leader: whether a follower is quarantined, judged by its repeated requests for a snapshot.
     private func asksForRebuild(_ follower: ReplicaID) -> Bool {
         let patience = 3 * UInt64(Quarantine.ticksBetweenRequests) * settings.tickNanoseconds
-        return health.rebuildAskedAt[follower].map { host.clock.monotonicNanoseconds < $0 + patience } ?? false
+        let askedAt = leaderTerm?.healthReports.rebuildAskedAt[follower]
+        return askedAt.map { host.clock.monotonicNanoseconds < $0 + patience } ?? false
     }
 
     /// Stops applying entries and asks the leader for a snapshot.
@@ -83,7 +84,7 @@ extension GroupReplica {
         catchUp()
         core.beginRebuild()
         failApplying("the group is being rebuilt on this node: \(reason)")
-        proposals.failAllWaiters()
+        loggedWrites.failAll()
         giveBack()
         if let quarantineError { barriers.failAll(quarantineError) }
         for batch in reads.takeAll() { returnToRouter(batch) }

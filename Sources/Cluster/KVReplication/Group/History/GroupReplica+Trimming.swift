@@ -45,7 +45,7 @@ extension GroupReplica {
             guard let order = policy.switchOrder(for: hosted.tablet.mark.history) else { continue }
             entry.append(order, shard: hosted.shard, epoch: hosted.presentEpoch)
         }
-        if !entry.isEmpty { proposeUpkeep(entry.take()) }
+        if !entry.isEmpty { leaderTerm?.proposeUpkeep(entry.take(), in: self) }
     }
 
     /// As leader, trims the histories that exceed the retention limits; called about once a second.
@@ -68,7 +68,7 @@ extension GroupReplica {
                 historyUpkeep.isSearching = false
                 guard mayOrderHistory, !entry.isEmpty else { return }
                 historyUpkeep.trims += UInt64(entry.count)
-                proposeUpkeep(entry.payload)
+                leaderTerm?.proposeUpkeep(entry.payload, in: self)
             }
         }
     }

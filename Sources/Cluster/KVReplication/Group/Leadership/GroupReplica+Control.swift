@@ -13,7 +13,7 @@ extension GroupReplica {
     package var hasAppliedItsTerm: Bool { isLeader && core.term(at: core.log.applied) == core.term }
 
     /// Whether an internal command was proposed in this term and is not applied yet.
-    package var hasControlInFlight: Bool { leadership.hasControlInFlight(term: core.term, applied: core.log.applied) }
+    package var hasControlInFlight: Bool { core.log.applied < leaderTerm?.lastControlIndex ?? 0 }
 
     /// Proposes an internal command that no client is waiting for.
     ///
@@ -26,7 +26,7 @@ extension GroupReplica {
         }
         // If the proposal is refused, the node proposes the command again later.
         guard let proposed = try? propose(.commands, command) else { return }
-        leadership.controlProposed(at: proposed.index, term: proposed.term)
+        leaderTerm?.lastControlIndex = proposed.index
         askForTurn()
     }
 
@@ -37,10 +37,7 @@ extension GroupReplica {
             return origin.fail(ServiceError(.badRequest, "the command is invalid: \(error)"))
         }
         do {
-            let proposed = try propose(.commands, command)
-            var filled = Proposals.Filling()
-            filled.origins = [origin]
-            proposals.wait(filled, index: proposed.index, term: proposed.term)
+            try propose(command, for: Proposals.Filling(origins: [origin]))
         } catch RaftError.notLeader, RaftError.transferring {
             origin.fail(ServiceError(.notLeader, "this node does not lead group \(id)", leader: leaderNode))
         } catch {

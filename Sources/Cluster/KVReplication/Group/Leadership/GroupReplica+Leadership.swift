@@ -13,6 +13,14 @@ extension GroupReplica {
         leadership.leaderSinceStop?.node ?? core.leader.flatMap { membership.node(of: $0) ?? unknownSenders[$0] }
     }
 
+    /// Call this after each input that can win an election, because the router submits writes as soon as `isLeader`.
+    func beginTermIfElected() {
+        guard core.role == .leader, leaderTerm?.number != core.term else { return }
+        // The vote for a new term is logged at the end of a turn, and `noticeRoleChange` follows immediately.
+        assert(leaderTerm == nil, "term \(core.term) begins before the previous term has ended")
+        leaderTerm = LeaderTerm(core.term, settings)
+    }
+
     func noticeRoleChange() {
         guard leadership.observe(role: core.role, term: core.term, leader: core.leader) else { return }
         resetStandings()
@@ -20,8 +28,8 @@ extension GroupReplica {
             // Clean up even if the last observed role was not leader. The replica may have won and lost leadership
             // within this turn.
             giveBack()
-            health.forgetReports()
-            pressure.forgetFollowers()
+            endEviction()
+            leaderTerm = nil
         }
         if core.leader != nil {
             quickElection?.cancel()
@@ -50,7 +58,7 @@ extension GroupReplica {
                 isDiskSuspect: hasSuspectDisk(on: node)
             )
         }
-        return leadership.successor(among: candidates)
+        return Leadership.successor(among: candidates, lastTarget: leaderTerm?.lastTransferTarget)
     }
 
     /// Whether a replica counts as active.
@@ -69,7 +77,7 @@ extension GroupReplica {
 
     /// Whether the follower on `node` last reported a full disk; meaningful only on the leader.
     package func isDiskFull(on node: NodeID) -> Bool {
-        pressure.fullReplicas.contains { membership.node(of: $0) == node }
+        leaderTerm?.followerDisks.full.contains { membership.node(of: $0) == node } == true
     }
 
     /// As leader: returns the node of the oldest active voter that satisfies `isFit`.
@@ -118,7 +126,7 @@ extension GroupReplica {
     ///
     /// If the load makes all disks stall in turn, there is no such voter, and leadership stays where it is.
     func successorWithHealthyDisk(at now: UInt64) -> NodeID? {
-        let suspects = pressure.suspects(inLast: settings.slowDiskRestNanoseconds, at: now)
+        let suspects = leaderTerm?.followerDisks.suspects(inLast: settings.slowDiskRestNanoseconds, at: now) ?? []
         return successor { node in
             !suspects.contains { membership.node(of: $0) == node } && shortfall(on: node) == nil
                 && !isDiskFull(on: node)
@@ -145,7 +153,7 @@ extension GroupReplica {
         catchUp()
         do {
             try core.transferLeadership(to: target)
-            leadership.transferStarted(to: node)
+            leaderTerm?.lastTransferTarget = node
         } catch {
             throw ServiceError(.conflict, "leadership of group \(id) cannot be transferred to node \(node): \(error)")
         }

@@ -24,11 +24,7 @@ struct Leadership {
 
     private var known: (role: Role, term: Term, leader: ReplicaID?) = (.follower, 0, nil)
     private var lastLeader: ReplicaID?
-    /// The target of the last leadership transfer; it stays set if the transfer fails.
-    private var lastTarget: NodeID?
     private var steppedAwayAt: UInt64 = 0
-    /// The log position of the last internal command that this node proposed.
-    private var lastControl: (term: Term, index: LogIndex) = (0, 0)
 
     // MARK: Changes
 
@@ -40,21 +36,12 @@ struct Leadership {
             lastLeader = leader
             leaderChanges += 1
         }
-        if role != .leader { lastTarget = nil }
         known = (role, term, leader)
         return true
     }
 
     mutating func heardWhileStopped(fromLeader node: NodeID, term: Term, ownTerm: Term) {
         if term >= leaderSinceStop?.term ?? ownTerm { leaderSinceStop = (term, node) }
-    }
-
-    // MARK: The leader's own commands
-
-    mutating func controlProposed(at index: LogIndex, term: Term) { lastControl = (term, index) }
-
-    func hasControlInFlight(term: Term, applied: LogIndex) -> Bool {
-        lastControl.term == term && applied < lastControl.index
     }
 
     // MARK: Transfers
@@ -66,7 +53,7 @@ struct Leadership {
     /// - The target of the last transfer, which may be unable to take over.
     /// - A node with a wrong clock, which would transfer leadership again.
     /// - A node with a full disk, which would refuse writes.
-    func successor(among candidates: [Candidate]) -> NodeID? {
+    static func successor(among candidates: [Candidate], lastTarget: NodeID?) -> NodeID? {
         let preferences: [(Candidate) -> Bool] = [
             { !$0.isDiskSuspect }, { $0.node != lastTarget }, { !$0.hasWrongClock }, { !$0.isDiskFull },
         ]
@@ -76,8 +63,6 @@ struct Leadership {
         }
         return best.max { $0.match < $1.match }?.node
     }
-
-    mutating func transferStarted(to node: NodeID) { lastTarget = node }
 
     /// Whether enough time has passed since the last transfer.
     ///

@@ -6,32 +6,32 @@ import KVStorage
 
 /// Makes a leader's requests respect the locks that the coordinator's rounds hold.
 ///
-/// `LockQueue` decides which requests must wait. This struct only wraps the replica; the state is in the replica's
-/// `locks` property.
+/// `LockQueue` decides which requests must wait. This struct only wraps the term, whose `locks` property has the
+/// state.
 struct LockKeeper {
     struct State {
         var queue: LockQueue
         /// Whether writes must be checked against locks; false only if the leader knows that nothing is locked or
         /// waiting.
         var isActive = true
-        /// Whether locks have changed since the waiters and `fetches` were last served.
-        var hasNews = false
-        /// The coordinator's row queries that can now be answered, because their locks have just been applied.
-        var fetches: [RoundServer.Fetch] = []
         /// The last log index at which a timed-out `lock` command may still take effect; nil if there is no such
         /// command.
         var uncertainThrough: LogIndex?
         /// The outcome of the last write's lock check; a write that is joined to that write gets the same outcome.
         var lastWrite = Fate.admitted
-        var bypass = StepBypass.State()
-
-        mutating func noteChange() { (isActive, hasNews) = (true, true) }
     }
 
     enum Fate { case admitted, queued, refused }
 
+    let term: LeaderTerm
     let group: GroupReplica
-    let shards: ShardGroupMachine
+    private let shards: ShardGroupMachine
+
+    /// Returns nil for group 0, which has no shards.
+    init?(_ term: LeaderTerm, _ group: GroupReplica) {
+        guard let shards = group.shards else { return nil }
+        (self.term, self.group, self.shards) = (term, group, shards)
+    }
 
     private var now: UInt64 { group.host.clock.monotonicNanoseconds }
 
@@ -39,7 +39,7 @@ struct LockKeeper {
     ///
     /// Such a lock comes from an earlier leader, or from a `lock` command that timed out.
     private var mayLackLocks: Bool {
-        group.locks.uncertainThrough != nil
+        term.locks.uncertainThrough != nil
             || (group.isLeader && !group.hasAppliedItsTerm && group.observer?.mayHaveRounds == true)
     }
 
@@ -54,7 +54,7 @@ struct LockKeeper {
         } isHeld: { [shards] round in
             shards.heldLocks.contains { $0.round == round }
         }
-        return mayLackLocks || group.locks.queue.mustWait(kind, at: places, applied)
+        return mayLackLocks || term.locks.queue.mustWait(kind, at: places, applied)
     }
 
     // MARK: Entering the queue
@@ -62,20 +62,20 @@ struct LockKeeper {
     /// Queues a write or a leader executor request if it must wait; returns false if the caller should proceed with it.
     func holds(write request: RoutedRequest, origin: Origin) -> Bool {
         let isJoined = request.item.joinsPrevious && !group.settings.plantedBugs.contains(.admitsHalfAnMSET)
-        if isJoined, group.locks.lastWrite == .refused {
+        if isJoined, term.locks.lastWrite == .refused {
             origin.fail(Self.queueIsFull)
             return true
         }
-        if isJoined, group.locks.lastWrite == .queued, group.locks.queue.joinLast(HeldRequest(request, origin)) {
+        if isJoined, term.locks.lastWrite == .queued, term.locks.queue.joinLast(HeldRequest(request, origin)) {
             return true
         }
-        group.locks.lastWrite = .admitted
+        term.locks.lastWrite = .admitted
         guard let place = LockQueue.Place(request.item.operation, request.item.slot, in: request.shard),
-            mustWait(.write, at: CollectionOfOne(place)) || group.locks.queue.followsWrite(of: origin)
+            mustWait(.write, at: CollectionOfOne(place)) || term.locks.queue.followsWrite(of: origin)
         else { return false }
-        let writes = (isJoined ? group.proposals.takeLastJoined(of: origin.sink) : []) + [HeldRequest(request, origin)]
+        let writes = (isJoined ? term.proposals.takeLastJoined(of: origin.sink) : []) + [HeldRequest(request, origin)]
         let places = writes.compactMap { LockQueue.Place($0.item.operation, $0.item.slot, in: $0.shard) }
-        group.locks.lastWrite = hold(writes, as: .write, at: places)
+        term.locks.lastWrite = hold(writes, as: .write, at: places)
         return true
     }
 
@@ -87,21 +87,14 @@ struct LockKeeper {
         return true
     }
 
-    /// For `PlantedBugs.checksLockOnArrival`: refuses a read whose slot is locked now.
-    func holds(arriving read: RoutedRequest, _ origin: Origin) -> Bool {
-        guard mustWait(.write, at: [LockQueue.Place(shard: read.shard, slot: read.item.slot)]) else { return false }
-        origin.fail(.locked(read.shard))
-        return true
-    }
-
     @discardableResult
     func hold(_ requests: [HeldRequest], as kind: LockQueue.Waiter.Kind, at places: [LockQueue.Place]) -> Fate {
-        guard !group.locks.queue.isFull else {
+        guard !term.locks.queue.isFull else {
             for request in requests { request.origin.fail(Self.queueIsFull) }
             return .refused
         }
-        group.locks.queue.add(LockQueue.Waiter(kind: kind, places: places, requests: requests, since: now))
-        group.locks.isActive = true
+        term.locks.queue.add(LockQueue.Waiter(kind: kind, places: places, requests: requests, since: now))
+        term.locks.isActive = true
         if !group.isLeader { giveBack() }
         return .queued
     }
@@ -115,14 +108,14 @@ struct LockKeeper {
 
     /// Resumes the waiting requests whose locks were released, and fails the requests that have waited too long.
     func serveWaiters() {
-        group.locks.hasNews = false
+        group.hasLockNews = false
         guard group.isLeader else { return }
         var (late, reads) = ([HeldRequest](), [HeldRequest]())
         let now = now
-        for waiter in group.locks.queue.takeWaiters() {
+        for waiter in term.locks.queue.takeWaiters() {
             let isBlocked = mustWait(waiter.kind, at: waiter.places) || followsOwnWrite(waiter)
             if isBlocked, now - waiter.since < waitNanosecondsMax {
-                group.locks.queue.add(waiter)
+                term.locks.queue.add(waiter)
                 continue
             }
             noteWait(of: waiter, until: now)
@@ -141,18 +134,19 @@ struct LockKeeper {
     }
 
     private func followsOwnWrite(_ waiter: LockQueue.Waiter) -> Bool {
-        waiter.kind == .write && waiter.requests.first.map { group.locks.queue.followsWrite(of: $0.origin) } == true
+        waiter.kind == .write && waiter.requests.first.map { term.locks.queue.followsWrite(of: $0.origin) } == true
     }
 
     private func release(_ waiter: LockQueue.Waiter) {
         group.askForTurn()
         switch waiter.kind {
         case .read: break
-        case .write: for write in waiter.requests { write.withRequest { group.enqueue($0, origin: write.origin) } }
+        case .write:
+            for write in waiter.requests { write.withRequest { term.enqueue($0, origin: write.origin, in: group) } }
         case .firstLock:
             for lock in waiter.requests { lock.withRequest { RoundServer(self).serve($0, origin: lock.origin) } }
-        case .upkeep(.removals): if !group.executor.isRunning { group.proposeRemovals() }
-        case .upkeep(.collection(let payload)): group.proposeUpkeep(payload)
+        case .upkeep(.removals): if !group.executorWorker.isRunning { term.proposeRemovals(in: group) }
+        case .upkeep(.collection(let payload)): term.proposeUpkeep(payload, in: group)
         case .upkeep(.order(let order, let shard, let epoch)): group.propose(order, shard: shard, epoch: epoch)
         }
     }
@@ -168,46 +162,52 @@ struct LockKeeper {
     var waitNanosecondsMax: UInt64 { group.settings.requestTimeoutNanoseconds / 5 * 4 }
 
     func tick() {
-        if let index = group.locks.uncertainThrough, group.appliedIndex >= index {
-            group.locks.uncertainThrough = nil
+        if let index = term.locks.uncertainThrough, group.appliedIndex >= index {
+            term.locks.uncertainThrough = nil
             serveWaiters()
         }
-        if group.locks.queue.hasLateWaiters(at: now, waitNanosecondsMax: waitNanosecondsMax) { serveWaiters() }
-        if group.hasAppliedItsTerm, !mayLackLocks, group.locks.queue.isIdle, !shards.hasLocks {
-            group.locks.isActive = false
+        if term.locks.queue.hasLateWaiters(at: now, waitNanosecondsMax: waitNanosecondsMax) { serveWaiters() }
+        if group.hasAppliedItsTerm, !mayLackLocks, term.locks.queue.isIdle, !shards.hasLocks {
+            term.locks.isActive = false
         }
     }
 
-    /// Returns the waiting requests to the router, after leadership was lost.
+    /// Returns the waiting requests to the router, because this replica has stepped down, stopped or gone into quarantine.
     func giveBack() {
-        group.locks.isActive = true
-        group.locks.uncertainThrough = nil
-        group.locks.queue.forgetUnapplied()
-        for request in group.locks.queue.takeWaiters().flatMap(\.requests) { group.reroute(request) }
+        term.locks.isActive = true
+        term.locks.uncertainThrough = nil
+        term.locks.queue.forgetUnapplied()
+        for request in term.locks.queue.takeWaiters().flatMap(\.requests) { group.reroute(request) }
     }
 }
 
 extension GroupReplica {
-    /// The lock keeper of this replica; nil for group 0, which has no shards.
-    var lockKeeper: LockKeeper? { shards.map { LockKeeper(group: self, shards: $0) } }
+    /// Nil in group 0, and without a `LeaderTerm`.
+    var lockKeeper: LockKeeper? { leaderTerm.flatMap { LockKeeper($0, self) } }
 
-    /// Whether the leader executor must let the coordinator go first; the group's writes are not held meanwhile.
-    func pausesExecutor() -> Bool {
-        !executor.isRunning && locks.bypass.pause.lasts(at: host.clock.monotonicNanoseconds)
-    }
+    /// False only if this replica leads, and knows that nothing is locked or waiting.
+    var mayHaveLocks: Bool { leaderTerm?.locks.isActive != false }
 
     /// The locked shards, each with the coordinator's round that holds the lock, as of the last applied entry.
     package var heldLocks: [(shard: ShardID, round: RoundID)] {
-        locks.isActive && stopReason == nil ? lockKeeper?.shards.heldLocks ?? [] : []
+        mayHaveLocks && stopReason == nil ? shards?.heldLocks ?? [] : []
+    }
+
+    func noteLockChange() {
+        hasLockNews = true
+        leaderTerm?.locks.isActive = true
     }
 
     /// Serves the requests and row queries that were waiting for the lock changes that have just been applied.
     func followLocks() {
-        guard let keeper = lockKeeper else {
-            locks.hasNews = false
-            return
-        }
-        keeper.serveWaiters()
-        RoundServer(keeper).answer(exchange(&locks.fetches, with: []))
+        hasLockNews = false
+        lockKeeper?.serveWaiters()
+        for fetch in exchange(&lockFetches, with: []) { fetch.answer(from: self) }
+    }
+
+    /// For `PlantedBugs.checksLockOnArrival`: whether a read's slot is locked now.
+    func meetsLockOnArrival(_ read: RoutedRequest) -> Bool {
+        let place = LockQueue.Place(shard: read.shard, slot: read.item.slot)
+        return mayHaveLocks && (lockKeeper?.mustWait(.write, at: [place]) ?? shards?.isLocked(place)) == true
     }
 }

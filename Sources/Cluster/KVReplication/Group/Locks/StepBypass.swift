@@ -9,42 +9,31 @@ import KVStorage
 /// The executor holds back all of the group's writes. Once its round is slow, the coordinator's steps stop waiting:
 /// decisions are logged ahead of the round, and locks are refused. See docs/design/transactions.md.
 struct StepBypass {
-    struct State {
-        /// The executor's latest round, and when it began in monotonic nanoseconds.
-        fileprivate weak var round: ExecutorRound?
-        fileprivate var began: UInt64 = 0
-        /// Whether a step has arrived since the waiting steps were last examined.
-        var hasNewSteps = false
-        var pause = ExecutorPause()
-
-        mutating func note(_ round: ExecutorRound, beginningAt now: UInt64) {
-            (self.round, began) = (round, now)
-        }
-    }
-
     /// How long a round of the executor may hold back the coordinator's steps.
     private static let patienceNanoseconds: UInt64 = 20_000_000
 
+    let term: LeaderTerm
     let group: GroupReplica
 
     /// Logs or refuses the waiting steps if the executor's round is slow; call it in every turn while that round runs.
     func advance() {
+        guard let round = group.executorWorker.round else { return }
         let now = group.host.clock.monotonicNanoseconds
-        let duration = now - group.locks.bypass.began
-        guard duration >= Self.patienceNanoseconds, let round = group.locks.bypass.round else { return }
+        let duration = now - round.began
+        guard duration >= Self.patienceNanoseconds else { return }
         var hasRefused = false
-        if group.locks.bypass.hasNewSteps {
+        if group.executorWorker.hasNewSteps {
             hasRefused = refuseLocks()
-            if logDecisions(aheadOf: round) { group.locks.bypass.hasNewSteps = false }
+            if logDecisions(aheadOf: round) { group.executorWorker.hasNewSteps = false }
         }
-        group.locks.bypass.pause.noteSlowRound(lasting: duration, hasRefused: hasRefused, now: now, group.settings)
+        group.executorWorker.pause.noteSlowRound(lasting: duration, hasRefused: hasRefused, now: now, group.settings)
     }
 
     /// Refuses the steps that a round needs before its decision; returns whether there were any.
     private func refuseLocks() -> Bool {
         let refused =
-            group.locks.queue.takeFirstLocks()
-            + group.proposals.takeSteps {
+            term.locks.queue.takeFirstLocks()
+            + term.proposals.takeSteps {
                 switch RoundCommand(request: $0)?.step {
                 case .lock, .part: true
                 default: false
@@ -58,10 +47,10 @@ struct StepBypass {
     ///
     /// They change no key, and their entry does not advance the time. The executor's results therefore stay valid.
     private func logDecisions(aheadOf round: ExecutorRound) -> Bool {
-        let isLogging = group.executor.logging != nil
+        let isLogging = round.loggingDeadline != nil
         // The final entry of a large write waits until the log is committed, so further entries could starve it.
-        guard group.takesWrites, !isLogging || round.parted?.hasParts == true else { return false }
-        let steps = group.proposals.takeSteps {
+        guard term.takesWrites(in: group), !isLogging || round.parted?.hasParts == true else { return false }
+        let steps = term.proposals.takeSteps {
             switch RoundCommand(request: $0)?.step {
             case .begin, .decide, .resolve: true
             default: false
@@ -69,20 +58,19 @@ struct StepBypass {
         }
         guard isLogging || steps.isEmpty || round.admitOvertaking() else {
             // The worker has just ended, so the steps are about to be proposed as usual.
-            for step in steps { step.withRequest { group.proposals.add(step: $0, origin: step.origin) } }
+            for step in steps { step.withRequest { term.proposals.add(step: $0, origin: step.origin) } }
             return true
         }
         for step in steps {
             var filled = Proposals.Filling(isOfRounds: true)
             step.withRequest { filled.add($0, origin: step.origin) }
-            // `takeSteps` has already subtracted the step from the pending bytes.
+            // The step does not count toward the limit on pending bytes.
             filled.bytes = 0
-            let time = max(round.stamp.time, group.core.log.lastTime)
-            guard let proposed = try? group.propose(.commands, filled.entry.payload, time: time) else {
-                step.origin.fail(GroupReplica.logIsFull)
+            guard (try? group.propose(filled.entry.payload, for: filled, time: round.entryTime(in: group))) != nil
+            else {
+                step.origin.fail(LeaderTerm.logIsFull)
                 continue
             }
-            group.proposals.wait(filled, index: proposed.index, term: proposed.term)
             round.overtakenCount += 1
         }
         return true

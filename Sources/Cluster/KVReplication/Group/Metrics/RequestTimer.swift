@@ -116,6 +116,6 @@ extension GroupReplica {
     /// They count the pending reads, the pending barriers, the entries that wait to be applied, and the bytes of
     /// pending writes.
     package var queues: (reads: Int, barriers: Int, applyEntries: Int, proposalBytes: Int) {
-        (reads.count, barriers.count, pipeline.count, proposals.bytes)
+        (reads.count, barriers.count, pipeline.count, pendingWriteBytes)
     }
 }

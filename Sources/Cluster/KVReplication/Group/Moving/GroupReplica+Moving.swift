@@ -152,6 +152,22 @@ extension GroupReplica {
         return true
     }
 
+    /// Starts creating the tablet for a split's upper half; returns true if applying must wait for that tablet.
+    ///
+    /// 1. The shard's tables are linked into a tablet for the upper half, which one synced edit adds to the manifest.
+    /// 2. Only then is the entry applied, which narrows the old tablet. After a crash in between, replay finds the
+    ///    upper half in the manifest, and only narrows.
+    func waitsForUpperHalf(_ order: ShardOrderEntry, _ entry: Entry) -> Bool {
+        guard let whole = tablet(of: order.shard), let upper = order.upperHalf(of: whole.tablet.mark, at: entry),
+            tablet(of: upper.shard) == nil
+        else { return false }
+        if settings.plantedBugs.contains(.narrowsBeforeManifest) {
+            _ = try? machine.apply(entry, wantsReplies: false) { _, _ in }
+        }
+        link(whole, as: upper.shard, upper.mark)
+        return true
+    }
+
     /// Whether the tables of a moving or splitting shard are being linked into a new tablet.
     package var isTakingOver: Bool { handover.isLinking }
 
@@ -173,8 +189,10 @@ extension GroupReplica {
     /// As leader: the followers that are not yet known to have applied the shard's last `ShardOrder`.
     package func nodesBehind(on shard: ShardID) -> [NodeID] {
         let index = handover.lastOrder(about: shard, applied: appliedIndex)
-        return configuration.replicas.filter { $0 != replica && health.reportedIndex(of: $0) < index }
-            .compactMap { membership.node(of: $0) }
+        return configuration.replicas.filter {
+            $0 != replica && leaderTerm?.healthReports.reportedIndex(of: $0) ?? 0 < index
+        }
+        .compactMap { membership.node(of: $0) }
     }
 
     /// As leader: proposes a split or a step of a move; returns false if it must first wait for the shard's locks.
@@ -182,10 +200,10 @@ extension GroupReplica {
     package func propose(_ order: ShardOrder, shard: ShardID, epoch: Epoch) -> Bool {
         var entry = EntryBuilder()
         entry.append(order, shard: shard, epoch: epoch)
-        let heedsLocks = order.waitsForLocks && locks.isActive && !settings.plantedBugs.contains(.freezesLockedShard)
+        let heedsLocks = order.waitsForLocks && mayHaveLocks && !settings.plantedBugs.contains(.freezesLockedShard)
         if heedsLocks, lockKeeper?.holds(.order(order, shard, epoch), payload: entry.payload) == true { return false }
         proposeControl(entry.take())
-        if case .split = order { splitPause.splitProposed(at: core.lastIndex, term: core.term) }
+        if case .split = order { leaderTerm?.splitPause.splitProposed(at: core.lastIndex) }
         return true
     }
 

@@ -31,6 +31,12 @@ final class ExecutorRound: @unchecked Sendable {
     var overtakenCount: LogIndex = 0
     /// Whether the programs were rerouted while the worker ran; home scheduler only.
     var isAbandoned = false
+    /// Set while the round's large write is being logged in parts; home scheduler only.
+    ///
+    /// The round is given up if the next part is not logged by this time, in monotonic nanoseconds.
+    var loggingDeadline: UInt64?
+    /// When the round was given to a worker, in monotonic nanoseconds; home scheduler only.
+    var began: UInt64 = 0
     /// Whether the round's writes cannot be logged, so that all its requests must run again.
     private(set) var mustRunAgain = false
     /// Whether a decision has overtaken the round; nil once the worker has ended.

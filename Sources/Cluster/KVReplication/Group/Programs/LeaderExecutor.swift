@@ -19,22 +19,10 @@ struct LeaderExecutor {
 
     private var waiting: [HeldRequest] = []
     private var waitingBytes = 0
-    /// Garbage collection and trim entries that were held back because they would invalidate the running round.
-    private var postponed: [[UInt8]] = []
-    private(set) var isRunning = false
-    /// The round that was last given to a worker, until it ends or is abandoned.
-    var round: ExecutorRound?
     /// The overlays with the previous round's writes, kept until that round's entry is applied.
     var lastTrial: GroupTrial<Tablet>?
-    /// The number of programs in the previous round; nil if the next round must wait until that round is applied.
-    var lastCount: Int?
-    /// The current round, while its large write is being logged in parts.
-    ///
-    /// The round is abandoned if the next part is not logged by `deadline`.
-    var logging: (round: ExecutorRound, deadline: UInt64)?
 
     var hasWaiting: Bool { !waiting.isEmpty }
-    var holdsWrites: Bool { isRunning || hasWaiting }
 
     /// Queues a program, or refuses it if the queue is full.
     mutating func add(_ program: HeldRequest) {
@@ -53,14 +41,14 @@ struct LeaderExecutor {
     }
 
     /// Whether enough programs are queued to justify a new round before the previous round is applied.
-    var isWorthContinuing: Bool { waiting.count * 2 >= lastCount ?? 0 }
+    func isWorthContinuing(after lastCount: Int?) -> Bool { waiting.count * 2 >= lastCount ?? 0 }
 
     /// Removes the programs for the next round from the queue, and returns them.
     ///
     /// If rounds can overlap, the load is split in half, so that one half runs while the other half is being committed.
     /// The load is the number of waiting and in-flight programs. A round is never limited to fewer than
     /// `sharedRoundMin` programs.
-    mutating func takeRound() -> [HeldRequest] {
+    mutating func takeRound(after lastCount: Int?) -> [HeldRequest] {
         guard let lastCount else { return takeWaiting() }
         let busy = waiting.count + (lastTrial == nil ? 0 : lastCount)
         let countMax = max(Self.sharedRoundMin, (busy + 1) / 2)
@@ -73,41 +61,14 @@ struct LeaderExecutor {
 
     mutating func relocate(by locate: ShardLocator) { waiting = waiting.map { $0.relocated(by: locate) } }
 
-    mutating func beginRound() { isRunning = true }
-
-    /// Ends the round, requeues the unfinished programs at the front, and returns the postponed entries.
-    mutating func endRound(unfinished: some Collection<HeldRequest>) -> [[UInt8]] {
-        (isRunning, logging, round) = (false, nil, nil)
+    /// Requeues a round's unfinished programs at the front.
+    mutating func putBack(_ unfinished: some Collection<HeldRequest>) {
         waiting.insert(contentsOf: unfinished, at: 0)
         waitingBytes += unfinished.reduce(0) { $0 + $1.item.queuedBytes }
-        defer { postponed = [] }
-        return postponed
     }
-
-    /// Takes the programs away from a round whose worker may never return; its results must not be logged.
-    mutating func abandonRound() -> [HeldRequest] {
-        guard logging == nil, let round = round.take() else { return [] }
-        round.isAbandoned = true
-        return round.programs
-    }
-
-    /// Abandons a round whose large write is only partly logged, and requeues its programs.
-    ///
-    /// The logged parts have no effect without the final entry.
-    mutating func stopLogging() {
-        if let round = logging?.round { postponed = endRound(unfinished: round.programs) }
-    }
-
-    /// Holds back a garbage collection or history entry until the round ends.
-    ///
-    /// At most two entries are kept. Dropping the rest is safe, because a later search finds the same work again.
-    mutating func postpone(_ payload: [UInt8]) { if postponed.count < 2 { postponed.append(payload) } }
 
     /// Fails the queued programs whose deadline has passed; those programs have had no effect.
-    ///
-    /// If the current round has timed out while logging a large write, the round is abandoned first.
     mutating func expire(at now: UInt64) {
-        if let logging, logging.deadline <= now { stopLogging() }
         guard let first = waiting.first, first.origin.deadline <= now else { return }
         for program in takeWaiting() {
             if program.origin.deadline > now {

@@ -11,45 +11,62 @@ import KVStorage
 // same state. The one exception is a write too large for one entry. Its parts are logged in between, which is safe
 // because they change no key. For the same reason, the coordinator's decisions may overtake a slow round (`StepBypass`).
 
-extension GroupReplica {
+extension LeaderTerm {
+    /// Whether the leader executor must let the coordinator go first; the group's writes are not held meanwhile.
+    func pausesExecutor(in group: GroupReplica) -> Bool {
+        !group.executorWorker.isRunning && group.executorWorker.pause.lasts(at: group.host.clock.monotonicNanoseconds)
+    }
+
+    /// Frees the previous round's overlays if its entry is applied, and then advances; call it after applying entries.
+    func continueExecutor(in group: GroupReplica) {
+        if let trial = executor.lastTrial, trial.stamp.index <= group.core.log.applied || !group.isLeader {
+            executor.lastTrial = nil
+        }
+        if group.executorHoldsWrites { advanceExecutor(in: group) }
+    }
+
     /// Starts the leader executor's next round, if possible.
     ///
     /// All log entries must have been applied, except possibly the entry of the previous round.
-    func advanceExecutor() {
-        if let round = executor.logging?.round { return logParts(of: round) }
-        guard !executor.isRunning, isLeader, !mayBeReplaced, takesWrites, core.log.applied + 1 >= core.lastIndex,
-            !pausesExecutor(), let shards
+    func advanceExecutor(in group: GroupReplica) {
+        if let round = group.executorWorker.round {
+            if round.loggingDeadline != nil { logParts(of: round, in: group) }
+            return
+        }
+        let (applied, lastIndex) = (group.core.log.applied, group.core.log.lastIndex)
+        guard group.isLeader, !group.mayBeReplaced, takesWrites(in: group), applied + 1 >= lastIndex,
+            !pausesExecutor(in: group), let shards = group.shards
         else { return }
-        let continued = core.log.applied == core.lastIndex ? nil : trialOfLastEntry
-        guard continued != nil || core.log.applied == core.lastIndex else { return }
-        var programs = executor.takeRound()
+        let continued = applied == lastIndex ? nil : trialOfLastEntry(in: group)
+        guard continued != nil || applied == lastIndex else { return }
+        var programs = executor.takeRound(after: group.executorWorker.lastCount)
         programs.removeAll { program in
             guard !shards.serves(program.shard, program.epoch) else { return false }
-            returnMoving(program)
+            group.returnMoving(program)
             return true
         }
-        guard !programs.isEmpty, let locate = observer?.shardLocator else {
+        guard !programs.isEmpty, let locate = group.observer?.shardLocator else {
             for program in programs { program.origin.fail(ServiceError(.unavailable, "the leader is still starting")) }
-            return askForTurn()
+            return group.askForTurn()
         }
-        executor.beginRound()
-        let stamp = EntryStamp(index: core.lastIndex + 1, term: core.term, time: logTime)
+        let stamp = EntryStamp(index: group.core.log.lastIndex + 1, term: number, time: group.logTime)
         executor.lastTrial = nil
         continued?.continueRound(stamp)
         let round = ExecutorRound(
             programs,
-            continued ?? GroupTrial(id, shards.seeds, locate, stamp, limits: settings.atomicLimits),
-            millisecondsAhead: millisecondsAhead,
-            shortage: diskShortage
+            continued ?? GroupTrial(group.id, shards.seeds, locate, stamp, limits: group.settings.atomicLimits),
+            millisecondsAhead: group.millisecondsAhead,
+            shortage: group.diskShortage
         )
-        executor.round = round
-        round.trial.recordEvents(eventDemand)
-        locks.bypass.note(round, beginningAt: host.clock.monotonicNanoseconds)
-        host.readers.submit { [weak self, home = host.home, clock = host.clock, runner = host.programRunner] in
+        group.executorWorker.round = round
+        round.trial.recordEvents(group.eventDemand)
+        let host = group.host
+        round.began = host.clock.monotonicNanoseconds
+        host.readers.submit { [weak group, home = host.home, clock = host.clock, runner = host.programRunner] in
             round.run(runner, clock)
-            home.execute { [weak self] in
-                guard let self else { return round.failAll(ServiceError(.unavailable, "the leader has stopped")) }
-                finish(round)
+            home.execute { [weak group] in
+                guard let group else { return round.failAll(ServiceError(.unavailable, "the leader has stopped")) }
+                group.roundReturned(round)
             }
         }
     }
@@ -58,81 +75,100 @@ extension GroupReplica {
     ///
     /// The value is nil while any reads wait in `expiryReads`. Those reads need an entry that logs the current time,
     /// and such an entry can be appended only between two rounds.
-    private var trialOfLastEntry: GroupTrial<Tablet>? {
-        guard expiryReads.isEmpty, executor.isWorthContinuing else { return nil }
-        return executor.lastTrial.flatMap { $0.stamp.index == core.lastIndex && $0.stamp.term == core.term ? $0 : nil }
-    }
-
-    /// Frees the previous round's overlays once its entry is applied or leadership is lost.
-    func dropAppliedTrial() {
-        if let trial = executor.lastTrial, trial.stamp.index <= core.log.applied || !isLeader {
-            executor.lastTrial = nil
+    private func trialOfLastEntry(in group: GroupReplica) -> GroupTrial<Tablet>? {
+        guard group.expiryReads.isEmpty, executor.isWorthContinuing(after: group.executorWorker.lastCount) else {
+            return nil
+        }
+        return executor.lastTrial.flatMap {
+            $0.stamp.index == group.core.lastIndex && $0.stamp.term == number ? $0 : nil
         }
     }
 
-    private func returnMoving(_ program: HeldRequest) {
-        program.withRequest { observer?.shardMoves($0.bytes, item: $0.item, origin: program.origin) }
+    /// Fails the queued programs that are late, after giving up a large write whose next part is overdue.
+    func expirePrograms(at now: UInt64, in group: GroupReplica) {
+        if let deadline = group.executorWorker.round?.loggingDeadline, deadline <= now { stopLogging(in: group) }
+        executor.expire(at: now)
     }
 
-    /// Whether the round's results are still valid; a new term or another entry in the log invalidates them.
-    private func mayPropose(_ round: ExecutorRound) -> Bool {
-        let isNext = core.lastIndex + 1 == round.nextIndex || settings.plantedBugs.contains(.releasesExecutorEarly)
-        let followsState =
-            core.term == round.stamp.term ? isNext : settings.plantedBugs.contains(.proposesRoundInLaterTerm)
-        return isLeader && !mayBeReplaced && followsState && !round.mustRunAgain
+    // MARK: Large writes
+
+    private func renewLogging(of round: ExecutorRound, in group: GroupReplica) {
+        round.loggingDeadline = group.host.clock.monotonicNanoseconds + group.settings.requestTimeoutNanoseconds
+        group.askForTurn()
     }
 
-    private func renewLogging(of round: ExecutorRound) {
-        executor.logging = (round, host.clock.monotonicNanoseconds + settings.requestTimeoutNanoseconds)
-        askForTurn()
+    /// Gives up a round whose large write is only partly logged, and requeues its programs.
+    ///
+    /// The logged parts have no effect without the final entry.
+    func stopLogging(in group: GroupReplica) {
+        guard let round = group.executorWorker.round, round.loggingDeadline != nil else { return }
+        group.executorWorker.round = nil
+        executor.putBack(round.programs)
     }
 
     /// Proposes as many parts of a large write as may be in flight.
     ///
     /// After the last part, it proposes the round's final entry.
-    private func logParts(of round: ExecutorRound) {
-        guard mayPropose(round) else { return finish(round) }
+    private func logParts(of round: ExecutorRound, in group: GroupReplica) {
+        guard mayPropose(round, in: group) else { return finish(round, in: group) }
         do {
-            guard try observer?.requestLargeWrites() == true, takesWrites else { return }
+            guard try group.observer?.requestLargeWrites() == true, takesWrites(in: group) else { return }
         } catch {
             var others = round.programs
             others.remove(at: round.outcomes.count - 1).origin.fail(error)
-            return end(round, isValid: false, unfinished: others[...])
+            return end(round, isValid: false, unfinished: others[...], in: group)
         }
-        while let part = round.parted?.nextPart(applied: core.log.applied - min(core.log.applied, round.overtakenCount))
-        {
-            guard (try? propose(.commands, part, time: max(round.stamp.time, core.log.lastTime))) != nil else { return }
+        let applied = group.core.log.applied
+        while let part = round.parted?.nextPart(applied: applied - min(applied, round.overtakenCount)) {
+            guard (try? group.propose(.commands, part, time: round.entryTime(in: group))) != nil else { return }
             round.parted?.partProposed()
-            counters.parts += 1
-            renewLogging(of: round)
+            group.counters.parts += 1
+            renewLogging(of: round, in: group)
         }
         // Wait until all parts are committed, so that the final entry fits within the limit on uncommitted bytes.
-        if round.parted?.hasParts == false, core.log.commit == core.lastIndex { finish(round) }
+        if round.parted?.hasParts == false, group.core.log.commit == group.core.lastIndex { finish(round, in: group) }
     }
 
-    private func finish(_ round: ExecutorRound) {
-        if round.isAbandoned { return end(round, isValid: false, unfinished: []) }
+    // MARK: Ending a round
+
+    /// Whether the round's results are still valid; a new term or another entry in the log invalidates them.
+    private func mayPropose(_ round: ExecutorRound, in group: GroupReplica) -> Bool {
+        let bugs = group.settings.plantedBugs
+        let isNext = group.core.lastIndex + 1 == round.nextIndex || bugs.contains(.releasesExecutorEarly)
+        let followsState = number == round.stamp.term ? isNext : bugs.contains(.proposesRoundInLaterTerm)
+        return group.isLeader && !group.mayBeReplaced && followsState && !round.mustRunAgain
+    }
+
+    func finish(_ round: ExecutorRound, in group: GroupReplica) {
+        if round.isAbandoned { return end(round, isValid: false, unfinished: [], in: group) }
         // If this starts a transfer of leadership, the round becomes invalid and the next leader runs its programs.
-        if round.hasUnreadableKey { _ = avoidDisk() }
-        if round.parted?.hasParts == true, mayPropose(round) { return renewLogging(of: round) }
-        let isValid = mayPropose(round) && takesWrites
-        end(round, isValid: isValid, unfinished: round.programs.dropFirst(isValid ? round.outcomes.count : 0))
+        if round.hasUnreadableKey { _ = group.avoidDisk() }
+        if round.parted?.hasParts == true, mayPropose(round, in: group) { return renewLogging(of: round, in: group) }
+        let isValid = mayPropose(round, in: group) && takesWrites(in: group)
+        end(
+            round,
+            isValid: isValid,
+            unfinished: round.programs.dropFirst(isValid ? round.outcomes.count : 0),
+            in: group
+        )
     }
 
-    private func end(_ round: ExecutorRound, isValid: Bool, unfinished: ArraySlice<HeldRequest>) {
-        defer { askForTurn() }
-        let postponed = executor.endRound(unfinished: unfinished)
-        guard isLeader, !isQuarantined else { return giveBack() }
-        if isValid { proposeEntry(of: round) }
-        for payload in postponed { proposeUpkeep(payload) }
-        proposeRemovals()
-        if !mayBeReplaced { proposeWrites(isUrgent: true) }
-        executor.lastCount =
-            executor.lastTrial != nil && core.lastIndex == round.stamp.index ? round.outcomes.count : nil
+    private func end(_ round: ExecutorRound, isValid: Bool, unfinished: ArraySlice<HeldRequest>, in group: GroupReplica)
+    {
+        defer { group.askForTurn() }
+        let postponed = group.executorWorker.endRound()
+        executor.putBack(unfinished)
+        guard group.isLeader, !group.isQuarantined else { return group.giveBack() }
+        if isValid { proposeEntry(of: round, in: group) }
+        for payload in postponed { proposeUpkeep(payload, in: group) }
+        proposeRemovals(in: group)
+        if !group.mayBeReplaced { proposeWrites(in: group, isUrgent: true) }
+        group.executorWorker.lastCount =
+            executor.lastTrial != nil && group.core.lastIndex == round.stamp.index ? round.outcomes.count : nil
     }
 
     /// If a program was blocked by a lock, queues it; if it needs another group, passes it to the coordinator.
-    private func passOn(_ program: HeldRequest, after outcome: ExecutorOutcome) {
+    private func passOn(_ program: HeldRequest, after outcome: ExecutorOutcome, in group: GroupReplica) {
         if let error = outcome.lackOfRoom { return program.origin.fail(error) }
         guard let obstacle = outcome.obstacle, case .failure(let error) = outcome.answer else { return }
         switch obstacle {
@@ -140,31 +176,35 @@ extension GroupReplica {
             let places = [
                 LockQueue.Place(shard: shard, slot: slot), .init(shard: program.shard, slot: program.item.slot),
             ]
-            lockKeeper?.hold([program], as: .write, at: places)
+            LockKeeper(self, group)?.hold([program], as: .write, at: places)
         // A request in a session has one slot, so its shard must have left this group.
-        case .otherGroup where program.item.operation == .inSession: returnMoving(program)
+        case .otherGroup where program.item.operation == .inSession: group.returnMoving(program)
         case .otherGroup:
             program.withRequest {
-                if observer?.passToCoordinator($0, origin: program.origin) != true { program.origin.fail(error) }
+                if group.observer?.passToCoordinator($0, origin: program.origin) != true { program.origin.fail(error) }
             }
         }
     }
 
-    private func proposeEntry(of round: ExecutorRound) {
-        let unlogged = round.outcomes.indices.filter { !round.outcomes[$0].isLogged }
-        for position in unlogged where round.outcomes[position].isMoving { returnMoving(round.programs[position]) }
-        defer { for position in unlogged { passOn(round.programs[position], after: round.outcomes[position]) } }
+    private func proposeEntry(of round: ExecutorRound, in group: GroupReplica) {
+        let (programs, outcomes) = (round.programs, round.outcomes)
+        let unlogged = outcomes.indices.filter { !outcomes[$0].isLogged }
+        for position in unlogged where outcomes[position].isMoving { group.returnMoving(programs[position]) }
+        defer { for position in unlogged { passOn(programs[position], after: outcomes[position], in: group) } }
         let filled = round.entry()
         guard !filled.entry.isEmpty else { return }
-        let time = max(round.stamp.time, core.log.lastTime)
-        guard let proposed = try? propose(.commands, filled.entry.payload, time: time) else {
+        guard let index = try? group.propose(filled.entry.payload, for: filled, time: round.entryTime(in: group)) else {
             for origin in filled.origins { origin.fail(Self.logIsFull) }
             return
         }
-        proposals.wait(filled, index: proposed.index, term: proposed.term)
-        for changes in round.changes { shards?.machine(of: changes.shard)?.expect(changes) }
-        if round.trial.canContinue, proposed.index == round.stamp.index { executor.lastTrial = round.trial }
-        counters.programs += UInt64(filled.origins.count)
-        observer?.spannedSlots(self, count: round.spanningCount)
+        for changes in round.changes { group.shards?.machine(of: changes.shard)?.expect(changes) }
+        if round.trial.canContinue, index == round.stamp.index { executor.lastTrial = round.trial }
+        group.counters.programs += UInt64(filled.origins.count)
+        group.observer?.spannedSlots(group, count: round.spanningCount)
     }
+}
+
+extension ExecutorRound {
+    /// The timestamp for an entry that is logged for this round, or ahead of it.
+    func entryTime(in group: GroupReplica) -> UInt64 { max(stamp.time, group.core.log.lastTime) }
 }

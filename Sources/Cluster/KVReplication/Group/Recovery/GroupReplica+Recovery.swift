@@ -27,8 +27,8 @@ extension GroupReplica {
 
     /// Fails the requests that timed out while waiting for the `ViewLease` to be renewed.
     func expireHeldRequests(at now: UInt64) {
-        proposals.expireUnproposed(at: now, with: mayBeReplacedError)
-        proposals.expireLogged(at: now)
+        leaderTerm?.proposals.expire(at: now, with: mayBeReplacedError)
+        loggedWrites.expire(at: now)
         reads.expireHeld(at: now, mayBeReplacedError)
     }
 

@@ -9,18 +9,6 @@ import KVShard
 extension GroupReplica {
     private static let preparationCheckNanoseconds: UInt64 = 100_000_000
 
-    /// Appends the leader's size limits to an entry, if its requests may need them.
-    ///
-    /// The limits come last, so that each request keeps the same position in the entry as in `origins`.
-    func addingAllowance(to payload: [UInt8], of filled: Proposals.Filling) -> [UInt8] {
-        guard filled.hasCompound, settings.atomicLimits.raisesFixedLimits, observer?.hasLargeWrites == true else {
-            return payload
-        }
-        var last = EntryBuilder()
-        last.appendAllowance(settings.atomicLimits)
-        return payload + last.payload
-    }
-
     /// Asks the cluster to enable large writes after a request was refused as too large.
     ///
     /// The configured, higher limits then apply when the client retries.

@@ -219,7 +219,7 @@ extension GroupReplica {
         } else if expiryReads.isTimeLogged(applied: core.log.applied) {
             for read in expiryReads.takeCovered() { read.judged.withRequest { submit($0, origin: read.origin) } }
             askForTurn()
-        } else if !executor.isRunning, let payload = expiryReads.entryToPropose {
+        } else if !executorWorker.isRunning, let payload = expiryReads.entryToPropose {
             // If the proposal fails because the group is overloaded, the next turn tries again.
             guard let proposed = try? propose(.commands, payload) else { return }
             expiryReads.timeProposed(at: proposed.index)

@@ -1,9 +1,8 @@
-import DequeModule
 import KVBase
 import KVRequests
 import KVShard
 
-/// A leader's pending writes, from the time they are batched into an entry until that entry is applied.
+/// Batches a leader's writes into entries, until they are proposed; `LoggedWrites` takes over from there.
 struct Proposals {
     /// An entry that is being filled.
     struct Filling {
@@ -104,21 +103,8 @@ struct Proposals {
         }
     }
 
-    /// A proposed entry and the callers that wait for it.
-    struct Waiter {
-        let index: LogIndex
-        let term: Term
-        let bytes: Int
-        /// The callers that wait for the entry; nil if they were already answered with "outcome unknown".
-        var origins: OriginList?
-        /// The requests, in the order of `origins`; empty for a control command.
-        let items: [RequestBatch.Item]
-        let deadline: UInt64
-    }
-
     private(set) var filling = FillingQueue()
-    private(set) var waiters: Deque<Waiter> = []
-    /// The total size of the pending writes, whether or not they have been proposed yet.
+    /// The total size of the requests in `filling`.
     private(set) var bytes = 0
     private let entryBytesMax: Int
     private let plantedBugs: PlantedBugs
@@ -242,86 +228,29 @@ struct Proposals {
     ///
     /// A batch that might not fit into one entry is split, and only its first part is returned.
     mutating func takeFilled() -> Filling? {
-        guard let filled = filling.popFirst() else { return nil }
+        guard var filled = filling.popFirst() else { return nil }
         lastEntry = (filled.items.count, filled.entry.size)
-        guard filled.mayOverflow, !plantedBugs.contains(.joinsFullEntry) else { return filled }
-        filling.prepend(contentsOf: filled.divided())
-        return filling.popFirst()
-    }
-
-    /// Registers the callers of a proposed entry, to be answered when it is applied.
-    mutating func wait(_ filled: Filling, index: LogIndex, term: Term) {
-        // Fail the waiters from an earlier term whose entries another leader has overwritten.
-        while let last = waiters.last, last.index >= index {
-            waiters.removeLast()
-            forget(bytes: last.bytes)
-            fail(last)
+        if filled.mayOverflow, !plantedBugs.contains(.joinsFullEntry) {
+            let parts = filled.divided()
+            filling.prepend(contentsOf: Array(parts.dropFirst()))
+            filled = parts[0]
         }
-        let deadline = filled.origins.last?.deadline ?? UInt64.max
-        waiters.append(
-            Waiter(
-                index: index,
-                term: term,
-                bytes: filled.bytes,
-                origins: filled.origins,
-                items: filled.items,
-                deadline: deadline
-            )
-        )
+        forget(bytes: filled.bytes)
+        return filled
     }
 
-    /// Subtracts the size of an entry that is no longer pending.
-    mutating func forget(bytes count: Int) {
+    private mutating func forget(bytes count: Int) {
         precondition(bytes >= count, "\(count) bytes leave, \(bytes) were counted")
         bytes -= count
     }
 
-    /// Takes the callers of the entry at `index`.
-    ///
-    /// Callers that waited for an earlier index, or for another term at this index, get "outcome unknown".
-    mutating func takeWaiter(at index: LogIndex, term: Term) -> Waiter? {
-        while let first = waiters.first, first.index <= index {
-            waiters.removeFirst()
-            forget(bytes: first.bytes)
-            if first.index == index, first.term == term { return first }
-            fail(first)
-        }
-        return nil
-    }
+    func hasLateWrites(at now: UInt64) -> Bool { filling.first?.origins.first?.deadline ?? .max <= now }
 
-    /// Fails the logged writes whose deadline has passed with "outcome unknown", since they may still take effect.
-    ///
-    /// If no `cause` is known, the error says that no majority has confirmed them.
-    mutating func expireLogged(at now: UInt64, cause: String? = nil) {
-        for position in waiters.indices {
-            guard waiters[position].deadline <= now else { break }
-            guard waiters[position].origins != nil else { continue }
-            fail(waiters[position], cause: cause)
-            waiters[position].origins = nil
-        }
-    }
-
-    func hasLateUnproposed(at now: UInt64) -> Bool { filling.first?.origins.first?.deadline ?? .max <= now }
-
-    /// Fails the writes whose deadline has passed before they were logged.
-    mutating func expireUnproposed(at now: UInt64, with error: ServiceError) {
-        while hasLateUnproposed(at: now), let first = filling.popFirst() {
+    /// Fails the writes whose deadline has passed.
+    mutating func expire(at now: UInt64, with error: ServiceError) {
+        while hasLateWrites(at: now), let first = filling.popFirst() {
             forget(bytes: first.bytes)
             for origin in first.origins { origin.fail(error) }
         }
-    }
-
-    /// Answers all logged writes with "outcome unknown"; called on a snapshot, a quarantine or a stop.
-    mutating func failAllWaiters() {
-        while let first = waiters.popFirst() {
-            forget(bytes: first.bytes)
-            fail(first)
-        }
-    }
-
-    private func fail(_ waiter: Waiter, cause: String? = nil) {
-        let problem = cause.map { "the write timed out because, \($0)" } ?? "no majority confirmed the write in time"
-        let error = ServiceError(.unknownOutcome, "\(problem); it may or may not take effect: read before a retry")
-        for origin in waiter.origins ?? OriginList() { origin.fail(error) }
     }
 }

@@ -13,7 +13,7 @@ extension GroupReplica {
         var part = GroupView.Part()
         do {
             var view = try GroupView(request.bytes, at: readPosition, shards, locate)
-            if locks.isActive, shards.heedsLocks(request.item), view.places.contains(where: shards.isLocked) {
+            if mayHaveLocks, shards.heedsLocks(request.item), view.places.contains(where: shards.isLocked) {
                 awaitLocks(at: view.places, request, origin)
                 return 0
             }

@@ -8,17 +8,12 @@ import KVBase
 ///
 /// A new leader starts paused, because its log may hold a split that an earlier leader proposed.
 struct SplitPause {
-    /// The term in which writes may be logged; 0 during a pause.
-    private var openTerm: Term = 0
-    private var lastSplit: (index: LogIndex, term: Term) = (0, 0)
+    private(set) var lasts = true
+    private var lastSplitIndex: LogIndex = 0
 
-    func lasts(in term: Term) -> Bool { term != openTerm }
+    mutating func splitProposed(at index: LogIndex) { (lasts, lastSplitIndex) = (true, index) }
 
-    mutating func splitProposed(at index: LogIndex, term: Term) { (openTerm, lastSplit) = (0, (index, term)) }
+    func isSplitInFlight(applied: LogIndex) -> Bool { applied < lastSplitIndex }
 
-    func isSplitInFlight(in term: Term, applied: LogIndex) -> Bool {
-        lastSplit.term == term && applied < lastSplit.index
-    }
-
-    mutating func end(in term: Term) { openTerm = term }
+    mutating func end() { lasts = false }
 }

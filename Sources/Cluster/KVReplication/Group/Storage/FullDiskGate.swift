@@ -16,7 +16,7 @@ struct FullDiskGate {
             return DiskShortage(room, ServiceError(.diskFull, "the leader's disk is out of inodes: \(remedy)"))
         }
         let problem =
-            group.pressure.lacksQuorum(in: group.core.configuration)
+            group.lacksQuorumWithRoom
             ? "the disks of too many nodes are full or out of inodes (see their alarms)"
             : "the disk of the leader is full"
         return DiskShortage(room, problem: problem)

@@ -251,7 +251,7 @@ extension GroupReplica {
         membership = received
         pipeline.discardEntries()
         failApplying("this node installed a snapshot and cannot tell the result")
-        proposals.failAllWaiters()
+        loggedWrites.failAll()
         core.snapshotInstalled()
         health.reset()
         handover.snapshotInstalled()

@@ -1,6 +1,3 @@
-import KVBase
-import KVRaft
-
 /// Combines the state of this node's storage with the other replicas' reports, to decide whether writes can proceed.
 struct StoragePressure {
     /// The condition of the storage on this node: the shared log and this group's tablets.
@@ -19,47 +16,17 @@ struct StoragePressure {
     private(set) var isFull = false
     /// Whether the leader currently refuses all writes except deletions; used only while this replica is a follower.
     private(set) var leaderRefusesWrites = false
-    /// The replicas that last reported a full disk; used only on the leader.
-    private(set) var fullReplicas: Set<ReplicaID> = []
-    /// The replicas that last reported a disk that hangs or fails; used only on the leader.
-    private(set) var suspectReplicas: Set<ReplicaID> = []
-    private var lastSuspectAt: [ReplicaID: UInt64] = [:]
     private var didRefuseLastWrite = false
 
     /// Records the local storage state and recomputes `isFull`.
     ///
     /// Reports from followers do not change `isFull` until this is called.
-    mutating func measured(_ local: Local, in configuration: Configuration) {
+    mutating func measured(_ local: Local, lacksQuorum: Bool) {
         self.local = local
-        isFull = local.isDiskFull || lacksQuorum(in: configuration)
-    }
-
-    mutating func followerReported(_ replica: ReplicaID, isDiskFull: Bool) {
-        if isDiskFull { fullReplicas.insert(replica) } else { fullReplicas.remove(replica) }
-    }
-
-    mutating func followerReported(_ replica: ReplicaID, isDiskSuspect: Bool, at now: @autoclosure () -> UInt64) {
-        if isDiskSuspect {
-            suspectReplicas.insert(replica)
-            lastSuspectAt[replica] = now()
-        } else if !suspectReplicas.isEmpty {
-            suspectReplicas.remove(replica)
-        }
-    }
-
-    /// The replicas that have reported a suspect disk in the last `nanoseconds`.
-    func suspects(inLast nanoseconds: UInt64, at now: UInt64) -> [ReplicaID] {
-        lastSuspectAt.compactMap { now < $0.value + nanoseconds ? $0.key : nil }
+        isFull = local.isDiskFull || lacksQuorum
     }
 
     mutating func leaderReported(refusesWrites: Bool) { leaderRefusesWrites = refusesWrites }
-
-    mutating func forgetFollowers() { (fullReplicas, suspectReplicas, lastSuspectAt) = ([], [], [:]) }
-
-    /// Whether too few replicas have free disk space to form a quorum; used only on the leader.
-    func lacksQuorum(in configuration: Configuration) -> Bool {
-        !fullReplicas.isEmpty && configuration.quorum.outcome { !fullReplicas.contains($0) } != .won
-    }
 
     /// Returns whether a write is accepted, which normally depends on the `fits` argument.
     ///

@@ -21,7 +21,7 @@ extension GroupReplica {
         // Stay awake until the other half's rows are removed after a split. That work advances only with the node's
         // periodic maintenance.
         guard machine.activeTablets.allSatisfy({ $0.tablet.foreignBytes == 0 }) else { return false }
-        return core.role != .leader || (!locks.isActive && expirySweep.isClearAhead)
+        return core.role != .leader || (!mayHaveLocks && expirySweep.isClearAhead)
     }
 
     /// Whether this leader has been idle for long enough to offer sleep.

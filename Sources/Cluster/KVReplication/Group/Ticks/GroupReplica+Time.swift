@@ -28,6 +28,25 @@ struct MomentShift {
             origin.complete($0, readAt: position)
         }
     }
+
+    /// The entry's payload, with its timestamps converted to log time.
+    func payload(of filled: Proposals.Filling) -> [UInt8] {
+        let distance = Int64(clamping: milliseconds)
+        guard distance > 0 else { return filled.entry.payload }
+        return filled.entry.payload.withUnsafeBytes { payload in
+            var (entry, reader) = (EntryBuilder(), EntryReader(payload))
+            // Decoding cannot fail, because this node's `EntryBuilder` produced the payload.
+            while let command = try? reader.next() {
+                let request = command.request(in: payload)
+                if let moved = Request.movingMoments(of: request, by: distance) {
+                    _ = moved.withUnsafeBytes { entry.append($0, shard: command.shard, epoch: command.epoch) }
+                } else {
+                    entry.append(request, shard: command.shard, epoch: command.epoch)
+                }
+            }
+            return entry.take()
+        }
+    }
 }
 
 extension GroupReplica {
@@ -57,25 +76,6 @@ extension GroupReplica {
     }
 
     var momentShift: MomentShift { MomentShift(milliseconds: millisecondsAhead) }
-
-    /// The entry's payload, with its timestamps converted to log time.
-    func payload(of filled: Proposals.Filling) -> [UInt8] {
-        let distance = Int64(clamping: millisecondsAhead)
-        guard distance > 0 else { return filled.entry.payload }
-        return filled.entry.payload.withUnsafeBytes { payload in
-            var (entry, reader) = (EntryBuilder(), EntryReader(payload))
-            // Decoding cannot fail, because this node's `EntryBuilder` produced the payload.
-            while let command = try? reader.next() {
-                let request = command.request(in: payload)
-                if let moved = Request.movingMoments(of: request, by: distance) {
-                    _ = moved.withUnsafeBytes { entry.append($0, shard: command.shard, epoch: command.epoch) }
-                } else {
-                    entry.append(request, shard: command.shard, epoch: command.epoch)
-                }
-            }
-            return entry.take()
-        }
-    }
 
     /// Converts a logged request's timestamps back to real time, and passes the request to `body`.
     func withClientMoments(_ request: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void) {

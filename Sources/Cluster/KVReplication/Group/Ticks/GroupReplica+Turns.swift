@@ -10,7 +10,7 @@ extension GroupReplica {
     /// Whether `endTurn` or `apply` has work, now or once some condition outside this replica changes.
     package var hasTurnWork: Bool {
         guard stopReason == nil else { return false }
-        return hasWritesInFlight || reads.count > 0 || barriers.count > 0 || pipeline.count > 0 || locks.hasNews
+        return hasWritesInFlight || reads.count > 0 || barriers.count > 0 || pipeline.count > 0 || hasLockNews
             || !expiryReads.isEmpty || expirySweep.hasWork || core.peek { $0.hasEffects }
     }
 

@@ -1,0 +1,48 @@
+import KVBase
+import KVRaft
+
+/// The state that a replica has only while it leads, for one term.
+///
+/// The replica creates it as soon as it wins an election. It drops it at the end of the turn in which it steps down,
+/// after `giveBack`. Until then, the term exists although the replica no longer leads.
+///
+/// The following things outlive a term, and therefore belong to the replica:
+/// - Logged writes (`LoggedWrites`), because the next leader may commit them.
+/// - Reads, which followers serve too.
+/// - Jobs on workers, which cannot be interrupted, and the positions of their searches. A job never holds the term that
+///   started it. When it returns, it looks up the replica's current term.
+///
+/// The methods take the replica as an argument. A reference back to it would cost a slow retain for each use.
+///
+/// Home scheduler only.
+final class LeaderTerm {
+    let number: Term
+    var proposals: Proposals
+    var executor = LeaderExecutor()
+    var locks: LockKeeper.State
+    var splitPause = SplitPause()
+    /// Nil unless the cluster has eviction rules.
+    var eviction: GroupEviction?
+    var followerDisks = FollowerDisks()
+    var healthReports = HealthReports()
+    /// The index of the last internal command that was proposed.
+    var lastControlIndex: LogIndex = 0
+    /// The target of the last leadership transfer; it stays set if the transfer fails.
+    var lastTransferTarget: NodeID?
+
+    init(_ number: Term, _ settings: GroupSettings) {
+        self.number = number
+        proposals = Proposals(entryBytesMax: settings.entryBytesMax, plantedBugs: settings.plantedBugs)
+        locks = LockKeeper.State(queue: LockQueue(plantedBugs: settings.plantedBugs))
+    }
+
+    /// Returns the requests that are not logged to the router, because this leader cannot serve them.
+    func giveBack(in group: GroupReplica) {
+        while let filled = proposals.takeFilled() {
+            filled.forEachRequest { group.observer?.reroute($0, item: $1, origin: $2) }
+        }
+        stopLogging(in: group)
+        for program in executor.takeWaiting() { group.reroute(program) }
+        LockKeeper(self, group)?.giveBack()
+    }
+}
