@@ -12,7 +12,7 @@ extension GroupReplica {
             for message in effects.messagesNow { send(message) }
             persist()
             hold()
-            clockCommit()
+            if let last = effects.entriesToApply.last?.index { timer.clockCommit(through: last) }
             pipeline.append(effects.entriesToApply)
             for read in effects.readsReady where !barriers.confirm(read.context, at: read.index) {
                 let now = host.clock.monotonicNanoseconds
@@ -59,7 +59,7 @@ extension GroupReplica {
     private func logWritten(_ ticket: UInt64, through last: LogIndex?, bytes: Int) {
         guard stopReason == nil else { return }
         durability.writeFinished(ticket, at: host.clock.monotonicNanoseconds)
-        if let last { entryClock.sync(through: last, began: host.log.lastWrite.began, ended: host.log.lastWrite.ended) }
+        if let last { timer.clockSync(through: last) }
         core.persisted(ticket: ticket)
         beginTermIfElected()
         if let last {

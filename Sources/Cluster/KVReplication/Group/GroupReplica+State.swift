@@ -43,6 +43,14 @@ extension GroupReplica {
     /// The last complete count of the group's keys; nil if there is no count yet or this replica is not the leader.
     package var keyCounts: KeyCounts? { core.role == .leader ? orphanSearch.census.counts : nil }
 
+    /// The sizes of this replica's queues.
+    ///
+    /// They count the pending reads, the pending barriers, the entries that wait to be applied, and the bytes of
+    /// pending writes.
+    package var queues: (reads: Int, barriers: Int, applyEntries: Int, proposalBytes: Int) {
+        (reads.count, barriers.count, pipeline.count, pendingWriteBytes)
+    }
+
     // MARK: Counters since the node started
 
     package var damagedEntriesReceived: UInt64 { counters.damagedAppends }

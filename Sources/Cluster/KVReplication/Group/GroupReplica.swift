@@ -85,7 +85,7 @@ package final class GroupReplica: @unchecked Sendable {
     var activeQuarantine: Quarantine?
     /// Why the group stopped permanently on this node; nil while it runs.
     package private(set) var stopReason: String?
-    var entryClock = EntryClock()
+    let timer: RequestTimer
     var counters = ReplicaCounters()
     /// The total cost of the requests that the node has submitted to this replica as leader.
     ///
@@ -121,6 +121,7 @@ package final class GroupReplica: @unchecked Sendable {
             truncation: TruncationPoint(index: store.state.truncatedIndex, term: store.state.truncatedTerm),
             memoryBytesMax: settings.logBytesInMemoryMax
         )
+        timer = RequestTimer(id, host, timeoutNanoseconds: settings.requestTimeoutNanoseconds)
         standings = ReplicaStandings(silenceNanoseconds: settings.silenceNanoseconds)
         machine.advanceTime(to: store.state.loggedTime)
     }

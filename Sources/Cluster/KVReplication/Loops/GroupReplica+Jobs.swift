@@ -80,7 +80,7 @@ extension GroupReplica {
             } unanswered: { request, origin in
                 serve(request, origin: origin, now: tried.batch.leaderTime ?? now)
             }
-            clockReads(tried.batch)
+            timer.clockReads(tried.batch)
         }
     }
 }

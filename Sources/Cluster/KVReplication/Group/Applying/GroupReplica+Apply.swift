@@ -55,7 +55,7 @@ extension GroupReplica {
             bytes += cost(ofApplied: entry)
             pipeline.removeFirst()
             core.applied(through: entry.index)
-            clockApplied(entry)
+            timer.clockApplied(entry)
             noteHealth(entry.index, isOrder: handover.entryApplied(at: entry.index))
             observer?.entryApplied(self, entry)
             pauseIfShortOfMemory()

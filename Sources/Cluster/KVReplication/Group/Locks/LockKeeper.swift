@@ -153,13 +153,14 @@ struct LockKeeper {
 
     private func noteWait(of waiter: LockQueue.Waiter, until now: UInt64) {
         guard waiter.kind == .read || waiter.kind == .write else { return }
-        group.noteLockWait(of: waiter.requests, nanoseconds: now - waiter.since)
+        let waited = now - waiter.since
+        group.timer.clockLockWait(of: waiter.requests, nanoseconds: waited, hasTimedOut: waited >= waitNanosecondsMax)
     }
 
     /// How long a request may wait for a lock.
     ///
     /// It is shorter than the request timeout, so that a forwarding node learns in time that the request had no effect.
-    var waitNanosecondsMax: UInt64 { group.settings.requestTimeoutNanoseconds / 5 * 4 }
+    private var waitNanosecondsMax: UInt64 { group.settings.requestTimeoutNanoseconds / 5 * 4 }
 
     func tick() {
         if let index = term.locks.uncertainThrough, group.appliedIndex >= index {

@@ -1,11 +1,27 @@
 import KVBase
-import KVRaft
+import KVEnvironment
 import KVRequests
 import KVShard
 
-// Measures request latency by stage. The clock is read once per entry and stage, never per request.
+/// The time that a request has spent in the lock queue.
+struct LockWait {
+    let request: HeldRequest
+    let nanoseconds: UInt64
+}
 
-extension GroupReplica {
+/// Measures the latency of one replica's requests by stage, and records it in the node's `GroupTimings`.
+///
+/// The clock is read once per entry and stage, never per request.
+final class RequestTimer {
+    private let group: GroupID
+    private let host: GroupHost
+    private let timeoutNanoseconds: UInt64
+    private var entryClock = EntryClock()
+
+    init(_ group: GroupID, _ host: GroupHost, timeoutNanoseconds: UInt64) {
+        (self.group, self.host, self.timeoutNanoseconds) = (group, host, timeoutNanoseconds)
+    }
+
     /// Starts timing a newly proposed entry that has callers waiting for it.
     func clockProposal(_ filled: Proposals.Filling, index: LogIndex, term: Term) {
         guard host.timings.isTiming else { return }
@@ -14,25 +30,26 @@ extension GroupReplica {
             index,
             term,
             requests: filled.origins.count,
-            arrived: (waiter ?? filled.origins.first).map(arrival) ?? 0,
+            arrived: arrival(deadline: (waiter ?? filled.origins.first)?.deadline ?? 0),
             now: host.clock.monotonicNanoseconds
         )
     }
 
+    /// Records the times of the log write that has just made the entries through `last` durable.
+    func clockSync(through last: LogIndex) {
+        entryClock.sync(through: last, began: host.log.lastWrite.began, ended: host.log.lastWrite.ended)
+    }
+
     /// Records the commit time of the entries that are about to be applied.
-    func clockCommit() {
-        guard let last = effects.entriesToApply.last?.index, entryClock.isOpen(last) else { return }
+    func clockCommit(through last: LogIndex) {
+        guard entryClock.isOpen(last) else { return }
         entryClock.commit(through: last, now: host.clock.monotonicNanoseconds)
     }
 
     /// Records the timings of an entry after it was applied and its callers were answered.
     func clockApplied(_ entry: Entry) {
         guard entryClock.isOpen(entry.index),
-            let (stages, requests) = entryClock.apply(
-                entry.index,
-                entry.term,
-                now: host.clock.monotonicNanoseconds
-            )
+            let (stages, requests) = entryClock.apply(entry.index, entry.term, now: host.clock.monotonicNanoseconds)
         else { return }
         host.timings.record(stages, requests: requests)
         let wait = entryClock.takeLockWait(entry.index, entry.term)
@@ -71,10 +88,31 @@ extension GroupReplica {
         }
     }
 
+    /// Records how long clients' requests waited, when they leave the lock queue.
+    ///
+    /// A plain write is considered for the slow log only after its entry is applied, so that the record includes the
+    /// later stages. Any other request is considered now.
+    func clockLockWait(of requests: [HeldRequest], nanoseconds: UInt64, hasTimedOut: Bool) {
+        host.timings.lockWaits.observe(nanoseconds, times: UInt64(requests.count))
+        guard host.timings.isTiming, let first = requests.first else { return }
+        first.withRequest { request in
+            let operation = request.item.operation
+            if !hasTimedOut, request.item.isWrite, !Request.isForExecutor(request.bytes, operation) {
+                return entryClock.release(LockWait(request: first, nanoseconds: nanoseconds))
+            }
+            let now = host.clock.monotonicNanoseconds
+            var stages = SlowRequestRecord.Stages()
+            stages.queue = now - min(now, arrival(deadline: first.origin.deadline))
+            stages.countAsLockWait(nanoseconds)
+            guard host.timings.slow.isSlow(stages.total) else { return }
+            noteSlow(request.bytes, request.shard, requests.count, 0, stages)
+        }
+    }
+
     /// Returns the stages if the reads were slow.
     private func clock(_ batch: PendingReads.Batch, count: Int, deadline: UInt64) -> SlowRequestRecord.Stages? {
         var stages = SlowRequestRecord.Stages()
-        stages.queue = batch.began - min(deadline - min(deadline, settings.requestTimeoutNanoseconds), batch.began)
+        stages.queue = batch.began - min(arrival(deadline: deadline), batch.began)
         stages.replicate = max(batch.confirmed, batch.began) - batch.began
         stages.apply = max(host.clock.monotonicNanoseconds, batch.confirmed) - batch.confirmed
         host.timings.reads.observe(stages.total, times: UInt64(count))
@@ -83,11 +121,9 @@ extension GroupReplica {
     }
 
     /// When a request reached this node: its deadline minus the request timeout.
-    func arrival(_ origin: Origin) -> UInt64 {
-        origin.deadline > settings.requestTimeoutNanoseconds ? origin.deadline - settings.requestTimeoutNanoseconds : 0
-    }
+    private func arrival(deadline: UInt64) -> UInt64 { deadline - min(deadline, timeoutNanoseconds) }
 
-    func noteSlow(
+    private func noteSlow(
         _ bytes: UnsafeRawBufferPointer,
         _ shard: ShardID,
         _ requests: Int,
@@ -100,7 +136,7 @@ extension GroupReplica {
             SlowRequestRecord(
                 id: 0,
                 finishedAt: host.clock.wallMilliseconds,
-                group: id,
+                group: group,
                 shard: shard,
                 operation: request.operation,
                 key: KeyStart(request: bytes).bytes,
@@ -109,13 +145,5 @@ extension GroupReplica {
                 stages: stages
             )
         )
-    }
-
-    /// The sizes of this replica's queues.
-    ///
-    /// They count the pending reads, the pending barriers, the entries that wait to be applied, and the bytes of
-    /// pending writes.
-    package var queues: (reads: Int, barriers: Int, applyEntries: Int, proposalBytes: Int) {
-        (reads.count, barriers.count, pipeline.count, pendingWriteBytes)
     }
 }

@@ -48,7 +48,7 @@ extension GroupReplica {
                 bytes += serve(request, origin: origin, now: now)
                 return bytes < settings.readBytesMax
             }
-            clockReads(batch)
+            timer.clockReads(batch)
             if let rest { reads.putBack(rest) }
         }
         if bytes >= settings.readBytesMax { askForTurn() }

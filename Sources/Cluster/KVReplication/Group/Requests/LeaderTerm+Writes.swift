@@ -117,7 +117,7 @@ extension LeaderTerm {
                 continue
             }
             if let index = try? group.propose(payload, for: filled) {
-                group.clockProposal(filled, index: index, term: number)
+                group.timer.clockProposal(filled, index: index, term: number)
             } else {
                 for origin in filled.origins { origin.fail(Self.logIsFull) }
             }

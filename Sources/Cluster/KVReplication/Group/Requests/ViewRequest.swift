@@ -89,7 +89,7 @@ extension GroupReplica {
             plantedBugs: settings.plantedBugs
         )
         for request in batch.viewRequests { request.completion(.passed(barrier, publish: publisher)) }
-        clockViewRequests(of: batch)
+        timer.clockViewRequests(of: batch)
         batch.viewRequests = []
     }
 
