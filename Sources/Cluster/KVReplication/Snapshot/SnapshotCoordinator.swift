@@ -153,7 +153,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         preparing[target] = group.appliedIndex
         lastTransfer += 1
         let transfer = lastTransfer
-        group.checkpoint(named: "outgoing-\(transfer)", on: workers) { [weak self] result in
+        GroupCheckpoint.create(of: group, named: "outgoing-\(transfer)", on: workers) { [weak self] result in
             guard let self else { return }
             self.preparing[target] = nil
             guard self.groups[group.id] === group else { return }
@@ -417,7 +417,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             return
         }
         incoming[group.id] = nil
-        group.install(manifest, from: receiver.folder, offer, on: workers) { [weak self] isInstalled in
+        let installation = SnapshotInstallation(group: group, manifest: manifest) { [weak self] isInstalled in
             guard let self, self.groups[group.id] === group else { return }
             if isInstalled { self.installedCount += 1 }
             if isInstalled { self.removeTables(of: group) } else { self.leave(receiver.tableBytes, of: group) }
@@ -432,6 +432,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             self.discard(receiver.folder)
             self.host.turnEnd.ask()
         }
+        installation.begin(from: receiver.folder, on: workers)
     }
 
     // MARK: Status

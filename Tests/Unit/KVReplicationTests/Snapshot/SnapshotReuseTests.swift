@@ -59,7 +59,8 @@ private final class Source {
         _ = transfer.world.runUntilIdle()
         #expect(done.isDone)
         let name = GroupManifestState.TabletName(shard: ShardID(0), epoch: Epoch(1), number: 1)
-        return try GroupReplica.manifest(of: folder, index, 1, [1], transfer.disk, names: [name])
+        let parts = try GroupCheckpoint.parts(in: folder, names: [name], transfer.disk)
+        return SnapshotManifest(index: index, term: 1, membership: [1], parts: parts)
     }
 
     /// SENDABLE: the simulator runs in one thread.

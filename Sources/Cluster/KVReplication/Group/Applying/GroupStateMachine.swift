@@ -64,6 +64,9 @@ extension GroupStateMachine {
     package func check(_ command: [UInt8]) throws {}
 }
 
+/// Opens the tablet in a directory, on a storage thread.
+package typealias TabletOpener = @Sendable (_ directory: String) throws -> Tablet
+
 /// A tablet and its name in the group's manifest.
 package struct HostedTablet: Sendable {
     package let name: GroupManifestState.TabletName

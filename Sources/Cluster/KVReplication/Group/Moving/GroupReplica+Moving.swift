@@ -135,7 +135,7 @@ extension GroupReplica {
             self.handover.linkingSucceeded()
             let former = self.tablet(of: arrived.shard)
             shards.take(arrived)
-            if let former { Self.remove([former], self.store.directory, self.host.fileSystem) }
+            if let former { self.remove([former]) }
             resume(nil)
         }
     }

@@ -21,6 +21,18 @@ package struct BackupCheckpoint: Sendable {
     /// The term of the entry at `index`.
     package let term: Term
     package let parts: [Part]
+
+    fileprivate init(
+        _ checkpoint: GroupCheckpoint,
+        keeping kept: [ShardID: (GroupManifestState.TabletName, TabletMark)]
+    ) {
+        (folder, index, term) = (checkpoint.folder, checkpoint.manifest.index, checkpoint.manifest.term)
+        parts = checkpoint.manifest.parts.compactMap { part in
+            kept[part.shard].map { name, mark in
+                Part(name: name, mark: mark, files: part.files.map { ($0.name, $0.size) })
+            }
+        }
+    }
 }
 
 extension GroupReplica {
@@ -33,28 +45,11 @@ extension GroupReplica {
         on workers: any WorkerPool,
         _ completion: @escaping @Sendable (Result<BackupCheckpoint, any Error>) -> Void
     ) {
-        let marks = Dictionary(uniqueKeysWithValues: tablets.map { ($0.shard, ($0.name, $0.tablet.mark)) })
-        checkpoint(named: name, on: workers) { result in
-            completion(
-                result.map { checkpoint in
-                    BackupCheckpoint(
-                        folder: checkpoint.folder,
-                        index: checkpoint.manifest.index,
-                        term: checkpoint.manifest.term,
-                        parts: checkpoint.manifest.parts.compactMap { part in
-                            marks[part.shard].flatMap { name, mark in
-                                mark.flags.contains(.frozen)
-                                    ? nil
-                                    : BackupCheckpoint.Part(
-                                        name: name,
-                                        mark: mark,
-                                        files: part.files.map { ($0.name, $0.size) }
-                                    )
-                            }
-                        }
-                    )
-                }
-            )
+        let kept = Dictionary(
+            uniqueKeysWithValues: tablets.filter { !$0.isFrozen }.map { ($0.shard, ($0.name, $0.tablet.mark)) }
+        )
+        GroupCheckpoint.create(of: self, named: name, on: workers) { result in
+            completion(result.map { BackupCheckpoint($0, keeping: kept) })
         }
     }
 

@@ -1,3 +1,4 @@
+import KVEnvironment
 import KVStorage
 
 // Closes a group's files when the node stops or the replica is deleted.
@@ -16,6 +17,16 @@ extension GroupReplica {
         guard !tablets.isEmpty else { return store.close(completion: completion) }
         for tablet in tablets {
             tablet.close { [home = host.home] in home.execute { pending.closed() } }
+        }
+    }
+
+    /// Closes tablets that are no longer needed, and deletes their directories; any thread may call it.
+    func remove(_ tablets: [HostedTablet]) {
+        for hosted in tablets {
+            hosted.tablet.close { [fileSystem = host.fileSystem, directory = store.directory] in
+                // Any leftovers are removed when the group is opened.
+                try? fileSystem.removeTree(directory + "/" + hosted.name.directory)
+            }
         }
     }
 }
