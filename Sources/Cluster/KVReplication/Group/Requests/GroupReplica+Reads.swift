@@ -77,7 +77,9 @@ extension GroupReplica {
         }
         let now = request.item.hasWaitedForTime ? nil : now
         var bytes = 0
-        guard request.item.operation != .across else { return serveView(request, origin: origin, now: now) }
+        guard request.item.operation != .across else {
+            return ViewRead.serve(request, origin: origin, now: now, in: self)
+        }
         let (shift, position) = (momentShift, readPosition)
         do {
             var isMoving = false
@@ -100,7 +102,10 @@ extension GroupReplica {
             case .done:
                 if isMoving { observer?.shardMoves(request.bytes, item: request.item, origin: origin) }
             case .onWorker(let reader, let loggedTime):
-                serveFromDisk(HeldRequest(request, origin), reader, loggedTime, at: position, now: now)
+                let held = HeldRequest(request, origin)
+                DiskRead(held: held, reader: reader, loggedTime: loggedTime, position: position, now: now).start(
+                    in: self
+                )
             case .needsTime: expiryReads.append(HeldRequest(request, origin))
             case .locked:
                 let place = LockQueue.Place(shard: request.shard, slot: request.item.slot)
@@ -118,95 +123,18 @@ extension GroupReplica {
         lockKeeper?.hold([HeldRequest(request, origin)], as: .read, at: places)
     }
 
-    private static let replicaIsGone = ServiceError(.unavailable, "the replica has stopped")
-
-    private func serveFromDisk(
-        _ held: HeldRequest,
-        _ reader: ShardReader<Tablet>,
-        _ loggedTime: UInt64,
-        at position: ReadPosition,
-        now: UInt64?,
-        isAlone: Bool = false
-    ) {
-        let (origin, working, largeReads) = (held.origin, settings.atomicLimits.working, host.largeReads)
-        var limited = reader
-        limited.heldBytesMax = isAlone ? working.bytesMax : working.sharedBytesMax
-        limited.allowance = settings.atomicLimits.allowance
-        // Long reads run in the `scanners` pool. They must not occupy the `readers` pool, which is needed to apply
-        // entries.
-        let workers = held.mayReadManyRows ? host.scanners : host.readers
-        let ticket = workerReads.begin(held)
-        host.answerGate.submit(to: workers, home: host.home) { [limited] in
-            DiskAnswer.sized { try DiskAnswer(held, limited, loggedTime: loggedTime, wallTime: now ?? loggedTime) }
-        } deliver: { [weak self, workerReads] answer in
-            if isAlone { largeReads.leave() }
-            guard workerReads.end(ticket) else { return }
-            if let self, let shards, !shards.serves(held.shard, held.epoch) {
-                // The shard was frozen, and perhaps released, during the read, so the result is invalid.
-                return held.withRequest { self.observer?.shardMoves($0.bytes, item: $0.item, origin: origin) }
-            }
-            switch answer {
-            case .failure(let error):
-                guard let self else { return origin.fail(Self.replicaIsGone) }
-                fail(held, unreadable: error)
-            case .success(let answer) where answer.needsMemory:
-                guard !isAlone else {
-                    origin.fail(working.exceeded)
-                    break
-                }
-                guard let self else { return origin.fail(Self.replicaIsGone) }
-                largeReads.enter { self.serveFromDisk(held, reader, loggedTime, at: position, now: now, isAlone: true) }
-            case .success(var answer):
-                guard self?.admitsReply(of: answer.byteCount, to: held) != false else { break }
-                if let self { self.keepRest(of: &answer, reader, loggedTime: loggedTime) }
-                let shift = self?.momentShift ?? MomentShift(milliseconds: 0)
-                let isOfTransaction = held.item.operation == .transaction
-                if !answer.deliver(to: origin, readAt: position, shift, isOfTransaction: isOfTransaction) {
-                    self?.expiryReads.append(held)
-                }
-            }
-            self?.askForTurn()
-        }
-    }
-
-    /// If a long reply is incomplete, saves its position and adds a cursor to the answer, so that `readOn` can continue
-    /// from there.
-    private func keepRest(of answer: inout DiskAnswer, _ reader: ShardReader<Tablet>, loggedTime: UInt64) {
-        guard let listing = answer.rest else { return }
-        let rest = LongReplies.Rest(listing: listing, reader: reader, loggedTime: loggedTime)
-        let number = Int64(host.randomness.next() >> 1 | 1)
-        longReplies.keep(rest, as: number, now: host.clock.monotonicNanoseconds)
-        answer.continues(as: number)
-    }
-
     /// Whether this replica sent the earlier parts of the long reply that a `readOn` request continues.
     package func canContinue(_ request: RoutedRequest) -> Bool {
         if case .readOn(let number) = try? Request(request.bytes).body { longReplies.contains(number) } else { false }
     }
 
-    /// Answers with the next part of a long reply, read from the same snapshot as its first part.
+    /// Answers with the next part of a long reply.
     private func readOn(_ request: RoutedRequest, origin: Origin) {
-        if case .readOn(let number) = try? Request(request.bytes).body, number < 0 {
-            return continueView(at: number, for: HeldRequest(request, origin))
-        }
-        guard case .readOn(let number) = try? Request(request.bytes).body, let rest = longReplies.take(number) else {
-            return origin.fail(LongReplies.lost)
-        }
+        guard case .readOn(let number) = try? Request(request.bytes).body else { return origin.fail(LongReplies.lost) }
         let held = HeldRequest(request, origin)
-        let ticket = workerReads.begin(held)
-        host.answerGate.submit(to: host.scanners, home: host.home) {
-            DiskAnswer.sized { try DiskAnswer(rest) }
-        } deliver: { [weak self, workerReads] answer in
-            guard workerReads.end(ticket) else { return }
-            guard let self else { return origin.fail(LongReplies.lost) }
-            switch answer {
-            case .failure(let error): fail(held, unreadable: error)
-            case .success(var answer):
-                keepRest(of: &answer, rest.reader, loggedTime: rest.loggedTime)
-                _ = answer.deliver(to: origin, readAt: nil, momentShift, isOfTransaction: false)
-            }
-            askForTurn()
-        }
+        guard number >= 0 else { return ViewRead.resume(at: number, for: held, in: self) }
+        guard let rest = longReplies.take(number) else { return origin.fail(LongReplies.lost) }
+        DiskRead.resume(rest, for: held, in: self)
     }
 
     /// Retries the reads that found an expired key.
