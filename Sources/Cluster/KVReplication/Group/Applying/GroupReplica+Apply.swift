@@ -79,19 +79,17 @@ extension GroupReplica {
         case .commands:
             let order = id == .controller ? nil : ShardOrderEntry(entry.payload)
             handover.beginEntry(orderAbout: order?.shard)
-            if let order {
-                if case .adopt = order.order {
-                    guard adopt(order, entry) else { return false }
-                    machine.advanceTime(to: entry.time)
-                    _ = loggedWrites.takeWaiter(at: entry.index, term: entry.term)
-                    return true
-                }
-                if waitsToRelease(order) || waitsForUpperHalf(order, entry) { return false }
-                guard applyCommands(entry) else { return false }
-                if case .split = order.order { observer?.shardWasSplit(in: self) }
+            guard let order else { return applyCommands(entry) }
+            let step = ShardOrderStep(group: self, entry: entry, step: order)
+            if case .adopt(let former, let revision, let chainedHash) = order.order {
+                guard step.adopt(from: former, revision: revision, chainedHash: chainedHash) else { return false }
+                machine.advanceTime(to: entry.time)
+                _ = loggedWrites.takeWaiter(at: entry.index, term: entry.term)
                 return true
             }
-            return applyCommands(entry)
+            guard !step.waitsToRelease(), !step.waitsForUpperHalf(), applyCommands(entry) else { return false }
+            if case .split = order.order { observer?.shardWasSplit(in: self) }
+            return true
         }
     }
 

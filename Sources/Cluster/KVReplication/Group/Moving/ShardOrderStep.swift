@@ -1,0 +1,179 @@
+import KVBase
+import KVEnvironment
+import KVRequests
+import KVShard
+import KVStorage
+
+// Moves shards between groups.
+//
+// Both groups are on the same nodes, so every node already has the shard's data. Once the tablet is frozen, the target
+// group's replica hard-links the tables into a new tablet. No data is sent, so large shards move as fast as small ones.
+//
+// 1. The target group logs an `adopt` command. Applying it waits until the source group's local replica has frozen the
+// shard at the same epoch.
+//
+// 2. The frozen tablet's revision and chained hash must match the source group's majority. Otherwise the target replica
+// fetches a snapshot from its leader.
+//
+// 3. One synced edit of the manifest adds the new tablet to the group.
+
+/// Whether the data of an incoming shard is available on this node.
+package enum ShardSource: Sendable {
+    /// The former group's replica on this node has not frozen the shard yet.
+    case awaited
+    /// The shard is not frozen on this node yet, although a majority of the new group has already adopted it.
+    ///
+    /// The replica waits a limited time and then fetches a snapshot.
+    case late
+    /// The frozen tablet.
+    case ready(HostedTablet)
+    /// The data is no longer on this node and must come from the group's leader.
+    case gone(String)
+}
+
+/// Whether a group's replica on this node is about to take a shard over.
+package enum ShardTaking: Sendable {
+    /// The replica does not need the shard's old tablet on this node.
+    ///
+    /// Either it has already adopted the shard, or it will never adopt that tablet.
+    case settled
+    /// The replica has not yet applied the `adopt` command for the shard.
+    case awaited
+    /// The replica is hard-linking the shard's tables into a new tablet.
+    case underWay
+}
+
+/// One attempt to apply a committed step of a move or a split, which may have to wait for another tablet.
+struct ShardOrderStep {
+    /// The interval at which a blocked `ShardOrder` is retried.
+    private static let checkNanoseconds: UInt64 = 2_000_000
+    /// How long a replica waits for the source group to freeze a shard on this node (see `ShardSource.late`).
+    ///
+    /// After that, the replica fetches a snapshot instead.
+    private static let lateSourceNanosecondsMax: UInt64 = 10_000_000_000
+
+    let group: GroupReplica
+    let entry: Entry
+    let step: ShardOrderEntry
+
+    private var now: UInt64 { group.host.clock.monotonicNanoseconds }
+
+    /// Adopts the shard or starts waiting for it; returns whether the adoption is complete.
+    func adopt(from former: GroupID, revision: UInt64, chainedHash: UInt64) -> Bool {
+        let isDone = group.tablet(of: step.shard).map { $0.presentEpoch >= step.epoch } ?? false
+        if !isDone { takeOver(from: former, revision: revision, chainedHash: chainedHash) }
+        group.handover.adoptionAttempted(isDone: isDone, at: now)
+        return isDone
+    }
+
+    private func takeOver(from former: GroupID, revision: UInt64, chainedHash: UInt64) {
+        switch group.observer?.source(of: step.shard, step.epoch, in: former) ?? .awaited {
+        case .late where group.handover.isAdoptionStalled(longerThan: Self.lateSourceNanosecondsMax, at: now):
+            group.quarantine(
+                "shard \(step.shard) is not available on this node: group \(former) has not caught up here"
+            )
+        case .awaited, .late: group.block(forNanoseconds: Self.checkNanoseconds)
+        case .gone(let reason): group.quarantine("shard \(step.shard) is not available on this node: \(reason)")
+        case .ready(let frozen):
+            var mark = frozen.tablet.mark
+            let agrees = mark.revision == revision && mark.chainedHash == chainedHash
+            guard agrees || group.settings.plantedBugs.contains(.skipsMoveCheck) else {
+                let reason = "this node's copy of shard \(step.shard) in group \(former) differs from the majority's"
+                return group.quarantine(reason)
+            }
+            mark.appliedIndex = entry.index
+            mark.appliedTerm = entry.term
+            mark.epoch = step.epoch
+            mark.loggedTime = max(mark.loggedTime, entry.time)
+            mark.flags.remove(.frozen)
+            link(frozen, as: step.shard, mark)
+        }
+    }
+
+    /// Whether a `release` command must wait, because the new group's local replica has not adopted the shard yet.
+    func waitsToRelease() -> Bool {
+        guard case .release(let next) = step.order, let held = group.tablet(of: step.shard),
+            held.presentEpoch == step.epoch, !held.isReleased
+        else { return false }
+        let newOwner = group.observer?.taking(step.shard, step.epoch, by: next) ?? .settled
+        if group.handover.mayRelease(step.shard, newOwner: newOwner, at: now) { return false }
+        group.block(forNanoseconds: Self.checkNanoseconds)
+        return true
+    }
+
+    /// Starts creating the tablet for a split's upper half; returns true if applying must wait for that tablet.
+    ///
+    /// 1. The shard's tables are linked into a tablet for the upper half, which one synced edit adds to the manifest.
+    /// 2. Only then is the entry applied, which narrows the old tablet. After a crash in between, replay finds the
+    ///    upper half in the manifest, and only narrows.
+    func waitsForUpperHalf() -> Bool {
+        guard let whole = group.tablet(of: step.shard), let upper = step.upperHalf(of: whole.tablet.mark, at: entry),
+            group.tablet(of: upper.shard) == nil
+        else { return false }
+        if group.settings.plantedBugs.contains(.narrowsBeforeManifest) {
+            _ = try? group.machine.apply(entry, wantsReplies: false) { _, _ in }
+        }
+        link(whole, as: upper.shard, upper.mark)
+        return true
+    }
+
+    /// Links a tablet's tables into a new tablet of this group, and pauses applying meanwhile.
+    private func link(_ source: HostedTablet, as shard: ShardID, _ mark: TabletMark) {
+        let name = GroupManifestState.TabletName(shard: shard, epoch: mark.epoch, number: group.store.state.nextNumber)
+        let (path, openTablet, home) = (group.store.path(name.directory), group.openTablet, group.host.home)
+        group.handover.beginLinking()
+        group.block { resume in
+            let finish: @Sendable (Result<TabletMark, StorageError>) -> Void = { [weak group] made in
+                // Tablets must be opened on a worker, and this closure runs on one.
+                let opened = made.flatMap { _ in
+                    Result { HostedTablet(name: name, tablet: try openTablet(path)) }.mapError {
+                        $0 as? StorageError ?? .closed
+                    }
+                }
+                home.execute { [weak group] in if let group { Self.add(opened, to: group, resume) } }
+            }
+            if group.settings.plantedBugs.contains(.moveLosesLastWrites) {
+                source.tablet.checkpoint(source.tablet.ticketOfTables, into: path, as: mark, finish)
+            } else {
+                source.tablet.checkpoint(into: path, as: mark, finish)
+            }
+        }
+    }
+
+    /// Adds the new tablet to the manifest, and then to the state machine.
+    private static func add(
+        _ opened: Result<HostedTablet, StorageError>,
+        to group: GroupReplica,
+        _ resume: @escaping @Sendable ((any Error)?) -> Void
+    ) {
+        guard case .success(let arrived) = opened, group.stopReason == nil else {
+            // The failure may be transient, like a full disk, so retry the adoption. Leftover files are removed before
+            // the next attempt, or when the group is opened.
+            if case .success(let arrived) = opened { arrived.tablet.close() }
+            if case .failure(.file(let error)) = opened {
+                group.handover.linkingFailed("\(error)")
+            } else {
+                group.handover.linkingFailed()
+            }
+            _ = group.host.home.schedule(afterNanoseconds: 50 * checkNanoseconds) { resume(nil) }
+            return
+        }
+        group.store.change { state in
+            state.tablets.removeAll { $0.shard == arrived.shard }
+            state.tablets.append(arrived.name)
+            state.nextNumber = max(state.nextNumber, arrived.name.number + 1)
+            state.highestEpoch[arrived.shard] = arrived.epoch
+        } completion: { [weak group] error in
+            guard let group, let shards = group.shards else { return }
+            if let error {
+                group.handover.linkingFailed()
+                return group.stop("its manifest cannot be written: \(error)")
+            }
+            group.handover.linkingSucceeded()
+            let former = group.tablet(of: arrived.shard)
+            shards.take(arrived)
+            if let former { group.remove([former]) }
+            resume(nil)
+        }
+    }
+}
