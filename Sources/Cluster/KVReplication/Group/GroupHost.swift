@@ -206,37 +206,6 @@ package protocol GroupObserver: AnyObject {
     var coordinatorHeedsFullDisks: Bool { get }
 }
 
-extension GroupObserver {
-    package func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool { true }
-    package var shardLocator: ShardLocator? { nil }
-    package var hasLargeWrites: Bool { true }
-    package func requestLargeWrites() throws(ServiceError) -> Bool { true }
-    package func spannedSlots(_ group: GroupReplica, count: Int) {}
-    package func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer, isAlone: Bool) {}
-    package var eventDemand: EventDemand { [] }
-    package func keysChanged(_ group: GroupReplica, _ events: KeyEvents) {}
-    package func historyChanged(_ group: GroupReplica) {}
-    package func etcdChanged() {}
-    package func shardWasSplit(in group: GroupReplica) {}
-    package func knowsRanges(of group: GroupReplica) -> Bool { true }
-    package var mayHaveRounds: Bool { false }
-    package func coordinate(_ request: RoutedRequest, origin: Origin) {
-        origin.fail(ServiceError(.unavailable, "the leader is still starting"))
-    }
-    package func passToCoordinator(_ request: RoutedRequest, origin: Origin) -> Bool { false }
-    package func isRunning(_ round: RoundID) -> Bool { false }
-    package var coordinatorHeedsFullDisks: Bool { true }
-
-    /// The default implementation, which reports that the source group has not frozen the shard yet.
-    package func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource { .awaited }
-    /// The default implementation, which reports that no other group is adopting the shard.
-    package func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking { .settled }
-    /// Reroutes a request whose shard is moving, in the same way as a request that found no leader.
-    package func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
-        reroute(bytes, item: item, origin: origin)
-    }
-}
-
 /// The header of an applied entry, for observers.
 package struct AppliedEntry: Sendable, Equatable {
     package let index: LogIndex

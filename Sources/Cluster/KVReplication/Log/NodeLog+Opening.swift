@@ -122,8 +122,7 @@ extension NodeLog {
             options: options,
             preparer: preparer,
             groups: replay.groups,
-            segments: replay.segments,
-            events: NodeLogEvents()
+            segments: replay.segments
         )
         reference.log = log
         log.start(thread: thread, writer: writer, states: states)

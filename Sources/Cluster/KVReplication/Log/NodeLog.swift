@@ -137,8 +137,6 @@ package final class NodeLog: @unchecked Sendable {
     package private(set) var segmentsDropped = 0
     /// How many batches became durable.
     package private(set) var batchCount = 0
-    /// The number of appends (`NodeLogWork`) that have become durable.
-    package private(set) var workCount = 0
     package private(set) var timings = LogTimings()
     /// When the latest write began and ended, in monotonic nanoseconds; completion handlers use this for metrics.
     package private(set) var lastWrite: (began: UInt64, ended: UInt64) = (0, 0)
@@ -153,7 +151,7 @@ package final class NodeLog: @unchecked Sendable {
     private var options: NodeLogOptions
     private let preparer: SegmentPreparer
     private var segments: NodeLogSegments
-    private var events: NodeLogEvents
+    private var events = NodeLogEvents()
     private var thread: LogThread?
     private var isShortOfRoom = false
     /// Whether the current segment cannot be written for lack of disk space.
@@ -170,8 +168,7 @@ package final class NodeLog: @unchecked Sendable {
         options: NodeLogOptions,
         preparer: SegmentPreparer,
         groups: [GroupID: GroupLogIndex],
-        segments: NodeLogSegments,
-        events: NodeLogEvents
+        segments: NodeLogSegments
     ) {
         self.fileSystem = fileSystem
         self.directory = directory
@@ -181,7 +178,6 @@ package final class NodeLog: @unchecked Sendable {
         self.preparer = preparer
         self.groups = groups
         self.segments = segments
-        self.events = events
     }
 
     func start(thread scheduler: any Scheduler, writer: LogWriter, states: [GroupID: GroupLogState]) {
@@ -389,7 +385,6 @@ package final class NodeLog: @unchecked Sendable {
             switch done {
             case .append(let work, _):
                 queuedBytes -= work.size
-                workCount += 1
                 work.completion()
             case .reset(_, _, let completion), .forget(_, let completion): completion()
             }
