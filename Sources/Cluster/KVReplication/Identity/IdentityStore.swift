@@ -59,32 +59,24 @@ package final class IdentityStore: @unchecked Sendable {
         let path = directory + "/node.yaml"
         let digest = name.map(NodeIdentity.digest(ofName:))
         var identity: NodeIdentity
-        do {
-            if fileSystem.exists(path) {
-                identity = try read(path, fileSystem)
-                if let digest, identity.nameDigest == nil, !identity.isJoined, identity.cluster == cluster {
-                    identity.nameDigest = digest
-                    try fileSystem.replace(path, with: Array(identity.text.utf8))
-                }
-            } else {
-                let left = ["log", "groups"].filter { fileSystem.exists(directory + "/" + $0) }
-                guard left.isEmpty else {
-                    throw Failure.damaged(
-                        "data directory \(directory) holds \(left.joined(separator: " and ")) but no node.yaml: it is incomplete."
-                            + " Put the file back, or move the directory aside and replace the node"
-                    )
-                }
-                identity = NodeIdentity(cluster: cluster, node: node, incarnation: Incarnation(randomness.next() | 1))
-                identity.isJoined = isJoined
-                if !isJoined { identity.nameDigest = digest }
-                try fileSystem.replace(path, with: Array(identity.text.utf8))
+        let mustWrite: Bool
+        if let found = try stored(in: directory, fileSystem) {
+            identity = found
+            mustWrite = digest != nil && found.nameDigest == nil && !found.isJoined && found.cluster == cluster
+        } else {
+            let left = ["log", "groups"].filter { fileSystem.exists(directory + "/" + $0) }
+            guard left.isEmpty else {
+                throw .damaged(
+                    "data directory \(directory) holds \(left.joined(separator: " and ")) but no node.yaml: it is incomplete."
+                        + " Put the file back, or move the directory aside and replace the node"
+                )
             }
-        } catch let failure as Failure {
-            throw failure
-        } catch let error as FileError {
-            throw .file(error)
-        } catch {
-            throw .damaged("\(path): \(error)")
+            identity = NodeIdentity(cluster: cluster, node: node, incarnation: Incarnation(randomness.next() | 1))
+            (identity.isJoined, mustWrite) = (isJoined, true)
+        }
+        if mustWrite {
+            if !identity.isJoined { identity.nameDigest = digest }
+            do { try fileSystem.replace(path, with: Array(identity.text.utf8)) } catch { throw .file(error) }
         }
         if let reason = identity.mismatch(node: node, cluster: cluster, nameDigest: digest) {
             throw .foreign("data directory \(directory) \(reason)")
@@ -101,23 +93,10 @@ package final class IdentityStore: @unchecked Sendable {
     package static func stored(in directory: String, _ fileSystem: any FileSystem) throws(Failure) -> NodeIdentity? {
         let path = directory + "/node.yaml"
         guard fileSystem.exists(path) else { return nil }
-        do {
-            return try read(path, fileSystem)
-        } catch let failure as Failure {
-            throw failure
-        } catch let error as FileError {
-            throw .file(error)
-        } catch {
-            throw .damaged("\(path): \(error)")
-        }
-    }
-
-    private static func read(_ path: String, _ fileSystem: any FileSystem) throws -> NodeIdentity {
-        let bytes = try fileSystem.readAll(path)
-        do {
-            return try NodeIdentity(parsing: bytes)
-        } catch {
-            throw Failure.damaged("\(path) is damaged: \(error); restore the data directory, or replace the node")
+        let bytes: [UInt8]
+        do { bytes = try fileSystem.readAll(path) } catch { throw .file(error) }
+        do { return try NodeIdentity(parsing: bytes) } catch {
+            throw .damaged("\(path) is damaged: \(error); restore the data directory, or replace the node")
         }
     }
 

@@ -24,18 +24,7 @@ package enum NodeLogRecord: Sendable {
         case .raftEntries:
             var run = try EntryRun(payload)
             var entries: [Entry] = []
-            while let (header, bytes) = try run.next() {
-                entries.append(
-                    Entry(
-                        index: header.index,
-                        term: header.term,
-                        kind: header.kind,
-                        time: header.time,
-                        checksum: header.checksum,
-                        payload: Array(bytes)
-                    )
-                )
-            }
+            while let (header, bytes) = try run.next() { entries.append(header.entry(with: bytes)) }
             self = .entries(run.group, entries)
             return
         case .raftState:
@@ -97,14 +86,7 @@ package struct OfflineNodeLog: Sendable {
         self.fileSystem = fileSystem
         self.directory = directory
         indexes = replay.groups
-        groups = replay.groups.mapValues { index in
-            RecoveredLog.Group(
-                hardState: index.hardState,
-                truncation: index.truncation,
-                lastIndex: index.lastIndex,
-                lastTerm: index.lastTerm
-            )
-        }
+        groups = replay.groups.mapValues(\.recovered)
     }
 
     /// Compares a group's log with its manifest to detect lost entries; nil if nothing is lost.

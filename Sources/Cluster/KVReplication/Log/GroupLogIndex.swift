@@ -34,6 +34,10 @@ struct GroupLogIndex {
     var firstIndex: LogIndex { truncation.index + 1 }
     var lastTerm: Term { terms.last?.term ?? truncation.term }
 
+    var recovered: RecoveredLog.Group {
+        RecoveredLog.Group(hardState: hardState, truncation: truncation, lastIndex: lastIndex, lastTerm: lastTerm)
+    }
+
     mutating func set(_ state: HardState) {
         hardState = state
     }

@@ -126,23 +126,8 @@ extension NodeLog {
         )
         reference.log = log
         log.start(thread: thread, writer: writer, states: states)
-        let groups = replay.groups.map { group, index in
-            (
-                group,
-                RecoveredLog.Group(
-                    hardState: index.hardState,
-                    truncation: index.truncation,
-                    lastIndex: index.lastIndex,
-                    lastTerm: index.lastTerm
-                )
-            )
-        }
-        let recovered = RecoveredLog(
-            groups: Dictionary(uniqueKeysWithValues: groups),
-            verdict: contents.verdict,
-            segments: contents.segments
-        )
-        return (log, recovered)
+        let groups = replay.groups.mapValues(\.recovered)
+        return (log, RecoveredLog(groups: groups, verdict: contents.verdict, segments: contents.segments))
     }
 
     /// The backup file left by a manual truncation of the log, if any.
@@ -196,40 +181,35 @@ struct LogReplay {
         }
     }
 
-    mutating func apply(_ record: LogRecord) throws(DecodingError) {
-        var reader = ByteReader(record.payload)
-        switch record.kind {
-        case .raftEntries:
-            var run = try EntryRun(record.payload)
-            var terms: [(first: LogIndex, term: Term)] = []
-            while let (header, _) = try run.next() {
-                if terms.last?.term != header.term { terms.append((first: header.index, term: header.term)) }
+    private mutating func apply(_ record: LogRecord) throws(DecodingError) {
+        // `NodeLogRecord` would copy the entries' payloads, which the index does not need.
+        guard record.kind != .raftEntries else { return try indexEntries(of: record) }
+        switch try NodeLogRecord(record.kind, record.payload) {
+        case .entries: break
+        case .state(let group, let state): groups[group, default: GroupLogIndex()].set(state)
+        case .segmentState(let states):
+            for (group, state, truncation) in states {
+                groups[group, default: GroupLogIndex()].set(state)
+                groups[group, default: GroupLogIndex()].advance(to: truncation)
             }
-            let replaced = groups[run.group, default: GroupLogIndex()]
-                .append(first: run.first, last: run.last, terms: terms, at: record.location)
-            segments.note(run.group, last: run.last, in: record.location.number, replacing: replaced)
-        case .raftState:
-            let (group, state) = try NodeLogFormat.decodeState(&reader)
-            groups[group, default: GroupLogIndex()].set(state)
-        case .segmentState:
-            for (group, state) in try NodeLogFormat.decodeSegmentState(&reader) {
-                groups[group, default: GroupLogIndex()].set(state.hardState)
-                groups[group, default: GroupLogIndex()].advance(to: state.truncation)
-            }
-        case .raftReset:
-            let group = GroupID(try reader.readLittleEndian())
-            groups[group, default: GroupLogIndex()].begin(after: try NodeLogFormat.decodeTruncationPoint(&reader))
+        case .reset(let group, let truncation):
+            groups[group, default: GroupLogIndex()].begin(after: truncation)
             segments.forget(group)
-        case .raftForgotten:
-            let group = GroupID(try reader.readLittleEndian())
+        case .forgotten(let group):
             groups[group] = nil
             segments.forget(group)
-        default:
-            throw .invalid(offset: 0, what: "\(record.kind) in a node's log")
         }
-        guard reader.isAtEnd || record.kind == .raftEntries else {
-            throw .invalid(offset: reader.offset, what: "\(reader.remaining) bytes too many")
+    }
+
+    private mutating func indexEntries(of record: LogRecord) throws(DecodingError) {
+        var run = try EntryRun(record.payload)
+        var terms: [(first: LogIndex, term: Term)] = []
+        while let (header, _) = try run.next() {
+            if terms.last?.term != header.term { terms.append((first: header.index, term: header.term)) }
         }
+        let replaced = groups[run.group, default: GroupLogIndex()]
+            .append(first: run.first, last: run.last, terms: terms, at: record.location)
+        segments.note(run.group, last: run.last, in: record.location.number, replacing: replaced)
     }
 
     /// Compares the log with the groups' manifests to detect lost entries; nil if nothing is lost.
@@ -285,10 +265,10 @@ struct LogReplay {
 extension LogVerdict {
     /// Changes the verdict to `corruption`; used when the log is known to have lost entries.
     func lost(_ damage: LogDamage) -> LogVerdict {
-        guard case .cleanEnd(let location, _) = self else {
-            guard case .tornTail(let location) = self else { return self }
-            return .corruption(location, provenDurableThrough: location.position, damage)
+        switch self {
+        case .cleanEnd(let location, _), .tornTail(let location):
+            .corruption(location, provenDurableThrough: location.position, damage)
+        default: self
         }
-        return .corruption(location, provenDurableThrough: location.position, damage)
     }
 }

@@ -162,15 +162,7 @@ struct EntryReadPlan: Sendable {
                 guard let (header, payload) = found else { break }
                 guard header.index == next else { continue }
                 next += 1
-                let entry = Entry(
-                    index: header.index,
-                    term: header.term,
-                    kind: header.kind,
-                    time: header.time,
-                    checksum: header.checksum,
-                    payload: Array(payload)
-                )
-                guard try body(entry) else { return false }
+                guard try body(header.entry(with: payload)) else { return false }
             }
         }
         return true

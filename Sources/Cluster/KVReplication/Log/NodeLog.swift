@@ -360,9 +360,7 @@ package final class NodeLog: @unchecked Sendable {
                 // Change the index in place. In a copy, each new seek point would copy all earlier ones.
                 note(work, runs, in: &groups[work.group, default: GroupLogIndex()])
             case .reset(let group, let truncation, _):
-                var index = groups[group] ?? GroupLogIndex()
-                index.begin(after: truncation)
-                groups[group] = index
+                groups[group, default: GroupLogIndex()].begin(after: truncation)
                 segments.forget(group)
             case .forget(let group, _):
                 groups[group] = nil

@@ -170,6 +170,10 @@ struct EntryRun {
         let kind: EntryKind
         let time: UInt64
         let checksum: UInt32
+
+        func entry(with payload: UnsafeRawBufferPointer) -> Entry {
+            Entry(index: index, term: term, kind: kind, time: time, checksum: checksum, payload: Array(payload))
+        }
     }
 }
 
