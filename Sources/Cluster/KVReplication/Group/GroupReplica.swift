@@ -204,6 +204,9 @@ package final class GroupReplica: @unchecked Sendable {
         ServiceError(.unavailable, "group \(id) stopped on this node: \(reason)")
     }
 
+    /// The error for requests to a replica that has stopped or is quarantined; nil while it serves.
+    var outageError: ServiceError? { stopReason.map(stoppedError) ?? quarantineError }
+
     /// Permanently stops the group on this node, for example because its data or its log is damaged.
     package func stop(_ reason: String) {
         guard stopReason == nil else { return }

@@ -90,8 +90,9 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     /// Ends all transfers of a group whose replica on this node is being deleted.
     package func forget(_ id: GroupID) {
-        for target in outgoing.keys.ordered() where target.group == id { end(target, nil, nil, succeeded: false) }
+        // Forget the replica first, so that it is not told about the transfers that end.
         groups[id] = nil
+        for target in outgoing.keys.ordered() where target.group == id { end(target, succeeded: false) }
         incoming[id] = nil
         leftTables[id] = nil
         damages[id] = nil
@@ -120,7 +121,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         }
         if let other = replicas[target], other != request.replica {
             // The node has a new replica now, so abort the transfer to the old one.
-            end(target, group, other, succeeded: false)
+            end(target, succeeded: false)
         }
         guard preparing[target] == nil else {
             // A checkpoint is already being created for this node, but possibly for a replica that has since been
@@ -222,7 +223,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             send: { [host] chunk in host.outbox.sendNow(.snapshotChunk(chunk), to: target.node) },
             delivered: { group.snapshotDelivered(to: replica, manifest) },
             failed: { [weak self] error in
-                self?.end(target, group, replica, succeeded: false)
+                self?.end(target, succeeded: false)
                 guard case StorageError.corruption = error else { return }
                 self?.judge("a table needed for a snapshot is damaged: \(error)", group, target)
             }
@@ -236,9 +237,9 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     private var replicas: [Target: ReplicaID] = [:]
 
-    private func end(_ target: Target, _ group: GroupReplica?, _ replica: ReplicaID?, succeeded: Bool) {
+    private func end(_ target: Target, succeeded: Bool) {
         guard let sender = outgoing.removeValue(forKey: target) else { return }
-        replicas[target] = nil
+        let replica = replicas.removeValue(forKey: target)
         if succeeded {
             sentCount += 1
             let until = host.clock.monotonicNanoseconds + Self.lingerNanoseconds
@@ -253,10 +254,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         }
         sentBefore += sender.sentBytes
         sender.end()
-        let (fileSystem, folder) = (fileSystem, sender.folder)
-        // A folder that cannot be removed now is removed when the group is opened.
-        workers.submit { try? fileSystem.removeTree(folder) }
-        if !succeeded, let group, let replica { group.snapshotFailed(to: replica) }
+        discard(sender.folder)
+        if !succeeded, let replica { groups[target.group]?.snapshotFailed(to: replica) }
     }
 
     /// Handles a damaged table on the leader.
@@ -280,7 +279,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             let now = host.clock.monotonicNanoseconds
             sender.progressed(chunks: progress.chunks, held: progress.heldFiles, now: now)
             if sender.heldBytes > before { reusedBytes += sender.heldBytes - before }
-        case .installed: end(target, groups[progress.group], replicas[target], succeeded: true)
+        case .installed: end(target, succeeded: true)
         case .refused:
             let isSaid = !progress.reason.isEmpty
             note(
@@ -289,7 +288,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
                 ),
                 target
             )
-            end(target, groups[progress.group], replicas[target], succeeded: false)
+            end(target, succeeded: false)
         }
     }
 
@@ -325,9 +324,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         guard chunk.file == SnapshotManifest.fileName else {
             // This node restarted or aborted the transfer, so tell the sender to start over.
             let nothing = SnapshotProgress(group: chunk.group, transfer: chunk.transfer, state: .receiving, chunks: 0)
-            host.outbox.add(.snapshotProgress(nothing), to: node)
-            host.turnEnd.ask()
-            return
+            return host.report(nothing, to: node)
         }
         // Only the current leader may replace a running transfer. Otherwise a deposed leader could keep interrupting
         // the new leader's transfer.
@@ -345,10 +342,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             workers: workers,
             home: host.home,
             now: now,
-            report: { [host] progress in
-                host.outbox.add(.snapshotProgress(progress), to: node)
-                host.turnEnd.ask()
-            }
+            report: { [host] in host.report($0, to: node) }
         )
         receiver.announcedBytes = bytes
         if let old = incoming[chunk.group] { discard(old.folder) }
@@ -428,9 +422,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
                 state: state,
                 chunks: receiver.chunks
             )
-            self.host.outbox.add(.snapshotProgress(progress), to: receiver.sender)
             self.discard(receiver.folder)
-            self.host.turnEnd.ask()
+            self.host.report(progress, to: receiver.sender)
         }
         installation.begin(from: receiver.folder, on: workers)
     }
@@ -480,13 +473,13 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             let isLeader = groups[target.group]?.isLeader == true
             let isCancelled = host.isPlacementOn && !isOwed(target)
             if !isLeader || isCancelled || now > sender.lastHeard + Self.patienceNanoseconds {
-                end(target, groups[target.group], replicas[target], succeeded: false)
+                end(target, succeeded: false)
             } else if let group = groups[target.group], host.log.retainedBytes > settings(of: group).snapshotLogBytesMax
             {
                 let left = sender.totalBytes - min(sender.arrivedBytes, sender.totalBytes)
                 let text = outgrown(host.log.retainedBytes)
                 note(.outgrown(bytesLeft: left, text), target)
-                end(target, group, replicas[target], succeeded: false)
+                end(target, succeeded: false)
             } else {
                 sender.tick(now: now)
             }
@@ -518,5 +511,12 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         }
         let beingPrepared = preparing.filter { $0.key.group == group.id }.values.map { $0 + 1 }
         return (sending + beingPrepared + lingering.filter { $0.key.group == group.id }.values.map(\.first)).min()
+    }
+}
+
+extension GroupHost {
+    fileprivate func report(_ progress: SnapshotProgress, to node: NodeID) {
+        outbox.add(.snapshotProgress(progress), to: node)
+        turnEnd.ask()
     }
 }

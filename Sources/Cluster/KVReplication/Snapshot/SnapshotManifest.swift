@@ -70,14 +70,9 @@ struct SnapshotManifest: Equatable, Sendable {
         }
         return bytes
     }
+}
 
-    init(index: LogIndex, term: Term, membership: [UInt8], parts: [Part]) {
-        self.index = index
-        self.term = term
-        self.membership = membership
-        self.parts = parts
-    }
-
+extension SnapshotManifest {
     init(decoding bytes: [UInt8]) throws(DecodingError) {
         self = try bytes.withUnsafeBufferPointer { (buffer) throws(DecodingError) in
             var reader = ByteReader(UnsafeRawBufferPointer(buffer))

@@ -173,15 +173,11 @@ extension GroupReplica {
 
     /// Passes requests back to the node to be routed again; they had no effect, because their shard is moving.
     private func returnMoving(_ positions: Set<Int>, _ entry: Entry, _ origins: OriginList) {
-        entry.payload.withUnsafeBytes { payload in
-            var reader = EntryReader(payload)
-            // The entry was applied, so decoding cannot fail.
-            while let command = try? reader.next() {
-                let position = Int(command.ordinal)
-                guard positions.contains(position) else { continue }
-                withClientMoments(command.request(in: payload)) {
-                    observer?.shardMoves($0, item: pipeline.items[position], origin: origins[position])
-                }
+        entry.payload.forEachCommand { command, request in
+            let position = Int(command.ordinal)
+            guard positions.contains(position) else { return }
+            withClientMoments(request) {
+                observer?.shardMoves($0, item: pipeline.items[position], origin: origins[position])
             }
         }
     }

@@ -27,20 +27,17 @@ extension GroupReplica {
     private var quarantinePath: String { store.directory + GroupDirectory.quarantineSuffix }
 
     /// The reason stored in the quarantine file; nil if there is no such file.
-    package var rebuildReason: String? {
-        guard host.fileSystem.exists(quarantinePath) else { return nil }
-        // If the file exists, the replica must be rebuilt, even if the reason cannot be read.
-        let reason = (try? host.fileSystem.readAll(quarantinePath)).map { String(decoding: $0, as: UTF8.self) }
-        return reason ?? "a rebuild was pending when the node stopped"
+    package var rebuildReason: String? { reason(in: quarantinePath, or: "a rebuild was pending when the node stopped") }
+
+    /// Reads a marker file; nil if there is none, and `fallback` if it exists but cannot be read.
+    private func reason(in path: String, or fallback: String) -> String? {
+        guard host.fileSystem.exists(path) else { return nil }
+        return (try? host.fileSystem.readAll(path)).map { String(decoding: $0, as: UTF8.self) } ?? fallback
     }
 
     /// After a restart, resumes a recorded quarantine, or stops again if acknowledged entries were lost.
     package func resumeQuarantine() {
-        if host.fileSystem.exists(lostLogPath) {
-            // If the file exists, the replica must stay stopped, even if the reason cannot be read.
-            let reason = (try? host.fileSystem.readAll(lostLogPath)).map { String(decoding: $0, as: UTF8.self) }
-            return loseLog(reason ?? "acknowledged entries were lost here")
-        }
+        if let reason = reason(in: lostLogPath, or: "acknowledged entries were lost here") { return loseLog(reason) }
         if let rebuildReason { quarantine(rebuildReason, isKept: true) }
     }
 

@@ -39,7 +39,7 @@ final class LeaderTerm {
     /// Returns the requests that are not logged to the router, because this leader cannot serve them.
     func giveBack(in group: GroupReplica) {
         while let filled = proposals.takeFilled() {
-            filled.forEachRequest { group.observer?.reroute($0, item: $1, origin: $2) }
+            filled.forEachRequest { group.observer?.reroute($0.bytes, item: $0.item, origin: $1) }
         }
         stopLogging(in: group)
         for program in executor.takeWaiting() { group.reroute(program) }

@@ -208,15 +208,12 @@ extension LockQueue.Place {
 
     /// The places that must be unlocked before an entry with this payload can be proposed.
     static func all(inEntry payload: [UInt8]) -> [Self] {
-        payload.withUnsafeBytes { payload in
-            var (reader, places) = (EntryReader(payload), [Self]())
+        var places: [Self] = []
+        payload.forEachCommand { command, bytes in
             // Decoding cannot fail, because this node's `EntryBuilder` produced the payload.
-            while let command = try? reader.next(),
-                let request = try? Request(command.request(in: payload), from: .logged)
-            {
-                if let place = Self(request.operation, request.slot, in: command.shard) { places.append(place) }
-            }
-            return places
+            guard let request = try? Request(bytes, from: .logged) else { return }
+            if let place = Self(request.operation, request.slot, in: command.shard) { places.append(place) }
         }
+        return places
     }
 }

@@ -63,11 +63,7 @@ extension GroupReplica {
     ///
     /// `completion` runs on the home scheduler, with an error if the wait failed.
     package func barrier(_ completion: @escaping @Sendable (ServiceError?) -> Void) {
-        if let stopReason {
-            completion(stoppedError(stopReason))
-            return
-        }
-        if let quarantineError { return completion(quarantineError) }
+        if let outageError { return completion(outageError) }
         if let stuckFollowerError { return completion(stuckFollowerError) }
         if mayBeReplaced { return completion(mayBeReplacedError) }
         guard barriers.count < settings.barriersMax else {

@@ -58,11 +58,7 @@ extension GroupReplica {
 
     /// Serves a read from whatever this replica has applied.
     package func readStale(_ request: RoutedRequest, origin: Origin) {
-        if let stopReason {
-            origin.fail(stoppedError(stopReason))
-            return
-        }
-        if let quarantineError { return origin.fail(quarantineError) }
+        if let outageError { return origin.fail(outageError) }
         if mayBeReplaced { return origin.fail(mayBeReplacedError) }
         pipeline.deferral.noteStaleRead()
         serve(request, origin: origin, now: nil)

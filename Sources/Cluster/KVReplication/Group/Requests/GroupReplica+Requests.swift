@@ -9,10 +9,8 @@ extension GroupReplica {
     /// Accepts a request for a shard of this group, or fails it immediately if it cannot be served.
     package func submit(_ request: RoutedRequest, origin: Origin) {
         wake()
-        if let stopReason {
-            origin.fail(stoppedError(stopReason))
-        } else if isQuarantined, let quarantineError {
-            origin.fail(quarantineError)
+        if stopReason != nil || isQuarantined, let outageError {
+            origin.fail(outageError)
         } else if request.item.isWrite {
             guard let term = leaderTerm.map(Unmanaged.passUnretained) else {
                 observer?.reroute(request.bytes, item: request.item, origin: origin)

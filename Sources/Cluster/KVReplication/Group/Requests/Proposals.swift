@@ -91,14 +91,9 @@ struct Proposals {
         }
 
         /// Calls `body` with each request of the batch, in its original encoding.
-        func forEachRequest(_ body: (UnsafeRawBufferPointer, RequestBatch.Item, Origin) -> Void) {
-            entry.payload.withUnsafeBytes { payload in
-                var reader = EntryReader(payload)
-                // Decoding cannot fail, because this node's `EntryBuilder` produced the payload.
-                while let command = try? reader.next() {
-                    let position = Int(command.ordinal)
-                    body(command.request(in: payload), items[position], origins[position])
-                }
+        func forEachRequest(_ body: (RoutedRequest, Origin) -> Void) {
+            entry.payload.withUnsafeBytes {
+                for (request, origin) in zip(requests(in: $0), origins) { body(request, origin) }
             }
         }
     }
@@ -156,13 +151,11 @@ struct Proposals {
             }
             let countBefore = taken.count
             var kept = Filling(isOfRounds: true)
-            all.entry.payload.withUnsafeBytes { payload in
-                for (step, origin) in zip(all.requests(in: payload), all.origins) {
-                    if isTaken(step.bytes) {
-                        taken.append(HeldRequest(step, origin))
-                    } else {
-                        kept.add(step, origin: origin)
-                    }
+            all.forEachRequest { step, origin in
+                if isTaken(step.bytes) {
+                    taken.append(HeldRequest(step, origin))
+                } else {
+                    kept.add(step, origin: origin)
                 }
             }
             bytes -= all.bytes - kept.bytes

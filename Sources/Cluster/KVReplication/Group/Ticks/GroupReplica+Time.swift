@@ -33,19 +33,15 @@ struct MomentShift {
     func payload(of filled: Proposals.Filling) -> [UInt8] {
         let distance = Int64(clamping: milliseconds)
         guard distance > 0 else { return filled.entry.payload }
-        return filled.entry.payload.withUnsafeBytes { payload in
-            var (entry, reader) = (EntryBuilder(), EntryReader(payload))
-            // Decoding cannot fail, because this node's `EntryBuilder` produced the payload.
-            while let command = try? reader.next() {
-                let request = command.request(in: payload)
-                if let moved = Request.movingMoments(of: request, by: distance) {
-                    _ = moved.withUnsafeBytes { entry.append($0, shard: command.shard, epoch: command.epoch) }
-                } else {
-                    entry.append(request, shard: command.shard, epoch: command.epoch)
-                }
+        var entry = EntryBuilder()
+        filled.entry.payload.forEachCommand { command, request in
+            if let moved = Request.movingMoments(of: request, by: distance) {
+                _ = moved.withUnsafeBytes { entry.append($0, shard: command.shard, epoch: command.epoch) }
+            } else {
+                entry.append(request, shard: command.shard, epoch: command.epoch)
             }
-            return entry.take()
         }
+        return entry.take()
     }
 }
 
@@ -86,13 +82,9 @@ extension GroupReplica {
 
     /// Returns the positions of the transactions among an entry's commands.
     func transactions(in entry: Entry) -> Set<Int> {
-        entry.payload.withUnsafeBytes { payload in
-            var (positions, reader): (Set<Int>, EntryReader) = ([], EntryReader(payload))
-            // Decoding errors can be ignored here, because a malformed entry is refused when it is applied.
-            while let command = try? reader.next() {
-                if Request.isTransaction(command.request(in: payload)) { positions.insert(Int(command.ordinal)) }
-            }
-            return positions
-        }
+        var positions: Set<Int> = []
+        // A malformed entry is refused when it is applied.
+        entry.payload.forEachCommand { if Request.isTransaction($1) { positions.insert(Int($0.ordinal)) } }
+        return positions
     }
 }
