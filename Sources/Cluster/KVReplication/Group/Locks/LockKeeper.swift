@@ -173,7 +173,7 @@ struct LockKeeper {
         }
     }
 
-    /// Returns the waiting requests to the router, because this replica has stepped down, stopped or gone into quarantine.
+    /// Returns the waiting requests to the router; after a quarantine, the same term may serve again.
     func giveBack() {
         term.locks.isActive = true
         term.locks.uncertainThrough = nil

@@ -12,11 +12,13 @@ extension GroupReplica {
         if stopReason != nil || isQuarantined, let outageError {
             origin.fail(outageError)
         } else if request.item.isWrite {
+            // The router submits writes only to a leader.
             guard let term = leaderTerm.map(Unmanaged.passUnretained) else {
                 observer?.reroute(request.bytes, item: request.item, origin: origin)
                 return
             }
-            // SAFETY: only `endTurn` drops the term, and no request runs it. This saves a retain for each write.
+            // SAFETY: only `endTurn` drops the term, and a submission never leads to `endTurn`. Borrowing the term
+            // saves a retain for each write.
             term._withUnsafeGuaranteedRef { $0.submit(request, origin: origin, in: self) }
         } else {
             let waiting = reads.count + expiryReads.count
