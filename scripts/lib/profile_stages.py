@@ -28,7 +28,7 @@ USER = [
     ("log", r"^KVLog |^KVReplication .*(NodeLog|LogThread|GroupLogIndex|LogDurability)"),
     ("peer transport", r"^KV(Peer|Transport) |^KVReplication .*Outbox"),
     ("routing and forwarding", r"^KVNode |^KVReplication .*Prox(y|ied)"),
-    ("Raft", r"^KVRaft |^KVReplication .*(GroupReplica|Proposals|PendingReads)"),
+    ("Raft", r"^KVRaft |^KVReplication .*(GroupReplica|LeaderTerm|Proposals|LoggedWrites|PendingReads)"),
     ("parsing and replying", r"^(KVRESP|KVRedisCommands|KVAccess) "),
     ("event loop", r"^NIOPosix |^NIOCore .*(Channel|EventLoop)|^KVPosix .*Thread"),
     ("generating load", r"^kvbench "),
