@@ -8,8 +8,10 @@ package import KVShard
 extension GroupReplica {
     /// Whether any caller is waiting for this replica to complete a write.
     package var hasWritesInFlight: Bool {
-        !proposals.waiters.isEmpty || !proposals.filling.isEmpty || executor.holdsWrites
+        !loggedWrites.isEmpty || leaderTerm?.proposals.filling.isEmpty == false || executorHoldsWrites
     }
+    /// The total size of the pending writes, whether or not they have been proposed yet.
+    var pendingWriteBytes: Int { loggedWrites.bytes + (leaderTerm?.proposals.bytes ?? 0) }
     package var role: Role { core.role }
     package var term: Term { core.term }
     /// The candidate that this replica voted for in the current term.
@@ -24,18 +26,30 @@ extension GroupReplica {
     /// The progress of each replica; meaningful only on the leader.
     package var progress: [ReplicaProgress] { core.progress }
     package var tablets: [HostedTablet] { machine.tablets }
+    /// The shards' state machine; nil in group 0, or if the replica is stopped or quarantined.
+    var workingShards: ShardGroupMachine? { stopReason == nil && !isQuarantined ? shards : nil }
     /// The node on which a replica lives.
     package func node(of replica: ReplicaID) -> NodeID? { membership.node(of: replica) }
     /// Whether this node's disk is full.
     package var isOwnDiskFull: Bool { pressure.local.isDiskFull }
     /// Whether full disks make the group refuse writes.
     package var refusesWrites: Bool { pressure.isFull }
+    /// Whether too few replicas have free disk space to form a quorum; only a leader knows.
+    var lacksQuorumWithRoom: Bool { leaderTerm?.followerDisks.lacksQuorum(in: core.peek { $0.configuration }) == true }
     /// Nil while the group has space for ordinary writes.
     package var diskShortage: DiskShortage? { pressure.isFull ? FullDiskGate(self).shortage : nil }
     /// Whether writes wait because memtables are not flushed fast enough.
     package var isStorageBehind: Bool { pressure.local.isBehind }
     /// The last complete count of the group's keys; nil if there is no count yet or this replica is not the leader.
     package var keyCounts: KeyCounts? { core.role == .leader ? orphanSearch.census.counts : nil }
+
+    /// The sizes of this replica's queues.
+    ///
+    /// They count the pending reads, the pending barriers, the entries that wait to be applied, and the bytes of
+    /// pending writes.
+    package var queues: (reads: Int, barriers: Int, applyEntries: Int, proposalBytes: Int) {
+        (reads.count, barriers.count, pipeline.count, pendingWriteBytes)
+    }
 
     // MARK: Counters since the node started
 

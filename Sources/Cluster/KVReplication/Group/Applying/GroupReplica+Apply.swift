@@ -12,11 +12,10 @@ extension GroupReplica {
         guard stopReason == nil else { return }
         let bytesLeft = settings.applyBytesMax - exchange(&pipeline.bytesInRounds, with: 0)
         if !defersApplying { applyCommitted(bytesMax: bytesLeft) }
-        if core.role == .leader, splitPause.lasts(in: core.term) { resumeAfterSplit() }
-        if locks.hasNews { followLocks() }
+        if isPausedForSplit { resumeAfterSplit() }
+        if hasLockNews { followLocks() }
         serveReads()
-        dropAppliedTrial()
-        if executor.holdsWrites { advanceExecutor() }
+        leaderTerm?.continueExecutor(in: self)
         if expirySweep.hasWork { continueSweep() }
         eviction?.advance()
         // The core may now hand over the next page of entries, or leave a joint configuration.
@@ -28,9 +27,9 @@ extension GroupReplica {
         guard core.role == .follower, settings.followersApplyInRuns, pipeline.deferral.mayWait else { return false }
         // If the whole log is committed, the writes may have ended, and the run would not grow.
         guard core.log.commit < core.log.lastIndex else { return false }
-        guard reads.count == 0, barriers.count == 0, proposals.waiters.isEmpty else { return false }
+        guard reads.count == 0, barriers.count == 0, loggedWrites.isEmpty else { return false }
         // Readers of changes and etcd watches do not wait at the replica, so assume that there are some.
-        return !host.reportsHistory && (machine as? ShardGroupMachine)?.mayHoldEtcd == false
+        return !host.reportsHistory && shards?.mayHoldEtcd == false
     }
 
     /// Applies entries in order.
@@ -56,7 +55,7 @@ extension GroupReplica {
             bytes += cost(ofApplied: entry)
             pipeline.removeFirst()
             core.applied(through: entry.index)
-            clockApplied(entry)
+            timer.clockApplied(entry)
             noteHealth(entry.index, isOrder: handover.entryApplied(at: entry.index))
             observer?.entryApplied(self, entry)
             pauseIfShortOfMemory()
@@ -70,36 +69,34 @@ extension GroupReplica {
             guard entry.index != store.state.versionsIndex || continueVersions(entry) else { return false }
             // A new leader's first entry is empty. Once it is applied, the leader knows all locks from earlier terms,
             // so check the waiting requests again.
-            locks.noteChange()
-            _ = proposals.takeWaiter(at: entry.index, term: entry.term)
+            noteLockChange()
+            _ = loggedWrites.takeWaiter(at: entry.index, term: entry.term)
             return true
         case .configuration:
-            _ = proposals.takeWaiter(at: entry.index, term: entry.term)
+            _ = loggedWrites.takeWaiter(at: entry.index, term: entry.term)
             applyConfiguration(entry)
             return true
         case .commands:
             let order = id == .controller ? nil : ShardOrderEntry(entry.payload)
             handover.beginEntry(orderAbout: order?.shard)
-            if let order {
-                if case .adopt = order.order {
-                    guard adopt(order, entry) else { return false }
-                    machine.advanceTime(to: entry.time)
-                    _ = proposals.takeWaiter(at: entry.index, term: entry.term)
-                    return true
-                }
-                if waitsToRelease(order) || waitsForUpperHalf(order, entry) { return false }
-                guard applyCommands(entry) else { return false }
-                if case .split = order.order { observer?.shardWasSplit(in: self) }
+            guard let order else { return applyCommands(entry) }
+            let step = ShardOrderStep(group: self, entry: entry, step: order)
+            if case .adopt(let former, let revision, let chainedHash) = order.order {
+                guard step.adopt(from: former, revision: revision, chainedHash: chainedHash) else { return false }
+                machine.advanceTime(to: entry.time)
+                _ = loggedWrites.takeWaiter(at: entry.index, term: entry.term)
                 return true
             }
-            return applyCommands(entry)
+            guard !step.waitsToRelease(), !step.waitsForUpperHalf(), applyCommands(entry) else { return false }
+            if case .split = order.order { observer?.shardWasSplit(in: self) }
+            return true
         }
     }
 
     /// Returns the callers that wait for `entry`; a retry of the entry gets the same callers.
     func beginCommands(_ entry: Entry) -> OriginList {
         if pipeline.origins == nil {
-            let waiter = proposals.takeWaiter(at: entry.index, term: entry.term)
+            let waiter = loggedWrites.takeWaiter(at: entry.index, term: entry.term)
             pipeline.beginCommands(for: waiter)
         }
         return pipeline.origins ?? OriginList()
@@ -113,7 +110,6 @@ extension GroupReplica {
         let origins = beginCommands(entry)
         var moving: Set<Int> = []
         let shift = origins.isEmpty ? MomentShift(milliseconds: 0) : momentShift
-        let shards = machine as? ShardGroupMachine
         let demand = shards?.demandAhead ?? eventDemand
         shards?.record(demand)
         let transactions = shift.milliseconds > 0 ? transactions(in: entry) : []
@@ -150,7 +146,7 @@ extension GroupReplica {
         pipeline.commandsApplied()
         if !moving.isEmpty { returnMoving(moving, entry, origins) }
         if !origins.isEmpty, shards?.hasRefusedForSize == true { requestAllowances() }
-        if shards?.hasChangedLocks == true { locks.noteChange() }
+        if shards?.hasChangedLocks == true { noteLockChange() }
         if shards?.hasChangedEtcd == true {
             // Send the commit index now instead of at the next tick, because followers serve etcd watches.
             core.announceCommit()
@@ -164,7 +160,7 @@ extension GroupReplica {
 
     /// Raises the shards' revision counters after a recovery; returns false if the entry cannot be applied yet.
     private func continueVersions(_ entry: Entry) -> Bool {
-        guard let shards = machine as? ShardGroupMachine else { return true }
+        guard let shards else { return true }
         do {
             try shards.continueRevisions(from: store.state.versionsFrom, at: entry)
             handover.mayHaveMissedJump = true
@@ -177,15 +173,11 @@ extension GroupReplica {
 
     /// Passes requests back to the node to be routed again; they had no effect, because their shard is moving.
     private func returnMoving(_ positions: Set<Int>, _ entry: Entry, _ origins: OriginList) {
-        entry.payload.withUnsafeBytes { payload in
-            var reader = EntryReader(payload)
-            // The entry was applied, so decoding cannot fail.
-            while let command = try? reader.next() {
-                let position = Int(command.ordinal)
-                guard positions.contains(position) else { continue }
-                withClientMoments(command.request(in: payload)) {
-                    observer?.shardMoves($0, item: pipeline.items[position], origin: origins[position])
-                }
+        entry.payload.forEachCommand { command, request in
+            let position = Int(command.ordinal)
+            guard positions.contains(position) else { return }
+            withClientMoments(request) {
+                observer?.shardMoves($0, item: pipeline.items[position], origin: origins[position])
             }
         }
     }

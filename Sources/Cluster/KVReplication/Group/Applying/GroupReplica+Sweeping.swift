@@ -24,8 +24,7 @@ extension GroupReplica {
 
     /// Proposes the pending removals of expired rows, and starts the next search if there is room for more.
     func continueSweep() {
-        guard core.role == .leader, core.term == expirySweep.term, stopReason == nil,
-            let shards = machine as? ShardGroupMachine
+        guard core.role == .leader, core.term == expirySweep.term, stopReason == nil, let shards
         else { return expirySweep.reset() }
         expirySweep.applied(through: core.log.applied)
         defer {
@@ -34,7 +33,7 @@ extension GroupReplica {
         }
         // The leader executor can start only once the whole log is applied. While it waits or runs, hold back removals
         // like all other writes.
-        if !executor.holdsWrites { proposeRemovals() }
+        if !executorHoldsWrites { leaderTerm?.proposeRemovals(in: self) }
         guard expirySweep.wantsRound else { return }
         let seeds = shards.seeds.values.filter { TabletRows.expiry.applies(to: $0.mark) }.ordered {
             $0.shard < $1.shard
@@ -50,28 +49,6 @@ extension GroupReplica {
         }
     }
 
-    /// Proposes the expiries and evictions that have been found.
-    func proposeRemovals() {
-        defer { eviction?.proposeEvictions() }
-        while let payload = expirySweep.nextPayload, takesWrites, !mayBeReplaced {
-            // Replicas use the entry's timestamp to decide whether a row has expired. If that timestamp is earlier than
-            // the time that the search used, the rows might not count as expired, so start the search over.
-            let time = logTime
-            guard time >= expirySweep.time else { return expirySweep.reset() }
-            guard let index = propose(removals: payload, time: time) else { return }
-            expirySweep.proposed(at: index)
-        }
-    }
-
-    /// Proposes an entry of expiries or evictions, and returns its index; nil if the entry must wait.
-    func propose(removals payload: [UInt8], time: UInt64? = nil) -> LogIndex? {
-        guard takesWrites, !mayBeReplaced else { return nil }
-        if locks.isActive, lockKeeper?.holds(.removals, payload: payload) == true { return nil }
-        guard let proposed = try? propose(.commands, payload, time: time) else { return nil }
-        askForTurn()
-        return proposed.index
-    }
-
     /// Searches part of a shard for orphaned collections, and counts keys by type; called about once a second.
     ///
     /// To work off a backlog, the node also calls this up to five times a second with `isGoingOn` set. Those calls do
@@ -80,11 +57,7 @@ extension GroupReplica {
         if isGoingOn, !orphanSearch.hasBacklog { return }
         // Discard the counts, which would be stale if this replica leads again.
         if core.role != .leader { orphanSearch.census = TypeCensus() }
-        guard core.role == .leader, stopReason == nil, !orphanSearch.isRunning,
-            let shards = machine as? ShardGroupMachine
-        else {
-            return
-        }
+        guard core.role == .leader, stopReason == nil, !orphanSearch.isRunning, let shards else { return }
         // A sleeping group does not change, so searching it once is enough.
         guard !isAsleep || !orphanSearch.isFinished(at: core.log.applied) else { return }
         let pinned = shards.pin().filter { !host.isPlacementOn || !$0.mark.flags.contains(.released) }
@@ -115,16 +88,6 @@ extension GroupReplica {
         var entry = EntryBuilder()
         for orphan in orphans { entry.append(orphan, shard: shard, epoch: epoch) }
         counters.collections += UInt64(orphans.count)
-        proposeUpkeep(entry.take())
-    }
-
-    /// Proposes an entry for garbage collection or history maintenance.
-    ///
-    /// A refused proposal is dropped, because a later round finds the same work again.
-    func proposeUpkeep(_ payload: [UInt8]) {
-        guard !executor.isRunning else { return executor.postpone(payload) }
-        if locks.isActive, lockKeeper?.holds(.collection(payload), payload: payload) == true { return }
-        _ = try? propose(.commands, payload)
-        askForTurn()
+        leaderTerm?.proposeUpkeep(entry.take(), in: self)
     }
 }

@@ -45,12 +45,12 @@ extension GroupReplica {
             guard let order = policy.switchOrder(for: hosted.tablet.mark.history) else { continue }
             entry.append(order, shard: hosted.shard, epoch: hosted.presentEpoch)
         }
-        if !entry.isEmpty { proposeUpkeep(entry.take()) }
+        if !entry.isEmpty { leaderTerm?.proposeUpkeep(entry.take(), in: self) }
     }
 
     /// As leader, trims the histories that exceed the retention limits; called about once a second.
     package func trimHistory(_ policy: HistoryPolicy, on workers: any WorkerPool) {
-        guard mayOrderHistory, !historyUpkeep.isSearching, let shards = machine as? ShardGroupMachine else { return }
+        guard mayOrderHistory, !historyUpkeep.isSearching, let shards else { return }
         let time = logTime
         let due = shards.histories.filter { !$0.isFrozen && policy.isTrimDue($0, at: time) }
             .compactMap { shards.pin($0.shard) }
@@ -68,7 +68,7 @@ extension GroupReplica {
                 historyUpkeep.isSearching = false
                 guard mayOrderHistory, !entry.isEmpty else { return }
                 historyUpkeep.trims += UInt64(entry.count)
-                proposeUpkeep(entry.payload)
+                leaderTerm?.proposeUpkeep(entry.payload, in: self)
             }
         }
     }

@@ -84,12 +84,12 @@ extension GroupReplica {
         guard !batch.viewRequests.isEmpty else { return }
         let barrier = PassedBarrier(group: id, index: core.log.applied, leaderTime: batch.leaderTime)
         let publisher = ShardPublisher(
-            shards: millisecondsAhead == 0 ? machine as? ShardGroupMachine : nil,
+            shards: millisecondsAhead == 0 ? shards : nil,
             wallTime: batch.leaderTime ?? logTime,
             plantedBugs: settings.plantedBugs
         )
         for request in batch.viewRequests { request.completion(.passed(barrier, publish: publisher)) }
-        clockViewRequests(of: batch)
+        timer.clockViewRequests(of: batch)
         batch.viewRequests = []
     }
 

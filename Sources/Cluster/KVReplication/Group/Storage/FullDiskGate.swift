@@ -16,7 +16,7 @@ struct FullDiskGate {
             return DiskShortage(room, ServiceError(.diskFull, "the leader's disk is out of inodes: \(remedy)"))
         }
         let problem =
-            group.pressure.lacksQuorum(in: group.core.configuration)
+            group.lacksQuorumWithRoom
             ? "the disks of too many nodes are full or out of inodes (see their alarms)"
             : "the disk of the leader is full"
         return DiskShortage(room, problem: problem)
@@ -40,7 +40,7 @@ struct FullDiskGate {
     ///
     /// A write in flight may remove those rows first. The renewal then takes their place, and still adds nothing.
     private func isRenewal(_ request: RoutedRequest) -> Bool {
-        guard let renewal = Renewal(request.bytes), let shards = group.machine as? ShardGroupMachine,
+        guard let renewal = Renewal(request.bytes), let shards = group.shards,
             let machine = shards.machine(of: request.shard), machine.serves(request.epoch)
         else { return false }
         let time = shards.loggedTime
