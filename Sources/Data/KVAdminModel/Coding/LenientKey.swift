@@ -42,7 +42,7 @@ extension KeyedDecodingContainer where Key: LenientKey {
     private func text(_ key: Key) -> String? { (try? decode(StringOrNumber.self, forKey: key))?.text }
 }
 
-private struct StringOrNumber: Decodable {
+struct StringOrNumber: Decodable {
     let text: String
 
     init(from decoder: any Decoder) throws {
