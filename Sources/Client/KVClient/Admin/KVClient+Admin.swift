@@ -1,5 +1,3 @@
-import FoundationEssentials
-
 /// One endpoint's response to a request that was sent to all nodes.
 public struct NodeAnswer<Value: Sendable>: Sendable {
     /// The endpoint that was queried.
@@ -29,6 +27,10 @@ extension ClientError {
     }
 }
 
+extension AdminRequest<NodeStatus> {
+    static var status: Self { AdminRequest(target: "/status") }
+}
+
 extension KVClient {
     /// Queries the status of all nodes, and returns the nodes that answered.
     ///
@@ -44,8 +46,7 @@ extension KVClient {
     /// Each request waits at most `limit`, which defaults to the request timeout. Members that are not among the
     /// endpoints are queried too, and come last.
     public func status(within limit: Duration? = nil) async -> [NodeAnswer<NodeStatus>] {
-        let limit = limit ?? configuration.requestTimeout
-        var answers: [NodeAnswer<NodeStatus>] = await ask("/status", configuration.httpEndpoints, limit)
+        var answers = await ask(.status, within: limit)
         var known = Set(answers.compactMap { try? $0.result.get().node })
         var further: [Endpoint] = []
         for status in answers.compactMap({ try? $0.result.get() }) where !status.isRemoved {
@@ -58,7 +59,7 @@ extension KVClient {
                 if !configuration.httpEndpoints.contains(endpoint) { further.append(endpoint) }
             }
         }
-        if !further.isEmpty { answers += await ask("/status", further, limit) }
+        if !further.isEmpty { answers += await ask(.status, of: further, within: limit) }
         return answers
     }
 
@@ -66,66 +67,21 @@ extension KVClient {
     ///
     /// Nodes read all their data, so choose a generous `limit`. Members that are not among the endpoints come last.
     public func digests(within limit: Duration) async -> [NodeAnswer<[ShardDigest]>] {
-        struct Body: Decodable, Sendable {
-            let digests: [ShardDigest]
-        }
-        var answers: [NodeAnswer<Body>] = await ask("/admin/v1/digest", configuration.httpEndpoints, limit)
+        let request = AdminRequest(\.node.digest)
+        var answers = await ask(request, within: limit)
         if ClientError(ofAll: answers) == nil {
             // If the answers do not say how many replicas a shard has, a missing replica would go unnoticed. In that
             // case, query unreachable members too, so that they show up as failures.
-            let found = answers.compactMap { try? $0.result.get().digests }
+            let found = answers.compactMap { try? $0.result.get() }
             let listsReplicas = found.contains { $0.isEmpty || $0[0].replicas != nil }
-            answers += await ask("/admin/v1/digest", unnamedNodes(withSilent: !listsReplicas), limit)
+            answers += await ask(request, of: unnamedNodes(withSilent: !listsReplicas), within: limit)
         }
-        return answers.map { NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.digests), elapsed: $0.elapsed) }
+        return answers
     }
 
     /// The members that are not among the configured endpoints; `withSilent` includes unreachable ones.
     func unnamedNodes(withSilent: Bool = false, within limit: Duration? = nil) async -> [Endpoint] {
         let further = await status(within: limit).dropFirst(configuration.httpEndpoints.count)
         return further.filter { withSilent || (try? $0.result.get()) != nil }.map(\.endpoint)
-    }
-
-    func ask<Value: Decodable & Sendable>(
-        _ path: String,
-        _ endpoints: [Endpoint],
-        _ limit: Duration,
-        method: String = "GET"
-    ) async -> [NodeAnswer<Value>] {
-        let http = self.http
-        return await withTaskGroup(of: (Int, NodeAnswer<Value>).self) { group in
-            for (index, endpoint) in endpoints.enumerated() {
-                group.addTask {
-                    let start = ContinuousClock.now
-                    let result: Result<Value, ClientError>
-                    do throws(ClientError) {
-                        result = .success(
-                            try Self.decode(
-                                try await http.send(method, path, nil, to: endpoint, within: limit),
-                                endpoint
-                            )
-                        )
-                    } catch {
-                        result = .failure(error)
-                    }
-                    return (index, NodeAnswer(endpoint: endpoint, result: result, elapsed: ContinuousClock.now - start))
-                }
-            }
-            var answers: [(Int, NodeAnswer<Value>)] = []
-            for await answer in group { answers.append(answer) }
-            return answers.sorted { $0.0 < $1.0 }.map(\.1)
-        }
-    }
-
-    static func decode<Value: Decodable>(
-        _ answer: HTTPAccess.Answer,
-        _ endpoint: Endpoint
-    ) throws(ClientError) -> Value {
-        guard answer.status == 200 else { throw .httpStatus(answer.status, message: HTTPAccess.message(answer)) }
-        do {
-            return try JSONDecoder().decode(Value.self, from: Data(answer.body))
-        } catch {
-            throw .protocolViolation("\(endpoint): unexpected JSON: \(error)")
-        }
     }
 }

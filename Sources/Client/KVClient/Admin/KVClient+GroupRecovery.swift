@@ -1,5 +1,3 @@
-import FoundationEssentials
-
 extension KVClient {
     /// Recovers a group that has lost its majority, using its best surviving replica.
     ///
@@ -7,12 +5,9 @@ extension KVClient {
     ///
     /// - Throws: `ClientError`; `.httpStatus(409, …)` if the group has a majority, or no usable replica.
     public func recoverGroup(_ group: String, acceptsDataLoss: Bool) async throws(ClientError) -> GroupRecovery {
-        let body = ["group": group, "acceptDataLoss": "\(acceptsDataLoss)"]
-        let answer = try await order("POST", "/admin/v1/groups/recovery", body).answer
-        do {
-            return try JSONDecoder().decode(GroupRecovery.self, from: Data(answer))
-        } catch {
-            throw .protocolViolation("cannot parse the node's response to the recovery: \(error)")
+        let body = GroupRecoveryBody(group: group, acceptDataLoss: acceptsDataLoss)
+        return try await order(AdminRequest(\.shards.recoverGroup, body: body)) {
+            .protocolViolation("cannot parse the node's response to the recovery: \($0)")
         }
     }
 }

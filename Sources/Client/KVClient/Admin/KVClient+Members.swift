@@ -19,7 +19,7 @@ extension KVClient {
         try await members(until: ContinuousClock.now + configuration.requestTimeout)
     }
 
-    private func members(until deadline: ContinuousClock.Instant) async throws(ClientError) -> ClusterMembers {
+    func members(until deadline: ContinuousClock.Instant) async throws(ClientError) -> ClusterMembers {
         // Start with a short timeout, so that a hung node cannot use up the deadline. Double it if all nodes are slow.
         do throws(ClientError) {
             return try await members(until: deadline, each: configuration.connectTimeout)
@@ -45,8 +45,7 @@ extension KVClient {
                 next = nil
                 do throws(ClientError) {
                     let limit = min(left(deadline), attemptTimeout)
-                    let answer = try await http.fetch("/admin/v1/members", from: endpoint, within: limit)
-                    let known: ClusterMembers = try Self.decode(answer, endpoint)
+                    let known = try await ask(AdminRequest(\.members.list), at: endpoint, within: limit)
                     heard = heard ?? known
                     for member in known.members { http.noteMember(member.id, addresses: member.addresses) }
                     guard let leader = known.members.first(where: { $0.id == known.leader }),
@@ -118,22 +117,22 @@ extension KVClient {
         peerAddress: String,
         staysLearner: Bool = false
     ) async throws(ClientError) -> Bool {
-        let body = ["id": id, "peer": peerAddress, "role": staysLearner ? "learner" : "voter"]
-        return try await change("POST", "/admin/v1/members", body)
+        let body = NewMemberBody(id: id, role: staysLearner ? "learner" : "voter", peer: peerAddress)
+        return try await change(AdminRequest(\.members.add, body: body))
     }
 
     /// Makes a learner a voter.
     /// - Throws: `ClientError`; `.httpStatus(404, …)` if there is no such member.
     @discardableResult
     public func promoteMember(_ id: String) async throws(ClientError) -> Bool {
-        try await change("POST", "/admin/v1/members/\(Self.pathPart(id))/promote", [:])
+        try await change(AdminRequest(\.members.promote, id))
     }
 
     /// Takes a host out of the cluster.
     /// - Throws: `ClientError`; `.httpStatus(409, …)` if no majority would be left.
     @discardableResult
     public func removeMember(_ id: String) async throws(ClientError) -> Bool {
-        try await change("DELETE", "/admin/v1/members/\(Self.pathPart(id))", nil)
+        try await change(AdminRequest(\.members.remove, id))
     }
 
     /// Replaces a node in one step.
@@ -148,8 +147,8 @@ extension KVClient {
         peerAddress: String,
         force: Bool = false
     ) async throws(ClientError) -> Bool {
-        let path = "/admin/v1/members/\(Self.pathPart(old))/replace"
-        return try await change("POST", path, ["by": new, "peer": peerAddress], force: force)
+        let body = ReplacementBody(by: new, peer: peerAddress, force: force)
+        return try await change(AdminRequest(\.members.replace, old, body: body))
     }
 
     /// Transfers the leadership of one group or all groups to `node`, or to the best candidate if `node` is nil.
@@ -160,12 +159,7 @@ extension KVClient {
     ) async throws(ClientError)
         -> [LeadershipTransfer]
     {
-        struct Body: Decodable {
-            let transfers: [LeadershipTransfer]
-        }
-        var asked: [String: String] = [:]
-        asked["group"] = group
-        asked["to"] = node
+        let request = AdminRequest(\.members.transferLeadership, body: LeadershipBody(group: group, to: node))
         var transfers: [LeadershipTransfer] = []
         let statuses = try await answeringNodes()
         try Self.checkLeaders(of: group, statuses.map(\.1))
@@ -174,15 +168,7 @@ extension KVClient {
         for (endpoint, status) in statuses {
             let leads = status.groups.contains { $0.role == "leader" && wanted?.contains($0.id) != false }
             guard leads, status.node != node else { continue }
-            let answer = try await http.send(
-                "POST",
-                "/admin/v1/leadership",
-                Self.encode(asked),
-                to: endpoint,
-                within: configuration.requestTimeout
-            )
-            let body: Body = try Self.decode(answer, endpoint)
-            transfers += body.transfers
+            transfers += try await ask(request, at: endpoint, within: nil)
         }
         return transfers
     }
@@ -229,147 +215,15 @@ extension KVClient {
         guard let endpoint = member.addresses["http"].flatMap({ Endpoint($0) }) else {
             throw .unavailable("node \(id) has not advertised an HTTP address")
         }
-        let answer = try await http.send(
-            "POST",
-            "/admin/v1/stop",
-            Array((force ? "{\"force\":true}" : "{}").utf8),
-            to: endpoint,
-            within: configuration.requestTimeout
-        )
-        guard (200..<300).contains(answer.status) else {
-            throw .httpStatus(answer.status, message: HTTPAccess.message(answer))
-        }
+        let request = AdminRequest(\.members.stop, body: StopBody(force: force))
+        let answer = try await send(request, to: endpoint, within: nil)
+        guard answer.isSuccess else { throw answer.refusal }
     }
 
-    // MARK: Finding the leader of group 0
-
-    /// Sends an idempotent change to the leader of group 0, and returns whether it changed anything.
-    private func change(
-        _ method: String,
-        _ path: String,
-        _ body: [String: String]?,
-        force: Bool = false
-    ) async throws(ClientError) -> Bool {
-        struct Outcome: Decodable {
-            let changed: Bool?
-        }
-        let (answer, mayHaveBeenDone) = try await order(method, path, body, force: force)
-        // Older nodes do not send `changed`.
-        let outcome = try? JSONDecoder().decode(Outcome.self, from: Data(answer))
-        return outcome?.changed != false || mayHaveBeenDone
-    }
-
-    /// Tries each node in turn until one accepts an idempotent change, or the request times out.
-    ///
-    /// `mayHaveBeenDone` is true if an earlier attempt had an unknown outcome. A node that has received the change gets
-    /// at least `waiting` to answer.
-    func order(
-        _ method: String,
-        _ path: String,
-        _ body: [String: String]?,
-        force: Bool = false,
-        waiting: Duration = .zero
-    ) async throws(ClientError) -> (answer: [UInt8], mayHaveBeenDone: Bool) {
-        let deadline = ContinuousClock.now + configuration.requestTimeout
-        let bytes = body.map { Self.encode($0, force: force) }
-        var failure = ChangeFailure()
-        var backOff = BackOff(from: .milliseconds(20), to: .milliseconds(300))
-        asking: while ContinuousClock.now < deadline {
-            for endpoint in await adminEndpoints(until: deadline) {
-                guard failure.leavesTime(left(deadline), of: configuration.requestTimeout) else { break asking }
-                do throws(ClientError) {
-                    let limit = max(left(deadline), waiting)
-                    let answer = try await http.send(method, path, bytes, to: endpoint, within: limit)
-                    if (200..<300).contains(answer.status) { return (Array(answer.body), failure.mayHaveBeenDone) }
-                    throw .httpStatus(answer.status, message: HTTPAccess.message(answer))
-                } catch {
-                    guard failure.note(error) else { throw error }
-                }
-            }
-            do {
-                try await Task.sleep(for: min(backOff.next(), left(deadline)))
-            } catch {
-                throw .closed
-            }
-        }
-        throw failure.mayHaveBeenDone ? .unknownOutcome("\(failure.error)") : failure.error
-    }
-
-    /// Tracks the most informative error among the attempts to send a change.
-    struct ChangeFailure {
-        private(set) var error: ClientError = .noHTTPEndpoint
-        private(set) var mayHaveBeenDone = false
-        private var weight = 0
-        private var isNoted = false
-
-        /// Whether enough time is left for another attempt.
-        ///
-        /// An attempt that starts too close to the deadline may time out. The caller would then get "outcome unknown"
-        /// instead of the definite refusal from an earlier attempt.
-        func leavesTime(_ left: Duration, of whole: Duration) -> Bool {
-            !isNoted || left >= min(whole / 10, .milliseconds(250))
-        }
-
-        /// Records a failed attempt; returns false if retrying cannot help.
-        ///
-        /// A node's refusal takes precedence over a connection error.
-        mutating func note(_ other: ClientError) -> Bool {
-            isNoted = true
-            let found: Int
-            switch other {
-            case .cannotConnect: found = 1
-            case .connectionLost, .timedOut: (found, mayHaveBeenDone) = (1, true)
-            // This node is not the leader, or there is no leader yet.
-            case .httpStatus(503, let text):
-                found = text.hasPrefix("no_leader") ? 3 : text.hasPrefix("not_leader") ? 0 : 2
-            case .httpStatus(429, _), .httpStatus(502, _): found = 2
-            // The change may have been applied, but repeating it is harmless.
-            case .httpStatus(504, _): (found, mayHaveBeenDone) = (3, true)
-            default: return false
-            }
-            if found >= weight { (error, weight) = (other, found) }
-            return true
-        }
-    }
-
-    /// The members' endpoints and the configured endpoints, with the leader of group 0 first.
-    func adminEndpoints(until deadline: ContinuousClock.Instant) async -> [Endpoint] {
-        let given = configuration.httpEndpoints
-        // Without a member list, use only the configured endpoints.
-        guard let known = try? await members(until: min(deadline, ContinuousClock.now + .seconds(2))) else {
-            return http.ordered(given)
-        }
-        let leaders = known.members.filter { $0.id == known.leader }
-        let named = (leaders + known.members).compactMap { $0.addresses["http"].flatMap { Endpoint($0) } }
-        var all: [Endpoint] = []
-        for endpoint in named + given where !all.contains(endpoint) { all.append(endpoint) }
-        return http.ordered(all)
-    }
-
-    func left(_ deadline: ContinuousClock.Instant) -> Duration {
-        max(.milliseconds(1), deadline - ContinuousClock.now)
-    }
-
-    private static func pathPart(_ id: String) -> String { HTTPAccess.percentEncoded(Array(id.utf8)) }
-
-    /// A field value in a request body.
-    private enum Field: Encodable {
-        case text(String)
-        case flag(Bool)
-
-        func encode(to encoder: any Encoder) throws {
-            var container = encoder.singleValueContainer()
-            switch self {
-            case .text(let text): try container.encode(text)
-            case .flag(let flag): try container.encode(flag)
-            }
-        }
-    }
-
-    private static func encode(_ body: [String: String], force: Bool = false) -> [UInt8] {
-        var fields = body.mapValues { Field.text($0) }
-        if force { fields["force"] = .flag(true) }
-        // Encoding strings and Booleans cannot fail.
-        return (try? JSONEncoder().encode(fields)).map { Array($0) } ?? []
+    /// Sends a change of the members, and returns whether it changed anything.
+    private func change(_ request: AdminRequest<MemberReceipt>) async throws(ClientError) -> Bool {
+        let (answer, mayHaveBeenDone) = try await order(request)
+        let receipt = try? JSONDecoder().decode(MemberReceipt.self, from: Data(answer))
+        return receipt?.changed != false || mayHaveBeenDone
     }
 }

@@ -3,77 +3,30 @@ extension KVClient {
     ///
     /// A change lasts until the node restarts.
     public func logLevel(_ newLevel: String? = nil, within limit: Duration? = nil) async -> [NodeAnswer<String>] {
-        struct Body: Decodable, Sendable {
-            let level: String
-        }
-        let query = newLevel.map { "?level=" + HTTPAccess.percentEncoded(Array($0.utf8)) } ?? ""
-        let answers: [NodeAnswer<Body>] = await ask(
-            "/admin/v1/log-level\(query)",
-            configuration.httpEndpoints,
-            limit ?? configuration.requestTimeout,
-            method: newLevel == nil ? "GET" : "PUT"
-        )
-        return answers.map { NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.level), elapsed: $0.elapsed) }
+        guard let newLevel else { return await ask(AdminRequest(\.node.logLevel), within: limit) }
+        return await ask(AdminRequest(\.node.setLogLevel, query: ["level": newLevel]), within: limit)
     }
 
     /// Queries all nodes in parallel for their slow requests, newest first and at most 128 each.
     ///
     /// Reachable members that are not among the endpoints come last.
     public func slowRequests(limit count: Int, within limit: Duration? = nil) async -> [NodeAnswer<[SlowRequest]>] {
-        struct Body: Decodable, Sendable {
-            let slowRequests: [SlowRequest]
-        }
-        let (path, limit) = ("/admin/v1/slow-requests?limit=\(count)", limit ?? configuration.requestTimeout)
+        let request = AdminRequest(\.node.slowRequests, query: ["limit": count])
         async let unnamed = unnamedNodes(within: limit)
-        var answers: [NodeAnswer<Body>] = await ask(path, configuration.httpEndpoints, limit)
-        answers += await ask(path, unnamed, limit)
-        return answers.map {
-            NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.slowRequests), elapsed: $0.elapsed)
-        }
+        return await ask(request, within: limit) + ask(request, of: unnamed, within: limit)
     }
-}
 
-extension KVClient {
     /// Compacts one shard or all shards on all endpoints in parallel, and waits until they finish.
     public func compact(shard: String? = nil, within limit: Duration) async -> [NodeAnswer<[CompactedShard]>] {
-        struct Body: Decodable, Sendable {
-            let shards: [CompactedShard]
-        }
-        let query = shard.map { "?shard=" + HTTPAccess.percentEncoded(Array($0.utf8)) } ?? ""
-        let answers: [NodeAnswer<Body>] = await ask(
-            "/admin/v1/compact\(query)",
-            configuration.httpEndpoints,
-            limit,
-            method: "POST"
-        )
-        return answers.map { NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.shards), elapsed: $0.elapsed) }
+        await ask(AdminRequest(\.node.compact, query: ["shard": shard]), within: limit)
     }
 
     /// Sends a GET to all endpoints in parallel, and returns the raw bodies.
     ///
     /// Any status but 200 is a failure.
     public func pages(_ path: String, within limit: Duration? = nil) async -> [NodeAnswer<[UInt8]>] {
-        let (http, limit) = (http, limit ?? configuration.requestTimeout)
-        return await withTaskGroup(of: (Int, NodeAnswer<[UInt8]>).self) { group in
-            for (index, endpoint) in configuration.httpEndpoints.enumerated() {
-                group.addTask {
-                    let start = ContinuousClock.now
-                    let result: Result<[UInt8], ClientError>
-                    do throws(ClientError) {
-                        let answer = try await http.fetch(path, from: endpoint, within: limit)
-                        result =
-                            answer.status == 200
-                            ? .success(answer.body)
-                            : .failure(.httpStatus(answer.status, message: HTTPAccess.message(answer)))
-                    } catch {
-                        result = .failure(error)
-                    }
-                    return (index, NodeAnswer(endpoint: endpoint, result: result, elapsed: .now - start))
-                }
-            }
-            var answers: [(Int, NodeAnswer<[UInt8]>)] = []
-            for await answer in group { answers.append(answer) }
-            return answers.sorted { $0.0 < $1.0 }.map(\.1)
+        await gather(from: configuration.httpEndpoints) { [self] endpoint throws(ClientError) in
+            try await http.fetch(path, from: endpoint, within: limit ?? configuration.requestTimeout).body()
         }
     }
 
@@ -109,7 +62,7 @@ extension KVClient {
                 case 503, 429: last = .unavailable("\(endpoint): \(HTTPAccess.message(answer))")
                 // After a proxy error or an internal error, the batch may still have been applied.
                 case 500, 502, 504: throw .unknownOutcome("\(endpoint): \(HTTPAccess.message(answer))")
-                default: throw .httpStatus(answer.status, message: HTTPAccess.message(answer))
+                default: throw answer.refusal
                 }
             } catch {
                 switch error {

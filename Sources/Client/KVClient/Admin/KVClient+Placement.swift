@@ -1,5 +1,3 @@
-import FoundationEssentials
-
 /// A request to change which nodes hold which groups.
 public enum PlacementChange: Sendable, Equatable {
     /// Turns placement on permanently, or changes the replica count.
@@ -29,27 +27,24 @@ public enum PlacementChange: Sendable, Equatable {
     /// Lets a drained node hold data again.
     case cancelDrain(node: String)
 
-    fileprivate var body: [String: String] {
+    fileprivate var body: PlacementBody {
         switch self {
-        case .turnOn(nil): ["change": "on"]
-        case .turnOn(let replicas?): ["change": "on", "replicas": String(replicas)]
-        case .pause: ["change": "pause"]
-        case .resume: ["change": "resume"]
-        case .agreeToDivide: ["change": "divide"]
-        case .move(let group, let from, let to): ["change": "move", "group": group, "from": from, "to": to]
-        case .pin(let group): ["change": "pin", "group": group]
-        case .unpin(let group): ["change": "unpin", "group": group]
-        case .addGroup(let like): ["change": "addGroup", "like": like]
-        case .removeGroup(let group): ["change": "removeGroup", "group": group]
-        case .drain(let node): ["change": "drain", "node": node]
-        case .cancelDrain(let node): ["change": "cancelDrain", "node": node]
+        case .turnOn(let replicas): PlacementBody(.on, replicas?.description)
+        case .pause: PlacementBody(.pause)
+        case .resume: PlacementBody(.resume)
+        case .agreeToDivide: PlacementBody(.divide)
+        case .move(let group, let from, let to): PlacementBody(.move, group, from, to)
+        case .pin(let group): PlacementBody(.pin, group)
+        case .unpin(let group): PlacementBody(.unpin, group)
+        case .addGroup(let like): PlacementBody(.addGroup, like)
+        case .removeGroup(let group): PlacementBody(.removeGroup, group)
+        case .drain(let node): PlacementBody(.drain, node)
+        case .cancelDrain(let node): PlacementBody(.cancelDrain, node)
         }
     }
 }
 
 extension KVClient {
-    private static let placementPath = "/admin/v1/placement"
-
     /// Reports which nodes hold each group, and what the placement driver is doing.
     ///
     /// If no endpoint can reach the driver, the result is one node's own view, and its `driver` is nil.
@@ -65,8 +60,7 @@ extension KVClient {
                 // Allow extra time, because the node may have to ask the placement driver. Still cap the wait, so that
                 // a frozen node cannot use up the whole deadline.
                 let limit = min(left(deadline), configuration.connectTimeout * 3)
-                let answer = try await http.fetch(Self.placementPath, from: endpoint, within: limit)
-                let placement: ClusterPlacement = try Self.decode(answer, endpoint)
+                let placement = try await ask(AdminRequest(\.placement.status), at: endpoint, within: limit)
                 if placement.driver != nil || !placement.isEnabled { return placement }
                 ownView = ownView ?? placement
             } catch {
@@ -83,7 +77,7 @@ extension KVClient {
     ///
     /// - Throws: `ClientError` if the leader of group 0 does not answer.
     public func placementPlan() async throws(ClientError) -> PlacementPlan {
-        try await plan("GET", Self.placementPath + "/plan", nil, isReadOnly: true)
+        try await plan(AdminRequest(\.placement.plan), isReadOnly: true)
     }
 
     /// Records a change and returns the resulting plan, without waiting until it is carried out.
@@ -94,26 +88,22 @@ extension KVClient {
         isDryRun: Bool = false
     ) async throws(ClientError) -> PlacementPlan {
         var body = change.body
-        if isDryRun { body["dryRun"] = "true" }
-        return try await plan("POST", Self.placementPath, body, isReadOnly: isDryRun)
+        if isDryRun { body.dryRun = true }
+        return try await plan(AdminRequest(\.placement.change, body: body), isReadOnly: isDryRun)
     }
 
     private func plan(
-        _ method: String,
-        _ path: String,
-        _ body: [String: String]?,
+        _ request: AdminRequest<PlacementPlan>,
         isReadOnly: Bool
     ) async throws(ClientError) -> PlacementPlan {
         do {
-            let (answer, mayHaveBeenDone) = try await order(method, path, body)
-            var plan = try JSONDecoder().decode(PlacementPlan.self, from: Data(answer))
+            let (answer, mayHaveBeenDone) = try await order(request)
+            var plan = try request.response(in: answer) { .protocolViolation("cannot parse the placement plan: \($0)") }
             if mayHaveBeenDone, !isReadOnly { plan.isChanged = true }
             return plan
-        } catch ClientError.unknownOutcome(let reason) where isReadOnly {
-            throw .unavailable(reason)
         } catch {
-            throw (error as? ClientError)?.namingOldVersion(without: "placement")
-                ?? .protocolViolation("cannot parse the placement plan: \(error)")
+            if case .unknownOutcome(let reason) = error, isReadOnly { throw .unavailable(reason) }
+            throw error.namingOldVersion(without: "placement")
         }
     }
 }

@@ -1,16 +1,12 @@
 extension KVClient {
-    private struct SettingsBody: Decodable, Sendable {
-        let settings: [NodeSetting]
-    }
-
     /// Queries all configured endpoints in parallel for their settings.
     public func settings(within limit: Duration? = nil) async -> [NodeAnswer<[NodeSetting]>] {
-        await askSettings("GET", "config", configuration.httpEndpoints, limit)
+        await ask(AdminRequest(\.node.settings), within: limit)
     }
 
     /// Queries all members in parallel for their settings; members that are not among the endpoints come last.
     public func settingsOfMembers(within limit: Duration? = nil) async -> [NodeAnswer<[NodeSetting]>] {
-        await askSettings("GET", "config", await status(within: limit).map(\.endpoint), limit)
+        await ask(AdminRequest(\.node.settings), of: status(within: limit).map(\.endpoint), within: limit)
     }
 
     /// Changes a live setting on all endpoints in parallel; the change lasts until a node restarts.
@@ -23,12 +19,14 @@ extension KVClient {
     ) async -> [NodeAnswer<[NodeSetting]>] {
         let isClusterWide = name.hasPrefix("placement.") && name != "placement.capacity"
         let endpoints = isClusterWide ? await status(within: limit).map(\.endpoint) : configuration.httpEndpoints
-        return await askSettings("PUT", Self.path(name, value), endpoints, limit)
+        let request = AdminRequest(\.node.changeSetting, query: ["name": name, "value": value])
+        return await ask(request, of: endpoints, within: limit)
     }
 
     /// Undoes `changeSetting` on all members in parallel.
     public func resetSetting(_ name: String, within limit: Duration? = nil) async -> [NodeAnswer<[NodeSetting]>] {
-        await askSettings("DELETE", Self.path(name, nil), await status(within: limit).map(\.endpoint), limit)
+        let request = AdminRequest(\.node.resetSetting, query: ["name": name])
+        return await ask(request, of: status(within: limit).map(\.endpoint), within: limit)
     }
 
     /// Stores a live setting for all present and future members, or removes the stored value if `value` is nil.
@@ -38,23 +36,8 @@ extension KVClient {
     /// - Returns: the stored value in its canonical form, such as `1s` for `1000ms`.
     @discardableResult
     public func storeSetting(_ name: String, as value: String?) async throws(ClientError) -> String? {
-        let path = Self.path(name, value) + "&persist=true"
-        let body: SettingsBody = try await administer(value == nil ? "DELETE" : "PUT", path)
-        return body.settings.first?.stored
-    }
-
-    private static func path(_ name: String, _ value: String?) -> String {
-        "config?name=\(escaped(name))" + (value.map { "&value=\(escaped($0))" } ?? "")
-    }
-
-    private func askSettings(
-        _ method: String,
-        _ path: String,
-        _ endpoints: [Endpoint],
-        _ limit: Duration?
-    ) async -> [NodeAnswer<[NodeSetting]>] {
-        let limit = limit ?? configuration.requestTimeout
-        let answers: [NodeAnswer<SettingsBody>] = await ask("/admin/v1/\(path)", endpoints, limit, method: method)
-        return answers.map { NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(\.settings), elapsed: $0.elapsed) }
+        let row: AdminOperations.Row<Void, [NodeSetting]> = value == nil ? \.node.resetSetting : \.node.changeSetting
+        let request = AdminRequest(row, query: ["name": name, "value": value, "persist": true])
+        return try await perform(request).first?.stored
     }
 }

@@ -1,5 +1,3 @@
-import FoundationEssentials
-
 /// A request to move shards between groups.
 public enum ShardChange: Sendable, Equatable {
     /// Moves a shard to a group.
@@ -13,12 +11,12 @@ public enum ShardChange: Sendable, Equatable {
     /// Evens out the number of shards among the groups that own any.
     case rebalance
 
-    fileprivate var body: [String: String] {
+    fileprivate var body: ShardMoveBody {
         switch self {
-        case .move(let shard, let group): ["change": "move", "shard": shard, "group": group]
-        case .join(let group): ["change": "join", "group": group]
-        case .leave(let group): ["change": "leave", "group": group]
-        case .rebalance: ["change": "rebalance"]
+        case .move(let shard, let group): ShardMoveBody("move", shard: shard, group: group)
+        case .join(let group): ShardMoveBody("join", group: group)
+        case .leave(let group): ShardMoveBody("leave", group: group)
+        case .rebalance: ShardMoveBody("rebalance")
         }
     }
 }
@@ -33,12 +31,8 @@ extension KVClient {
         var last: ClientError = .noHTTPEndpoint
         for endpoint in (leader.map { [$0] } ?? []) + configuration.httpEndpoints {
             do throws(ClientError) {
-                let answer = try await http.fetch(
-                    "/admin/v1/shards",
-                    from: endpoint,
-                    within: configuration.connectTimeout * 2
-                )
-                return try Self.decode(answer, endpoint)
+                let request = AdminRequest(\.shards.list)
+                return try await ask(request, at: endpoint, within: configuration.connectTimeout * 2)
             } catch { last = last.orBetter(error) }
         }
         throw last
@@ -51,7 +45,7 @@ extension KVClient {
         // Send the group's number, so that a retry does not add a second group.
         let known = try await shards()
         let next = known.nextGroup ?? String((known.groups.compactMap { UInt32($0) }.max() ?? 1) + 1)
-        _ = try await order("POST", "/admin/v1/groups", ["group": next])
+        _ = try await order(AdminRequest(\.shards.addGroup, body: NewGroupBody(group: next)))
         return next
     }
 
@@ -64,18 +58,14 @@ extension KVClient {
         _ change: ShardChange,
         isDryRun: Bool = false
     ) async throws(ClientError) -> (moves: [ShardMove], isChanged: Bool) {
-        struct Outcome: Decodable {
-            let moves: [ShardMove]
-        }
         var body = change.body
-        if isDryRun { body["dryRun"] = "true" }
-        let (answer, mayHaveBeenDone) = try await order("POST", "/admin/v1/shards/moves", body)
-        do {
-            let moves = try JSONDecoder().decode(Outcome.self, from: Data(answer)).moves
-            return (moves, !isDryRun && (mayHaveBeenDone || !moves.isEmpty))
-        } catch {
-            throw .unavailable("cannot parse the node's response to the shard change: \(error)")
+        if isDryRun { body.dryRun = true }
+        let request = AdminRequest(\.shards.move, body: body)
+        let (answer, mayHaveBeenDone) = try await order(request)
+        let receipt = try request.response(in: answer) {
+            .unavailable("cannot parse the node's response to the shard change: \($0)")
         }
+        return (receipt.moves, !isDryRun && (mayHaveBeenDone || !receipt.moves.isEmpty))
     }
 
     /// Starts splitting a shard at its middle slot, and returns the halves once the plan is recorded.
@@ -83,16 +73,15 @@ extension KVClient {
     /// A dry run changes nothing. The split has finished when `shards()` lists the new shard.
     /// - Throws: `ClientError`; `.httpStatus(409, …)` if the shard cannot be split now.
     public func splitShard(_ shard: String, isDryRun: Bool = false) async throws(ClientError) -> ShardHalves {
-        let plan = try await orderSplit(["shard": shard, "dryRun": "true"])
+        let plan = try await orderSplit(ShardSplitBody(shard: shard, dryRun: true))
         if isDryRun { return plan }
         // Send the slot to cut at, so that a retry does not split the lower half again.
-        return try await orderSplit(["shard": shard, "cut": String(plan.cut)])
+        return try await orderSplit(ShardSplitBody(shard: shard, cut: String(plan.cut)))
     }
 
-    private func orderSplit(_ body: [String: String]) async throws(ClientError) -> ShardHalves {
-        let answer = try await order("POST", "/admin/v1/shards/splits", body).answer
-        do { return try JSONDecoder().decode(ShardHalves.self, from: Data(answer)) } catch {
-            throw .unavailable("cannot parse the node's response to the split: \(error)")
+    private func orderSplit(_ body: ShardSplitBody) async throws(ClientError) -> ShardHalves {
+        try await order(AdminRequest(\.shards.split, body: body)) {
+            .unavailable("cannot parse the node's response to the split: \($0)")
         }
     }
 

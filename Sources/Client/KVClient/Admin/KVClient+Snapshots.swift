@@ -15,8 +15,7 @@ extension KVClient {
         stale: Bool = false,
         within limit: Duration
     ) async throws(ClientError) -> HeldSnapshot {
-        let path = "/admin/v1/snapshots" + (fence ? "?fence=true" : stale ? "?stale=true" : "")
-        return try await beginSnapshot(path, endpoint, limit)
+        try await beginSnapshot(fence ? ["fence=true"] : stale ? ["stale=true"] : [], endpoint, limit)
     }
 
     /// Takes a snapshot of some of a node's groups, for a cluster in which no node has all shards.
@@ -30,23 +29,26 @@ extension KVClient {
         stale: Bool = false,
         within limit: Duration
     ) async throws(ClientError) -> HeldSnapshot {
-        let path = "/admin/v1/snapshots?stale=\(stale)&groups=" + groups.map { "\($0)" }.joined(separator: ",")
-        return try await beginSnapshot(path, endpoint, limit)
+        let numbers = groups.map { "\($0)" }.joined(separator: ",")
+        return try await beginSnapshot(["stale=\(stale)", "groups=\(numbers)"], endpoint, limit)
     }
 
     private func beginSnapshot(
-        _ path: String,
+        _ parameters: [String],
         _ endpoint: Endpoint,
         _ limit: Duration
     ) async throws(ClientError) -> HeldSnapshot {
-        let withRounds = path + (path.contains("?") ? "&" : "?") + "rounds=true"
-        let withSplits = withRounds + "&splits=true"
-        var answer = try await http.send("POST", withSplits + "&etcd=true", [], to: endpoint, within: limit)
-        // An older node refuses the parameters of the features that it lacks.
-        for older in [withSplits, withRounds, path] where answer.status == 400 {
-            answer = try await http.send("POST", older, [], to: endpoint, within: limit)
+        var features = ["rounds=true", "splits=true", "etcd=true"]
+        while true {
+            var request = AdminRequest(\.backups.beginSnapshot)
+            let query = (parameters + features).joined(separator: "&")
+            if !query.isEmpty { request.target += "?" + query }
+            let answer = try await send(request, to: endpoint, within: limit)
+            // An older node refuses the parameters of the features that it lacks.
+            if answer.status != 400 || features.popLast() == nil {
+                return try request.response(in: answer, from: endpoint)
+            }
         }
-        return try Self.decode(answer, endpoint)
     }
 
     /// Reads up to 4 MiB from a file of a snapshot, and verifies the checksum.
@@ -58,17 +60,14 @@ extension KVClient {
         offset: UInt64,
         within limit: Duration
     ) async throws(ClientError) -> [UInt8] {
-        let query = "?path=\(HTTPAccess.percentEncoded(Array(path.utf8)))&offset=\(offset)"
-        return try await checked("/admin/v1/snapshots/\(id)\(query)", endpoint, limit)
+        let request = AdminRequest(\.backups.readSnapshot, id, query: ["path": path, "offset": offset])
+        return try await checked(request, endpoint, limit)
     }
 
     /// Removes a snapshot that a node holds.
     /// - Throws: `ClientError`.
     public func endSnapshot(_ id: String, on endpoint: Endpoint, within limit: Duration) async throws(ClientError) {
-        let answer = try await http.send("DELETE", "/admin/v1/snapshots/\(id)", nil, to: endpoint, within: limit)
-        guard answer.status == 200 else {
-            throw .httpStatus(answer.status, message: HTTPAccess.message(answer))
-        }
+        _ = try await send(AdminRequest(\.backups.endSnapshot, id), to: endpoint, within: limit).body()
     }
 
     /// Reads up to about 4 MiB of a group's applied log entries, starting at `index`.
@@ -79,12 +78,14 @@ extension KVClient {
         on endpoint: Endpoint,
         within limit: Duration
     ) async throws(ClientError) -> LogPiece {
-        let path = "/admin/v1/log?group=\(group)&from=\(index)"
+        func request(splits: Bool?) -> AdminRequest<ChecksummedBytes> {
+            AdminRequest(\.backups.readLog, query: ["group": group, "from": index, "splits": splits])
+        }
         let bytes: [UInt8]
-        do { bytes = try await checked(path + "&splits=true", endpoint, limit) } catch {
+        do { bytes = try await checked(request(splits: true), endpoint, limit) } catch {
             // A node that is too old to support shard splits refuses the parameter.
             guard case .httpStatus(400, _) = error else { throw error }
-            bytes = try await checked(path, endpoint, limit)
+            bytes = try await checked(request(splits: nil), endpoint, limit)
         }
         guard bytes.count >= 16 else {
             throw .protocolViolation("\(endpoint): the log response is too short (\(bytes.count) bytes)")
@@ -104,7 +105,9 @@ extension KVClient {
         stale: Bool = false,
         within limit: Duration
     ) async throws(ClientError) -> [UInt8]? {
-        do { return try await checked("/admin/v1/cluster-state?stale=\(stale)", endpoint, limit) } catch {
+        do {
+            return try await checked(AdminRequest(\.backups.readState, query: ["stale": stale]), endpoint, limit)
+        } catch {
             if case .httpStatus(404, let message) = error, message.contains("unknown path") { return nil }
             throw error
         }
@@ -116,26 +119,22 @@ extension KVClient {
         within limit: Duration
     ) async throws(ClientError) -> (bytes: [UInt8], rulesSinceMs: UInt64?)? {
         guard let bytes = try await readClusterState(on: endpoint, within: limit) else { return nil }
-        let answers: [NodeAnswer<NodeStatus>] = await ask("/status", [endpoint], limit)
-        return (bytes, try answers.first?.result.get().evictionRulesSinceMs)
+        return (bytes, try await ask(.status, at: endpoint, within: limit).evictionRulesSinceMs)
     }
 
     private func checked(
-        _ path: String,
+        _ request: AdminRequest<ChecksummedBytes>,
         _ endpoint: Endpoint,
         _ limit: Duration
     ) async throws(ClientError) -> [UInt8] {
-        let answer = try await http.fetch(path, from: endpoint, within: limit)
-        guard answer.status == 200 else {
-            throw .httpStatus(answer.status, message: HTTPAccess.message(answer))
+        let body = try await send(request, to: endpoint, within: limit).body()
+        guard body.count >= 4 else {
+            throw .protocolViolation("\(endpoint)\(request.target): the response has no checksum")
         }
-        guard answer.body.count >= 4 else {
-            throw .protocolViolation("\(endpoint)\(path): the response has no checksum")
-        }
-        let bytes = Array(answer.body[4...])
-        let expected = answer.body[..<4].reversed().reduce(UInt32(0)) { $0 << 8 | UInt32($1) }
+        let bytes = Array(body[4...])
+        let expected = body[..<4].reversed().reduce(UInt32(0)) { $0 << 8 | UInt32($1) }
         guard CRC32C.checksum(bytes) == expected else {
-            throw .protocolViolation("\(endpoint)\(path): checksum mismatch in the response")
+            throw .protocolViolation("\(endpoint)\(request.target): checksum mismatch in the response")
         }
         return bytes
     }

@@ -33,7 +33,8 @@ extension KVClient {
     /// - Returns: the estimates, which omit the clients of any `missingNodes`.
     /// - Throws: `ClientError` if no node answers.
     public func hotKeys(top: Int = 10, windowSeconds: Int = 10) async throws(ClientError) -> HotKeys {
-        try await askAnyNode("/admin/v1/hot?top=\(top)&window=\(windowSeconds)", about: "hot keys")
+        let request = AdminRequest(\.data.hotKeys, query: ["top": top, "window": windowSeconds])
+        return try await askAnyNode(request, about: "hot keys")
     }
 
     /// Finds the largest keys and the space by prefix; for administrators.
@@ -49,17 +50,18 @@ extension KVClient {
         _ query: BigKeysQuery = BigKeysQuery(),
         progress: (BigKeys) -> Void = { _ in }
     ) async throws(ClientError) -> BigKeys {
-        var path = "/admin/v1/big?top=\(query.top)&depth=\(query.depth)"
-        path += "&prefix=\(HTTPAccess.percentEncoded(query.prefix))"
-        path += "&delimiter=\(HTTPAccess.percentEncoded(query.delimiter))"
-        if let database = query.database { path += "&database=\(database)" }
+        let parameters: KeyValuePairs<String, Any?> = [
+            "top": query.top, "depth": query.depth, "prefix": query.prefix, "delimiter": query.delimiter,
+            "database": query.database,
+        ]
+        var request = AdminRequest(\.data.bigKeys, query: parameters)
         // Retry after a timeout, so that one slow answer from a busy cluster does not waste a long scan. A missed
         // answer loses nothing, because every answer has all results so far.
         var retriesLeft = 0
         while !Task.isCancelled {
             let report: BigKeys
             do throws(ClientError) {
-                report = try await askAnyNode(path, about: "big keys")
+                report = try await askAnyNode(request, about: "big keys")
             } catch {
                 guard case .timedOut = error, retriesLeft > 0 else { throw error }
                 retriesLeft -= 1
@@ -68,19 +70,22 @@ extension KVClient {
             retriesLeft = 5
             if report.isFinished { return report }
             progress(report)
-            path = "/admin/v1/big?scan=\(HTTPAccess.percentEncoded(Array(report.scan.utf8)))"
+            request = AdminRequest(\.data.bigKeys, query: ["scan": report.scan])
         }
         throw .closed
     }
 
     /// Returns the first answer, and skips nodes that are down or too old.
-    private func askAnyNode<Value: Decodable>(_ path: String, about topic: String) async throws(ClientError) -> Value {
+    private func askAnyNode<Value>(
+        _ request: AdminRequest<Value>,
+        about topic: String
+    ) async throws(ClientError) -> Value {
         // A node may take two seconds to answer, because it waits for the other nodes.
         let limit = max(configuration.requestTimeout, .seconds(3))
         var failure = ClientError.noHTTPEndpoint
         for endpoint in http.ordered(configuration.httpEndpoints) {
             do throws(ClientError) {
-                return try Self.decode(try await http.fetch(path, from: endpoint, within: limit), endpoint)
+                return try await ask(request, at: endpoint, within: limit)
             } catch {
                 if case .httpStatus(400, _) = error { throw error }
                 if error.isAboutLogin { throw error }
