@@ -293,3 +293,23 @@ package final class Administration: @unchecked Sendable {
         return taken.map { ServiceError(.conflict, "\(address) is the address of node \($0.key)") }
     }
 }
+
+extension Administration {
+    var handlers: [AdminHandler] {
+        [
+            AdminHandler(\.members.list) { _ in try await awaitResult(self.members) },
+            AdminHandler(\.members.add) { body, _ in try await self.change(body.parsed()) },
+            AdminHandler(\.members.remove) { try await self.change(.remove($0.member())) },
+            AdminHandler(\.members.promote) { try await self.change(.promote($0.member())) },
+            AdminHandler(\.members.replace) { try await self.change($0.parsed(replacing: $1.member())) },
+            AdminHandler(\.members.stop) { body, _ in
+                try await awaitSuccess { self.stopNode(force: body.force == true, completion: $0) }
+                return true
+            },
+        ]
+    }
+
+    private func change(_ order: MemberChange) async throws -> MemberReceipt {
+        MemberReceipt(changed: try await awaitResult { change(order, completion: $0) })
+    }
+}

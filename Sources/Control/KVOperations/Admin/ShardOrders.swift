@@ -304,3 +304,27 @@ package final class ShardOrders: @unchecked Sendable {
         return moves
     }
 }
+
+extension ShardOrders {
+    var handlers: [AdminHandler] {
+        [
+            AdminHandler(\.shards.list) { _ in try await awaitResult(self.shards) },
+            AdminHandler(\.shards.addGroup) { body, _ in
+                let wanted = try body.group.map { try GroupID(parsing: $0) }
+                return try await awaitResult { self.addGroup(wanted, completion: $0) }.description
+            },
+            AdminHandler(\.shards.move) { body, _ in
+                let (change, isDryRun) = (try body.parsed(), body.dryRun == true)
+                let moves = try await awaitResult { self.place(change, isDryRun: isDryRun, completion: $0) }
+                return ShardMoveReceipt(moves.map(\.report), isDryRun: isDryRun)
+            },
+            AdminHandler(\.shards.split) { body, _ in
+                let (shard, cut) = try body.parsed()
+                let split = try await awaitResult {
+                    self.split(shard, at: cut, isDryRun: body.dryRun == true, completion: $0)
+                }
+                return ShardHalves(split)
+            },
+        ]
+    }
+}

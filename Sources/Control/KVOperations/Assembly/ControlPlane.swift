@@ -1,6 +1,7 @@
 package import KVBase
 package import KVNodeCore
 package import KVRouting
+package import KVService
 
 /// Builds and holds the components that keep the cluster running, and that serve its operators.
 ///
@@ -73,5 +74,13 @@ package final class ControlPlane {
         overview = Overview(core, reports, readinessWatch, alarms, statusReporter)
         timeline = TimelineKeeper(core, services, FactReader(core, reports, placementRunner, overview))
         sentinel = SentinelRunner(core, requests.contactWatch, readinessWatch)
+    }
+}
+
+extension ControlPlane {
+    /// The components' handlers of administrative operations.
+    package var adminHandlers: [AdminHandler] {
+        administration.handlers + leadership.handlers + shardOrders.handlers + placementRunner.handlers
+            + groupRecoverer.handlers
     }
 }

@@ -4,6 +4,7 @@ import KVEnvironment
 import KVNodeCore
 import KVReplication
 package import KVRequests
+import KVService
 import Logging
 
 /// Transfers leadership, on request or before the node stops.
@@ -209,5 +210,16 @@ package final class Leadership: @unchecked Sendable {
                 metadata: ["group": "\(group.id)", "reason": "\(error.message)"]
             )
         }
+    }
+}
+
+extension Leadership {
+    var handlers: [AdminHandler] {
+        [
+            AdminHandler(\.members.transferLeadership) { body, _ in
+                let (group, node) = try body.parsed()
+                return try await awaitResult { self.transferLeadership(of: group, to: node, completion: $0) }
+            }
+        ]
     }
 }

@@ -250,3 +250,18 @@ package final class PlacementRunner: @unchecked Sendable {
         }
     }
 }
+
+extension PlacementRunner {
+    var handlers: [AdminHandler] {
+        [
+            AdminHandler(\.placement.status) { _ in try await awaitResult(self.placement) },
+            AdminHandler(\.placement.plan) { _ in try await awaitResult(self.placementPlan) },
+            AdminHandler(\.placement.change) { body, _ in
+                let change = try body.parsed()
+                return try await awaitResult {
+                    self.changePlacement(change, isDryRun: body.dryRun == true, completion: $0)
+                }
+            },
+        ]
+    }
+}

@@ -5,6 +5,7 @@ import KVEnvironment
 import KVNodeCore
 import KVReplication
 package import KVRequests
+import KVService
 
 /// Serves `kvctl group recover`: the leader of group 0 chooses the best surviving replica and logs the choice.
 ///
@@ -140,5 +141,17 @@ package final class GroupRecoverer: @unchecked Sendable {
         // The replica has missed the split that created this shard. It can repeat the split if it has the parent
         // shard's data.
         return state.parent(of: shard, in: group.id).map { hasData(of: $0, in: group) } ?? false
+    }
+}
+
+extension GroupRecoverer {
+    var handlers: [AdminHandler] {
+        [
+            AdminHandler(\.shards.recoverGroup) { body, call in
+                let (group, isDryRun) = (try GroupID(parsing: body.group), body.acceptDataLoss != true)
+                if isDryRun { call.noteDryRun() }
+                return try await awaitResult { self.recoverGroup(group, isDryRun: isDryRun, completion: $0) }
+            }
+        ]
     }
 }
