@@ -258,10 +258,17 @@ let tree: [[Module]] = [
             "KVHTTP",
             .library,
             [
-                "CConsole", "COpenAPI", "KVAccess", "KVAdminModel", "KVBase", "KVDigest", "KVJSON", "KVListening",
-                "KVEtcd", "KVRequests",
+                "COpenAPI", "KVAccess", "KVAdminModel", "KVBase", "KVJSON", "KVListening", "KVRequests",
                 "KVService", "KVTelemetry", "HTTPTypes", "Hummingbird", "HummingbirdCore", "Logging", "NIOCore",
                 "NIOHTTP1", "NIOHTTPTypes", "NIOHTTPTypesHTTP1", "ServiceLifecycle",
+            ]
+        ),
+        Module(
+            "KVAdminHTTP",
+            .library,
+            [
+                "CConsole", "KVAccess", "KVAdminModel", "KVBase", "KVDigest", "KVEtcd", "KVHTTP", "KVJSON",
+                "KVRequests", "KVService", "KVTelemetry", "HTTPTypes", "Hummingbird", "Logging", "NIOCore",
             ]
         ),
         Module("KVRESPReader", .library, ["NIOCore"]),
@@ -345,11 +352,12 @@ let tree: [[Module]] = [
             "kvnode",
             .executable,
             [
-                "CMalloc", "KVAccess", "KVAdminModel", "KVArchive", "KVBase", "KVConfiguration", "KVEnvironment",
-                "KVEtcd", "KVEtcdServer", "KVGRPC", "KVHTTP", "KVJSON", "KVListening", "KVNode", "KVNodeCore",
-                "KVOperations", "KVPeer", "KVPosix", "KVRESP", "KVRedisCommands", "KVReplication", "KVRequests",
-                "KVRouting", "KVService", "KVTLS", "KVTelemetry", "KVTransport", "ArgumentParser", "AsyncHTTPClient",
-                "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL", "ServiceLifecycle", "UnixSignals",
+                "CMalloc", "KVAccess", "KVAdminHTTP", "KVAdminModel", "KVArchive", "KVBase", "KVConfiguration",
+                "KVEnvironment", "KVEtcd", "KVEtcdServer", "KVGRPC", "KVHTTP", "KVJSON", "KVListening", "KVNode",
+                "KVNodeCore", "KVOperations", "KVPeer", "KVPosix", "KVRESP", "KVRedisCommands", "KVReplication",
+                "KVRequests", "KVRouting", "KVService", "KVTLS", "KVTelemetry", "KVTransport", "ArgumentParser",
+                "AsyncHTTPClient", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL", "ServiceLifecycle",
+                "UnixSignals",
             ]
         ),
         Module("sstdump", .executable, ["KVBase", "KVInspection", "KVOfflineTool", "KVPosix", "ArgumentParser"]),
@@ -445,7 +453,7 @@ let tree: [[Module]] = [
                 "COpenAPI", "KVAccess", "KVAdminModel", "KVBase", "KVFakeService", "KVHTTP", "KVJSON", "KVListening",
                 "KVRequests", "KVService", "KVTelemetry", "KVTestSupport", "HTTPTypes", "Hummingbird",
                 "HummingbirdTesting", "Logging", "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOHTTP1",
-                "NIOPosix",
+                "NIOPosix", "KVAdminHTTP",
             ]
         ),
         Module("KVLinearizabilityTests", .test, ["KVLinearizability", "KVTestSupport"]),
@@ -602,12 +610,12 @@ let tree: [[Module]] = [
             "KVFuzzing",
             .library,
             [
-                "KVAccess", "KVAdminModel", "KVArchive", "KVBase", "KVCollections", "KVConfiguration", "KVController",
-                "KVEnvironment", "KVEtcd", "KVEtcdServer", "KVFakeService", "KVFakeStream", "KVHTTP", "KVLog",
-                "KVNodeCore", "KVObjectStore", "KVOperations", "KVPeer", "KVPlacement", "KVRESP", "KVRESPReader",
-                "KVRaft", "KVRedisCommands", "KVRedisFormat", "KVReplication", "KVRequests", "KVRouting", "KVScript",
-                "KVService", "KVSetup", "KVShard", "KVSimulation", "KVStandalone", "KVStorage", "KVTelemetry",
-                "KVTransport", "Logging", "NIOCore", "NIOEmbedded",
+                "KVAccess", "KVAdminHTTP", "KVAdminModel", "KVArchive", "KVBase", "KVCollections", "KVConfiguration",
+                "KVController", "KVEnvironment", "KVEtcd", "KVEtcdServer", "KVFakeService", "KVFakeStream", "KVHTTP",
+                "KVLog", "KVNodeCore", "KVObjectStore", "KVOperations", "KVPeer", "KVPlacement", "KVRESP",
+                "KVRESPReader", "KVRaft", "KVRedisCommands", "KVRedisFormat", "KVReplication", "KVRequests",
+                "KVRouting", "KVScript", "KVService", "KVSetup", "KVShard", "KVSimulation", "KVStandalone", "KVStorage",
+                "KVTelemetry", "KVTransport", "Logging", "NIOCore", "NIOEmbedded",
             ]
         ),
         Module("FuzzTests", .test, ["KVFuzzing", "KVTestSupport"])

@@ -9,7 +9,7 @@ import Logging
 import Synchronization
 
 /// Serves operators' requests to change settings and to compact, and applies the cluster-wide settings from group 0.
-final class Operations: OperationsService {
+final class Operations: Sendable {
     private struct State {
         var running: RunningConfiguration
         var stored = StoredSettings()
@@ -53,9 +53,28 @@ final class Operations: OperationsService {
         }
     }
 
-    var settings: [NodeSetting] { state.withLock { $0.running.shown }.map(Self.report) }
+    var handlers: [AdminHandler] {
+        [
+            AdminHandler(\.node.settings) { _ in self.state.withLock { $0.running.shown }.map(Self.report) },
+            AdminHandler(\.node.changeSetting) { try await self.set($0.query, isReset: false) },
+            AdminHandler(\.node.resetSetting) { try await self.set($0.query, isReset: true) },
+            AdminHandler(\.node.compact) { call in
+                let shard = try call.query.number("shard").map { (number: UInt32) in ShardID(number) }
+                return try await awaitResult { self.node.compact(shard, completion: $0) }
+            },
+        ]
+    }
 
-    func changeSetting(_ name: String, to value: String?) throws(ServiceError) -> NodeSetting {
+    private func set(_ query: any QueryParameters, isReset: Bool) async throws -> [NodeSetting] {
+        let (value, persists) = (query.text("value"), try query.flag("persist"))
+        guard let name = query.text("name"), value != nil || isReset else {
+            throw ServiceError(.badRequest, isReset ? "'name' is required" : "'name' and 'value' are required")
+        }
+        return [try await persists ? storeSetting(name, as: value) : changeSetting(name, to: value)]
+    }
+
+    /// Changes a setting until the process ends; a nil value undoes such a change.
+    private func changeSetting(_ name: String, to value: String?) throws(ServiceError) -> NodeSetting {
         do {
             try state.withLock { state throws(RunningConfiguration.ChangeError) in
                 var next = state.running
@@ -70,7 +89,8 @@ final class Operations: OperationsService {
         return changed
     }
 
-    func storeSetting(_ name: String, as value: String?) async throws(ServiceError) -> NodeSetting {
+    /// Stores a setting for the whole cluster; a nil value removes the stored one.
+    private func storeSetting(_ name: String, as value: String?) async throws(ServiceError) -> NodeSetting {
         guard let cluster = node.clusterService else { throw ServiceError(.unavailable, "this node has no cluster") }
         let running = state.withLock { $0.running }
         do {
@@ -87,13 +107,6 @@ final class Operations: OperationsService {
             throw error as? ServiceError ?? ServiceError(.internalError, "cannot store \(name): \(error)")
         }
         return setting(name)
-    }
-
-    func compact(
-        _ shard: ShardID?,
-        completion: @escaping @Sendable (Result<[CompactedShard], ServiceError>) -> Void
-    ) {
-        node.compact(shard, completion: completion)
     }
 
     private func adopt(_ record: [UInt8]) {

@@ -1,5 +1,5 @@
+import KVAdminHTTP
 import KVBase
-import KVHTTP
 import KVNode
 import KVPosix
 import KVRedisCommands

@@ -1,4 +1,5 @@
 import Glibc
+import KVAdminHTTP
 import KVBase
 import KVConfiguration
 import KVEnvironment
@@ -87,16 +88,20 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     }
     let backups = ScheduledBackups(node, dataDirectory: settings.dataDirectory, metrics, log)
     let relay = node.adminRelay
-    let server = HTTPServer(
+    let administration = AdminPlugin(
         service: node,
-        admin: node,
+        handlers: node.adminHandlers + node.backupHandlers + backups.archive.scheduleHandlers + operations.handlers,
         authenticator: security.authenticator,
         users: node,
-        backup: node,
-        scheduling: backups.archive,
-        operations: operations,
-        commands: resp[0].makeCommandRunner(machine.home),
         relay: { relay.send($0, to: $1, isChange: $2, completion: $3) },
+        servesConsole: configuration.httpLimits.servesConsole,
+        logger: log
+    )
+    let server = HTTPServer(
+        service: node,
+        authenticator: security.authenticator,
+        commands: resp[0].makeCommandRunner(machine.home),
+        plugin: administration,
         settings: configuration.httpSettings(security, memory.buffers, replies: node.replyBudget),
         metrics: metrics,
         on: group,
@@ -137,7 +142,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     let running = ServiceGroup(configuration: services)
     let stopper = GracefulStop(node, running, log)
     node.onStopRequested = { stopper.begin("an administrator") }
-    relay.serve { server.answerRelayed($0, from: $1, completion: $2) }
+    relay.serve { administration.answerRelayed($0, from: $1, on: server, completion: $2) }
     let signals = [Task { await stopAtSignal(stopper) }, Task { [log] in await renewAtSignal(security, log) }]
     defer { for waiting in signals { waiting.cancel() } }
     try await running.run()

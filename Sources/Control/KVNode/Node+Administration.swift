@@ -5,70 +5,15 @@ import KVOperations
 package import KVRequests
 package import KVService
 
-extension Node: AdminService, AccessAdministration, BackupService, GroupRecoveryService, OverviewService,
-    PlacementAdministration, ShardAdministration
-{
+extension Node: AccessAdministration, BackupService, OverviewService {
+    package var adminHandlers: [AdminHandler] { control.adminHandlers }
+
     package func change(_ command: AccessCommand, completion: @escaping @Sendable (ServiceError?) -> Void) {
         guard command.requiredFeature != nil else { return control.users.change(command, completion: completion) }
         control.ruleChanges.submit(command) { result in
             if case .failure(let error) = result { completion(error) } else { completion(nil) }
         }
     }
-
-    package func transferLeadership(
-        of group: GroupID?,
-        to node: NodeID?,
-        completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
-    ) { control.leadership.transferLeadership(of: group, to: node, completion: completion) }
-
-    package func placement(completion: @escaping @Sendable (Result<ClusterPlacement, ServiceError>) -> Void) {
-        control.placementRunner.placement(completion: completion)
-    }
-
-    package func placementPlan(completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void) {
-        control.placementRunner.placementPlan(completion: completion)
-    }
-
-    package func changePlacement(
-        _ change: ParsedPlacementChange,
-        isDryRun: Bool,
-        completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
-    ) { control.placementRunner.changePlacement(change, isDryRun: isDryRun, completion: completion) }
-
-    package func members(completion: @escaping @Sendable (Result<ClusterMembers, ServiceError>) -> Void) {
-        control.administration.members(completion: completion)
-    }
-
-    package func change(
-        _ change: MemberChange,
-        completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
-    ) { control.administration.change(change, completion: completion) }
-
-    package func stopNode(force: Bool, completion: @escaping @Sendable (ServiceError?) -> Void) {
-        control.administration.stopNode(force: force, completion: completion)
-    }
-
-    package func shards(completion: @escaping @Sendable (Result<ClusterShards, ServiceError>) -> Void) {
-        control.shardOrders.shards(completion: completion)
-    }
-
-    package func addGroup(
-        _ group: GroupID?,
-        completion: @escaping @Sendable (Result<GroupID, ServiceError>) -> Void
-    ) { control.shardOrders.addGroup(group, completion: completion) }
-
-    package func place(
-        _ change: ParsedShardChange,
-        isDryRun: Bool,
-        completion: @escaping @Sendable (Result<[ShardReassignment], ServiceError>) -> Void
-    ) { control.shardOrders.place(change, isDryRun: isDryRun, completion: completion) }
-
-    package func split(
-        _ shard: ShardID,
-        at cut: Int? = nil,
-        isDryRun: Bool,
-        completion: @escaping @Sendable (Result<ShardSplit, ServiceError>) -> Void
-    ) { control.shardOrders.split(shard, at: cut, isDryRun: isDryRun, completion: completion) }
 
     package func beginBackup(
         _ consistency: BackupConsistency,
@@ -99,12 +44,6 @@ extension Node: AdminService, AccessAdministration, BackupService, GroupRecovery
         isStale: Bool,
         completion: @escaping @Sendable (Result<[UInt8], ServiceError>) -> Void
     ) { control.backups.readClusterState(isStale: isStale, completion: completion) }
-
-    package func recoverGroup(
-        _ group: GroupID,
-        isDryRun: Bool,
-        completion: @escaping @Sendable (Result<GroupRecovery, ServiceError>) -> Void
-    ) { control.groupRecoverer.recoverGroup(group, isDryRun: isDryRun, completion: completion) }
 
     package func overview(knownLayout: String?, completion: @escaping @Sendable (ClusterOverview) -> Void) {
         control.overview.overview(knownLayout: knownLayout, completion: completion)

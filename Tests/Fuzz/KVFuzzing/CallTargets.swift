@@ -4,7 +4,7 @@ import KVPlacement
 import KVRequests
 import KVService
 
-@testable import KVHTTP
+@testable import KVAdminHTTP
 @testable import KVNodeCore
 @testable import KVOperations
 @testable import KVRouting

@@ -1,7 +1,7 @@
 import KVBase
 import KVService
 
-@testable import KVHTTP
+@testable import KVAdminHTTP
 @testable import KVOperations
 
 /// The messages with which nodes share the console's timeline and logins.

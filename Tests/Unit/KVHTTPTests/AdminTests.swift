@@ -9,7 +9,7 @@ import Testing
 @testable import KVHTTP
 
 /// Records requests, and returns canned replies.
-final class FakeAdmin: AdminService, ShardAdministration {
+final class FakeAdmin: Sendable {
     private let asked = Mutex<[String]>([])
     let refusal: ServiceError?
 
@@ -21,7 +21,45 @@ final class FakeAdmin: AdminService, ShardAdministration {
 
     func note(_ text: String) { asked.withLock { $0.append(text) } }
 
-    func members(completion: @escaping @Sendable (Result<ClusterMembers, ServiceError>) -> Void) {
+    /// Records a request, and returns `reply` unless there is a refusal.
+    func answer<Reply>(_ text: String, with reply: Reply) throws -> Reply {
+        note(text)
+        if let refusal { throw refusal }
+        return reply
+    }
+
+    var handlers: [AdminHandler] {
+        placementHandlers + [
+            AdminHandler(\.members.list) { _ in Self.members },
+            AdminHandler(\.members.add) { body, _ in try self.change(body.parsed()) },
+            AdminHandler(\.members.remove) { try self.change(.remove($0.member())) },
+            AdminHandler(\.members.promote) { try self.change(.promote($0.member())) },
+            AdminHandler(\.members.replace) { body, call in try self.change(body.parsed(replacing: call.member())) },
+            AdminHandler(\.members.transferLeadership) { body, _ in
+                let (group, node) = try body.parsed()
+                self.note("transfer \(group?.description ?? "-") \(node?.description ?? "-")")
+                return [LeadershipTransfer(group: GroupID(1), target: NodeID(2), leader: NodeID(2))]
+            },
+            AdminHandler(\.members.stop) { body, _ in try self.answer("stop \(body.force == true)", with: true) },
+            AdminHandler(\.shards.list) { _ in Self.shards },
+            AdminHandler(\.shards.addGroup) { body, _ in try self.answer("group \(body.group ?? "-")", with: "2") },
+            AdminHandler(\.shards.move) { body, _ in
+                let (move, isDryRun) = (
+                    ShardMove(shard: ShardID(3), from: GroupID(1), to: GroupID(2)), body.dryRun == true
+                )
+                return try self.answer(
+                    "\(body.parsed()) \(isDryRun)",
+                    with: ShardMoveReceipt([move], isDryRun: isDryRun)
+                )
+            },
+        ]
+    }
+
+    private func change(_ change: MemberChange) throws -> MemberReceipt {
+        try answer("\(change)", with: MemberReceipt(changed: true))
+    }
+
+    private static var members: ClusterMembers {
         let member = ClusterMembers.Member(
             id: NodeID(4),
             incarnation: nil,
@@ -31,24 +69,10 @@ final class FakeAdmin: AdminService, ShardAdministration {
             state: .awaited,
             replicas: [.init(group: .controller, replica: ReplicaID(7), role: "learner", lag: 3)]
         )
-        completion(.success(ClusterMembers(cluster: ClusterID(high: 0, low: 1), leader: NodeID(1), members: [member])))
+        return ClusterMembers(cluster: ClusterID(high: 0, low: 1), leader: NodeID(1), members: [member])
     }
 
-    func change(_ change: MemberChange, completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void) {
-        note("\(change)")
-        completion(refusal.map { .failure($0) } ?? .success(true))
-    }
-
-    func transferLeadership(
-        of group: GroupID?,
-        to node: NodeID?,
-        completion: @escaping @Sendable (Result<[LeadershipTransfer], ServiceError>) -> Void
-    ) {
-        note("transfer \(group.map { "\($0)" } ?? "-") \(node.map { "\($0)" } ?? "-")")
-        completion(.success([LeadershipTransfer(group: GroupID(1), target: NodeID(2), leader: NodeID(2))]))
-    }
-
-    func shards(completion: @escaping @Sendable (Result<ClusterShards, ServiceError>) -> Void) {
+    private static var shards: ClusterShards {
         let shards = (0..<2).map { number in
             ClusterShards.Shard(
                 id: ShardID(UInt32(number)),
@@ -58,39 +82,7 @@ final class FakeAdmin: AdminService, ShardAdministration {
                 target: number == 0 ? nil : GroupID(2)
             )
         }
-        completion(.success(ClusterShards(leader: NodeID(1), groups: [GroupID(1), GroupID(2)], shards: shards)))
-    }
-
-    func addGroup(_ group: GroupID?, completion: @escaping @Sendable (Result<GroupID, ServiceError>) -> Void) {
-        note("group \(group.map { "\($0)" } ?? "-")")
-        completion(refusal.map { .failure($0) } ?? .success(GroupID(2)))
-    }
-
-    func place(
-        _ change: ParsedShardChange,
-        isDryRun: Bool,
-        completion: @escaping @Sendable (Result<[ShardReassignment], ServiceError>) -> Void
-    ) {
-        note("\(change) \(isDryRun)")
-        completion(
-            refusal.map { .failure($0) } ?? .success([ShardReassignment(ShardID(3), from: GroupID(1), to: GroupID(2))])
-        )
-    }
-
-    func split(
-        _ shard: ShardID,
-        at cut: Int?,
-        isDryRun: Bool,
-        completion: @escaping @Sendable (Result<ShardSplit, ServiceError>) -> Void
-    ) {
-        note("split \(shard) \(isDryRun)")
-        let split = ShardSplit(shard, 0..<8192, at: 4096, upper: ShardID(16))
-        completion(refusal.map { .failure($0) } ?? split.map { .success($0) } ?? .failure(ServiceError(.notFound, "")))
-    }
-
-    func stopNode(force: Bool, completion: @escaping @Sendable (ServiceError?) -> Void) {
-        note("stop \(force)")
-        completion(refusal)
+        return ClusterShards(leader: NodeID(1), groups: [GroupID(1), GroupID(2)], shards: shards)
     }
 }
 
@@ -192,6 +184,34 @@ struct AdminTests {
             #expect(answer.headers[.allow] == allow)
         }
         #expect(admin.calls.isEmpty)
+    }
+
+    @Test(arguments: [
+        (HTTPRequest.Method.put, "members?x=1", 400, "unknown parameter 'x'"),
+        (.put, "members/0", 400, "not a node id"),
+        (.post, "members/2/demote", 404, #"unknown path '/admin/v1/members/2/demote'""#),
+        (.put, "hot?x=1", 405, "use GET, HEAD"), (.get, "big?scan=1&top=1", 400, #"allowed: scan""#),
+        (.get, "users/a%20b/nothing", 400, "bad_request"), (.get, "users/a/tokens", 405, "use PUT, DELETE; see"),
+        (.get, "users/a/b/c/d", 404, "keys are at"), (.put, "snapshots/a/b", 405, "use GET, HEAD, DELETE"),
+    ])
+    func `a request with several faults gets the error of the first check`(
+        method: HTTPRequest.Method,
+        route: String,
+        status: Int,
+        text: String
+    ) async throws {
+        try await HTTPHarness.run(admin: FakeAdmin()) { harness async throws in
+            let answer = try await harness.send(method, "/admin/v1/" + route)
+            #expect(answer.status == status && answer.body.contains(text), "\(answer.body)")
+        }
+    }
+
+    @Test func `a request is counted under its path up to the first value`() async throws {
+        try await HTTPHarness.run(admin: FakeAdmin()) { harness async throws in
+            try await harness.send(.post, "/admin/v1/members/4/promote")
+            let line = #"requests_total{transport="http",method="POST",endpoint="/admin/v1/members/{id}",code="202"} 1"#
+            #expect(try await harness.send(.get, "/metrics").body.contains(line))
+        }
     }
 
     @Test(arguments: ["leadership", "stop", "groups", "members", "members/2/replace"])

@@ -1,6 +1,7 @@
+import KVAdminModel
 import Testing
 
-@testable import KVHTTP
+@testable import KVAdminHTTP
 
 struct AuditSentenceTests {
     private func text(_ action: String, _ more: [String: String?] = [:]) -> String? {
@@ -20,10 +21,19 @@ struct AuditSentenceTests {
         ("POST /admin/v1/placement", "change=drain node=3", "asked to drain node 3"),
         ("POST /admin/v1/stop", "", "stopped node 2"),
         ("PUT /admin/v1/config?name=logging.level&value=debug", "", "set logging.level to debug on node 2"),
+        ("PUT /admin/v1/users/app?admin", "", "added the administrator app"),
+        ("PUT /admin/v1/users/app/admin?is=0", "", "revoked the administrator role of the user app"),
+        ("POST /admin/v1/members/2/replace", "by=6 peer=h id=9", "replaced node 2 with node 6"),
+        ("POST /admin/v1/shards/splits", "shard=3 cut=100", "asked to split shard 3"),
+        ("POST /admin/v1/etcd/import", "step=begin", "began an import into etcd keyspace 0"),
         ("POST /admin/v1/future?secret=1", "", "sent POST /admin/v1/future"),
     ])
     func `a change says who did what`(action: String, subject: String, expected: String) {
         #expect(text(action, ["subject": subject]) == "User root \(expected).")
+    }
+
+    @Test func `every operation but a read has a sentence`() {
+        #expect(AdminOperations.all.filter { ($0.sentence == nil) != ($0.method == .get) }.map(\.path) == [])
     }
 
     @Test func `a Redis command is quoted, and a client without a login is named by its address`() {

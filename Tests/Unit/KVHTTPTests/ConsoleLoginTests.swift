@@ -7,6 +7,7 @@ import KVTestSupport
 import Synchronization
 import Testing
 
+@testable import KVAdminHTTP
 @testable import KVHTTP
 
 /// Connects the logins of several nodes, which share a clock.

@@ -9,6 +9,7 @@ import NIOCore
 import Synchronization
 import Testing
 
+@testable import KVAdminHTTP
 @testable import KVHTTP
 
 /// Records each `CommandSeries`, and returns one canned reply of each type.

@@ -2,6 +2,7 @@ import KVBase
 import KVRequests
 import Testing
 
+@testable import KVAdminHTTP
 @testable import KVHTTP
 
 struct FolderListingTests {

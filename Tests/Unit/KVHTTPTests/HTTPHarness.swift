@@ -1,6 +1,7 @@
 import Hummingbird
 import HummingbirdTesting
 import KVAccess
+import KVAdminHTTP
 import KVBase
 import KVFakeService
 import KVRequests
@@ -25,35 +26,46 @@ struct HTTPHarness: Sendable {
     let registry: MetricRegistry
     let client: any TestClientProtocol
     let server: HTTPServer
+    let plugin: AdminPlugin
 
     static func run(
-        admin: (any AdminService)? = nil,
+        admin: FakeAdmin? = nil,
         limits: RequestLimits = RequestLimits(),
         settings: HTTPSettings = HTTPSettings(),
         authenticator: Authenticator? = nil,
         users: (any AccessAdministration)? = nil,
         commands: (any CommandRunner)? = nil,
-        relay: HTTPServer.Relay? = nil,
+        relay: AdminPlugin.Relay? = nil,
         _ body: @escaping @Sendable (HTTPHarness) async throws -> Void
     ) async throws {
         let service = FakeService(limits: limits)
         let registry = MetricRegistry()
-        let server = HTTPServer(
+        let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        let plugin = AdminPlugin(
             service: service,
-            admin: admin,
+            handlers: admin?.handlers ?? [],
             authenticator: authenticator,
             users: users,
-            commands: commands,
             relay: relay,
+            servesConsole: settings.servesConsole,
+            logger: logger
+        )
+        let server = HTTPServer(
+            service: service,
+            authenticator: authenticator,
+            commands: commands,
+            plugin: plugin,
             settings: settings,
             metrics: registry,
             on: MultiThreadedEventLoopGroup.singleton,
             host: "127.0.0.1",
             port: 0,
-            logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+            logger: logger
         )
         try await server.application.test(.router) { client in
-            try await body(HTTPHarness(service: service, registry: registry, client: client, server: server))
+            try await body(
+                HTTPHarness(service: service, registry: registry, client: client, server: server, plugin: plugin)
+            )
         }
     }
 

@@ -7,28 +7,21 @@ import Testing
 
 @testable import KVHTTP
 
-extension FakeAdmin: PlacementAdministration {
-    func placement(completion: @escaping @Sendable (Result<ClusterPlacement, ServiceError>) -> Void) {
+extension FakeAdmin {
+    var placementHandlers: [AdminHandler] {
         var placement = ClusterPlacement()
         placement.groups = [.init(id: GroupID(2))]
         placement.groups[0].nodes = ["4", "5"]
         placement.waiting = [.init(.drain, isBlocked: true, "zone \"a\" is full")]
-        completion(.success(placement))
-    }
-
-    func placementPlan(completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void) {
         var plan = PlacementPlan()
         plan.steps = [PlacementStep(.drop, GroupID(2), from: NodeID(4)).report]
-        completion(refusal.map { .failure($0) } ?? .success(plan))
-    }
-
-    func changePlacement(
-        _ change: ParsedPlacementChange,
-        isDryRun: Bool,
-        completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
-    ) {
-        note("\(change) \(isDryRun)")
-        placementPlan(completion: completion)
+        return [
+            AdminHandler(\.placement.status) { [placement] _ in placement },
+            AdminHandler(\.placement.plan) { [plan] _ in plan },
+            AdminHandler(\.placement.change) { [plan] body, _ in
+                try self.answer("\(body.parsed()) \(body.dryRun == true)", with: plan)
+            },
+        ]
     }
 }
 

@@ -24,14 +24,7 @@ private struct Connection {
     {
         self.service = service
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-        let server = HTTPServerContext(
-            service,
-            authenticator: authenticator,
-            users: nil,
-            settings,
-            MetricRegistry(),
-            logger
-        )
+        let server = HTTPServerContext(service, authenticator: authenticator, settings, MetricRegistry(), logger)
         let (stalled, idle) = (StalledReader(timeout: .seconds(60)), IdleConnection(settings))
         let plain = PlainRequestHandler(server, on: channel, RequestDecoder(idle), stalled, idle)
         try channel.pipeline.syncOperations.addHandlers([HTTPResponseEncoder(), plain, stalled, idle])

@@ -1,7 +1,7 @@
 import HTTPTypes
 import KVAccess
+import KVAdminHTTP
 import KVBase
-import KVHTTP
 import KVService
 import Testing
 
@@ -26,8 +26,8 @@ import Testing
         let receiving = try await Self.authenticator(users)
         let forwarding = try await Self.authenticator(Users(AccessControl(isDemanded: requiresLogin)))
         try await HTTPHarness.run(authenticator: receiving, users: users) { receiver async throws in
-            let relay: HTTPServer.Relay = { request, _, _, completion in
-                receiver.server.answerRelayed(request, from: NodeID(1), completion: completion)
+            let relay: AdminPlugin.Relay = { request, _, _, completion in
+                receiver.plugin.answerRelayed(request, from: NodeID(1), on: receiver.server, completion: completion)
             }
             try await HTTPHarness.run(authenticator: forwarding, relay: relay) { http async throws in
                 try await body(http, users)

@@ -1,6 +1,5 @@
 import HTTPTypes
 import Hummingbird
-import KVAdminModel
 import KVBase
 import KVJSON
 import KVRequests
@@ -11,39 +10,9 @@ import NIOCore
 //
 //     GET    /v1/changes?prefix=&key=&from=      server-sent events
 //     GET    /v1/changes/page?…&limit=&wait=     one page as JSON
-//     GET    /admin/v1/changes                   the retention and the extent of the history
-//     PUT    /admin/v1/changes?time=&bytes=      turns the stream on, or sets its retention
-//     DELETE /admin/v1/changes                   turns the stream off
 
-extension HTTPServerContext {
-    /// Runs a change stream route; nil if the path does not match one.
-    func changeRoute(
-        _ request: Request,
-        _ context: HTTPContext,
-        _ target: Target,
-        _ endpoint: inout Endpoint
-    ) async throws(HTTPFailure) -> Response? {
-        switch Endpoint(rawValue: String(target.path)) {
-        case .changes:
-            endpoint = .changes
-            guard request.method == .get else { throw notAllowed("GET") }
-            return try await streamChanges(request, context, target)
-        case .changePage:
-            endpoint = .changePage
-            guard request.method == .get else { throw notAllowed("GET") }
-            return try await pollChanges(request, context, target)
-        case .retention:
-            endpoint = .retention
-            return json(.ok, report: try await retention(request.method, target))
-        default: return nil
-        }
-    }
-
-    private func streamChanges(
-        _ request: Request,
-        _ context: HTTPContext,
-        _ target: Target
-    ) async throws(HTTPFailure) -> Response {
+extension HTTPCall {
+    func streamChanges() async throws(HTTPFailure) -> Response {
         try target.check(ChangeQuery.parameters)
         let query = try ChangeQuery(target, lastEventID: request.headers[.lastEventID])
         let follower = ChangeFollower(service, query)
@@ -60,18 +29,14 @@ extension HTTPServerContext {
             follower,
             from: query.start,
             first: first,
-            connection: await ChangeConnection.of(context.channel),
+            connection: await ChangeConnection.of(channel),
             requestID: requestID,
-            metrics: metrics
+            metrics: server.metrics
         )
         return stream.response
     }
 
-    private func pollChanges(
-        _ request: Request,
-        _ context: HTTPContext,
-        _ target: Target
-    ) async throws(HTTPFailure) -> Response {
+    func pollChanges() async throws(HTTPFailure) -> Response {
         try target.check(ChangeQuery.parameters.union(["limit", "wait"]))
         var query = try ChangeQuery(target, lastEventID: nil)
         if let text = target.text("limit") {
@@ -85,41 +50,16 @@ extension HTTPServerContext {
             throw .badRequest("'wait' is over one minute; to wait longer, ask again or use GET /v1/changes")
         }
         let follower = ChangeFollower(service, query)
-        await ChangeConnection.of(context.channel)?.serve(follower, isStream: false)
+        await ChangeConnection.of(channel)?.serve(follower, isStream: false)
         let page: ChangePage
         do throws(ChangeFailure) {
             page = try await follower.poll(waitMilliseconds: wait)
         } catch {
             throw HTTPFailure(error)
         }
-        var body = JSONText()
-        body.object {
+        return .json {
             $0.field("events", objects: page.events) { $1.writeFields(to: &$0) }
             page.writeProgress(page.position.text, to: &$0)
-        }
-        return json(.ok, body)
-    }
-
-    private func retention(_ method: HTTPRequest.Method, _ target: Target) async throws(HTTPFailure) -> ChangeStatus {
-        switch method {
-        case .get:
-            try target.check([])
-            return try await value { service.changeStatus(completion: $0) }
-        case .put:
-            try target.check(["time", "bytes"])
-            var retention = ChangeRetention.standard
-            retention.milliseconds = try target.milliseconds("time") ?? retention.milliseconds
-            if let text = target.text("bytes") {
-                guard let bytes = Int64(text), bytes > 0 else {
-                    throw .badRequest("'bytes' is '\(text)'; expected a positive number of bytes, such as 1073741824")
-                }
-                retention.bytes = UInt64(bytes)
-            }
-            return try await value { service.keepChanges(retention, completion: $0) }
-        case .delete:
-            try target.check([])
-            return try await value { service.keepChanges(nil, completion: $0) }
-        default: throw notAllowed("GET, PUT, DELETE")
         }
     }
 }
@@ -146,14 +86,6 @@ extension ChangeQuery {
         // `Last-Event-ID` overrides `from`, because a browser reconnects with the original URL.
         guard let text = lastEventID?.isEmpty == false ? lastEventID : target.text("from") else { return }
         do throws(ServiceError) { start = try Start(parsing: text) } catch { throw HTTPFailure(error) }
-    }
-}
-
-extension Target {
-    /// A parameter that is a duration, such as `30s`.
-    fileprivate func milliseconds(_ name: String) throws(HTTPFailure) -> UInt64? {
-        guard let text = text(name), case .after(let count) = try duration(text, named: "'\(name)'") else { return nil }
-        return count
     }
 }
 

@@ -11,7 +11,6 @@ import Synchronization
 /// Only the `progress` event at the end of a page has an id. A client that got part of a page therefore resumes before
 /// that page.
 struct EventStream: Sendable {
-    static let contentType = "text/event-stream"
     /// How long a browser waits before it reconnects.
     private static let retryMilliseconds = 1_000
     private static let stopped = ServiceError(
@@ -42,7 +41,7 @@ struct EventStream: Sendable {
     var response: Response {
         // `x-accel-buffering` keeps nginx from buffering the events.
         let headers: HTTPFields = [
-            .contentType: Self.contentType, .connection: "close", .field("x-accel-buffering"): "no",
+            .contentType: eventStreamType, .connection: "close", .field("x-accel-buffering"): "no",
         ]
         return Response(status: .ok, headers: headers, body: ResponseBody { try await run(&$0) })
     }

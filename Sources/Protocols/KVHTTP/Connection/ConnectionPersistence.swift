@@ -50,7 +50,7 @@ final class ConnectionPersistence: ChannelDuplexHandler {
         case .head(var head) where head.status.code >= 200:
             // HTTP/1.0 clients do not support chunked encoding. Answering in HTTP/1.0 turns it off, and closing the
             // connection marks the end of the stream.
-            if isOldClient, head.headers["Content-Type"] == [EventStream.contentType] { head.version = .http1_0 }
+            if isOldClient, head.headers["Content-Type"] == [eventStreamType] { head.version = .http1_0 }
             if let word = words.popFirst() ?? nil, !head.headers.contains(name: "Connection") {
                 head.headers.add(name: "Connection", value: word)
             }

@@ -4,11 +4,10 @@ import NIOCore
 
 /// Names an HTTP client in the list of the busiest clients.
 struct HTTPConnection: ClientConnection {
-    /// Nil for a request that another node has relayed.
-    let channel: (any Channel)?
+    let channel: any Channel
 
     var label: ClientLabel {
-        let address = channel?.remoteAddress
+        let address = channel.remoteAddress
         return ClientLabel(.http, host: address?.ipAddress, port: address?.port)
     }
 }

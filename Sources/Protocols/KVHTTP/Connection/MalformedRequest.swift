@@ -37,7 +37,7 @@ final class MalformedRequest: ChannelDuplexHandler, RemovableChannelHandler {
         head.headerFields[.contentType] = "application/json"
         head.headerFields[.contentLength] = String(body.readableBytes)
         head.headerFields[.requestID] = requestID
-        head.headerFields[.cacheControl] = HTTPServerContext.cacheControl
+        head.headerFields[.cacheControl] = HTTPResponse.cacheControl
         head.headerFields[.date] = httpDate()
         context.write(Self.wrapOutboundOut(.head(head)), promise: nil)
         context.write(Self.wrapOutboundOut(.body(body)), promise: promise)

@@ -7,7 +7,7 @@ import NIOCore
 
 /// The encoded response to a `PlainRequest`.
 ///
-/// It must match the response that `HTTPServerContext` would produce for the same request.
+/// It must match the response that `Responder` would produce for the same request.
 struct PlainAnswer {
     private static let headBytes = 352
 
@@ -45,7 +45,7 @@ struct PlainAnswer {
             bytes.writeStaticString("HTTP/1.1 200 OK\r\nCache-Control: no-store\r\n")
         } else {
             bytes.writeString("HTTP/1.1 \(status.code) \(status.reasonPhrase)\r\n")
-            add(.cacheControl, HTTPServerContext.cacheControl)
+            add(.cacheControl, HTTPResponse.cacheControl)
         }
         if let contentType { add(.contentType, contentType) }
         if let version { add(.eTag, entityTag(version)) }

@@ -5,7 +5,7 @@ import NIOHTTP1
 
 /// A request that qualifies for the fast path: a GET, PUT or DELETE of one key, without options.
 ///
-/// `HTTPServerContext` handles all others, including those with a query, a condition or an unknown header.
+/// `Responder` handles all others, including those with a query, a condition or an unknown header.
 struct PlainRequest {
     enum Operation {
         case get

@@ -1,5 +1,5 @@
-import HTTPTypes
-import Hummingbird
+package import HTTPTypes
+package import Hummingbird
 import KVRequests
 import NIOCore
 
@@ -9,7 +9,7 @@ import NIOCore
 /// over HTTPS and to loopback addresses, so each rule has a fallback for requests without that header.
 struct BrowserGuard {
     /// The paths that other websites may link to, because these paths change nothing and reveal no keys.
-    private static let linkablePaths = HTTPServerContext.openPaths.union(["/", "/status", "/metrics", "/openapi.json"])
+    private static let linkablePaths = Endpoint.openPaths.union(["/", "/status", "/metrics", "/openapi.json"])
     /// These paths write although their method is GET.
     private static let writingPaths: Set<String> = ["/put", "/delete"]
     /// Keeps a stored value from running scripts if a browser displays it.
@@ -96,16 +96,16 @@ struct BrowserGuard {
 
 extension Request {
     /// Whether the request has a header that identifies a web browser.
-    var isFromBrowser: Bool {
+    package var isFromBrowser: Bool {
         headers[.origin] != nil || headers[.fetchSite] != nil
             || headers[.userAgent].map(BrowserGuard.isBrowser) == true
     }
 }
 
 extension HTTPField.Name {
-    static let fetchSite = field("sec-fetch-site")
+    package static let fetchSite = field("sec-fetch-site")
     static let fetchDestination = field("sec-fetch-dest")
     static let resourcePolicy = field("cross-origin-resource-policy")
     /// `Kv-Console`: the console sends it with every request.
-    static let kvConsole = field("kv-console")
+    package static let kvConsole = field("kv-console")
 }

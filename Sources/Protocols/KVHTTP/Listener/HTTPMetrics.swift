@@ -3,66 +3,6 @@ import KVRequests
 import KVTelemetry
 import Synchronization
 
-/// The route patterns that label metrics, so that keys never become labels.
-enum Endpoint: String, CaseIterable {
-    case key = "/v1/kv/{key}"
-    case increment = "/v1/kv/{key}/increment"
-    case scan = "/v1/kv"
-    case collection = "/v1/collections/{key}"
-    case collectionByQuery = "/v1/collections"
-    case batch = "/v1/batch"
-    case session = "/v1/session"
-    case overview = "/v1/overview"
-    case traffic = "/v1/traffic"
-    case events = "/v1/events"
-    case browse = "/v1/browse"
-    case browsedKeyspaces = "/v1/browse/keyspaces"
-    case browsedValue = "/v1/browse/value"
-    case login = "/v1/login"
-    case commands = "/v1/commands"
-    case console = "/console/{file}"
-    case changes = "/v1/changes"
-    case changePage = "/v1/changes/page"
-    case retention = "/admin/v1/changes"
-    case openapi = "/openapi.json"
-    case query = "/query"
-    case status = "/status"
-    case digest = "/admin/v1/digest"
-    case members = "/admin/v1/members"
-    case member = "/admin/v1/members/{id}"
-    case shards = "/admin/v1/shards"
-    case shardMoves = "/admin/v1/shards/moves"
-    case shardSplits = "/admin/v1/shards/splits"
-    case groups = "/admin/v1/groups"
-    case groupRecovery = "/admin/v1/groups/recovery"
-    case leadership = "/admin/v1/leadership"
-    case placement = "/admin/v1/placement"
-    case placementPlan = "/admin/v1/placement/plan"
-    case stop = "/admin/v1/stop"
-    case snapshots = "/admin/v1/snapshots"
-    case snapshot = "/admin/v1/snapshots/{id}"
-    case log = "/admin/v1/log"
-    case backups = "/admin/v1/backups"
-    case backupSchedule = "/admin/v1/backups/schedule"
-    case clusterState = "/admin/v1/cluster-state"
-    case etcd = "/admin/v1/etcd"
-    case etcdImport = "/admin/v1/etcd/import"
-    case livez = "/livez"
-    case readyz = "/readyz"
-    case healthz = "/healthz"
-    case metrics = "/metrics"
-    case logLevel = "/admin/v1/log-level"
-    case slowRequests = "/admin/v1/slow-requests"
-    case hot = "/admin/v1/hot"
-    case big = "/admin/v1/big"
-    case config = "/admin/v1/config"
-    case compact = "/admin/v1/compact"
-    case users = "/admin/v1/users"
-    case user = "/admin/v1/users/{name}"
-    case authentication = "/admin/v1/auth"
-    case unknown
-}
-
 /// Counters and latency histograms for answered requests, by route, method and status.
 final class HTTPMetrics: Sendable {
     private struct Key: Hashable {
@@ -112,9 +52,9 @@ final class HTTPMetrics: Sendable {
             if let found = cache[key] { return found }
             let code = String(key.code)
             let made = Instruments(
-                total: registry.counter(.requestsTotal, "http", key.method, endpoint.rawValue, code),
-                seconds: registry.histogram(.requestsSeconds, "http", key.method, endpoint.rawValue, code),
-                duration: registry.histogram(.httpRequestDuration, key.method, endpoint.rawValue, code)
+                total: registry.counter(.requestsTotal, "http", key.method, endpoint.label, code),
+                seconds: registry.histogram(.requestsSeconds, "http", key.method, endpoint.label, code),
+                duration: registry.histogram(.httpRequestDuration, key.method, endpoint.label, code)
             )
             cache[key] = made
             return made

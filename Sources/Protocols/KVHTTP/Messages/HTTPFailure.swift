@@ -1,15 +1,16 @@
-import HTTPTypes
+package import HTTPTypes
+package import Hummingbird
 import KVJSON
-import KVRequests
+package import KVRequests
 
 /// An error response; every route uses the same JSON fields for it.
-struct HTTPFailure: Error {
-    var status: HTTPResponse.Status
-    var code: String
+package struct HTTPFailure: Error {
+    package var status: HTTPResponse.Status
+    package var code: String
     var message: String
     var isRetryable = false
     /// The leader's node, if known.
-    var leader: String?
+    package var leader: String?
     /// For a `compacted` error, the oldest position still available in the change stream.
     var oldest: String?
     /// Additional response headers.
@@ -25,16 +26,40 @@ struct HTTPFailure: Error {
         self.message = message
     }
 
-    static func badRequest(_ message: String) -> HTTPFailure { HTTPFailure(.badRequest, "bad_request", message) }
+    package static func badRequest(_ message: String) -> HTTPFailure {
+        HTTPFailure(.badRequest, "bad_request", message)
+    }
+
+    package static func notFound(_ message: String) -> HTTPFailure { HTTPFailure(.notFound, "not_found", message) }
+
+    /// A 405 that lists the allowed methods; GET implies HEAD.
+    package static func notAllowed(_ methods: String) -> HTTPFailure {
+        let methods = methods.contains("HEAD") ? methods : methods.replacing("GET", with: "GET, HEAD")
+        var failure = HTTPFailure(.methodNotAllowed, "method_not_allowed", "method not allowed; use \(methods)")
+        failure.headers.append((.allow, methods.split(separator: ";").first.map(String.init) ?? methods))
+        return failure
+    }
 
     /// Converts a service error to its HTTP form.
-    init(_ error: ServiceError) {
+    package init(_ error: ServiceError) {
         self.init(Self.status(of: error.code), error.code.rawValue, error.message)
         if error.code == .wrongType { message += Self.wrongTypeRemedy }
         isRetryable = error.isRetryable
         leader = error.leader.map(\.description)
         if status == .serviceUnavailable || status == .tooManyRequests { headers.append((.retryAfter, "1")) }
         if status == .unauthorized { headers.append((.wwwAuthenticate, #"Basic realm="kv", charset="UTF-8""#)) }
+    }
+
+    /// Converts the error of a route or a handler.
+    package init(thrown error: any Error) {
+        self = error as? HTTPFailure ?? HTTPFailure(error as? ServiceError ?? ServiceError(.internalError, "\(error)"))
+    }
+
+    /// Refuses a request without reading its body.
+    package init(_ error: ServiceError, leavingUnread request: Request) {
+        self.init(error)
+        let length = request.headers[.contentLength].flatMap { Int($0) } ?? 0
+        closesConnection = length > 0 || request.headers[.transferEncoding] != nil
     }
 
     static let wrongTypeRemedy = "; GET /v1/collections/{key} shows the key's type and elements"

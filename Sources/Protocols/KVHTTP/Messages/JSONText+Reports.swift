@@ -1,35 +1,15 @@
-import HTTPTypes
-import Hummingbird
 import KVAdminModel
 import KVBase
-import KVJSON
-
-extension HTTPServerContext {
-    /// Responds with a struct of KVAdminModel.
-    func json(_ status: HTTPResponse.Status, report: some Encodable) -> Response {
-        var document = JSONText()
-        document.write(report: report)
-        return json(status, document)
-    }
-
-    /// Responds with an object that wraps structs of KVAdminModel.
-    func json(_ status: HTTPResponse.Status, fields: KeyValuePairs<String, any Encodable>) -> Response {
-        var document = JSONText()
-        document.object { json in
-            for (name, value) in fields { json.field(name, report: value) }
-        }
-        return json(status, document)
-    }
-}
+package import KVJSON
 
 extension JSONText {
     /// Writes a field whose value is a struct of KVAdminModel, or a list of them.
-    mutating func field(_ name: String, report: Any?) {
+    package mutating func field(_ name: String, report: Any?) {
         key(name)
         if let report { write(report: report) } else { raw("null") }
     }
 
-    fileprivate mutating func write(report: Any) {
+    mutating func write(report: Any) {
         switch report {
         case let text as String: string(text)
         case let flag as Bool: raw(flag.description)

@@ -2,7 +2,7 @@ import KVBase
 import KVRequests
 
 /// The fields of a JSON object in a request, such as one condition or operation of a batch.
-struct RequestFields {
+package struct RequestFields {
     let location: String
     private let members: [String: JSONValue]
     private let limits: RequestLimits
@@ -14,10 +14,21 @@ struct RequestFields {
         self.limits = limits
     }
 
+    /// Parses a request's body; nil if it is JSON, but not an object.
+    package init?(body: [UInt8]) throws(HTTPFailure) {
+        guard case .object(let members) = try JSONValue(body) else { return nil }
+        (self.members, location, limits) = (members, "the body", RequestLimits())
+    }
+
+    /// The names of the fields, sorted.
+    package var names: [String] { members.keys.ordered() }
+
     func has(_ name: String) -> Bool { members[name] != nil }
 
+    package func isNull(_ name: String) -> Bool { members[name] == .null }
+
     func check(_ known: Set<String>) throws(HTTPFailure) {
-        for name in members.keys.ordered() where !known.contains(name) {
+        for name in names where !known.contains(name) {
             throw .badRequest(
                 "\(location): unknown field '\(name)'; allowed: \(known.ordered().joined(separator: ", "))"
             )
@@ -58,7 +69,7 @@ struct RequestFields {
     }
 
     /// A number as it was written, with or without quotes.
-    func numberText(_ name: String) throws(HTTPFailure) -> String? {
+    package func numberText(_ name: String) throws(HTTPFailure) -> String? {
         switch members[name] {
         case nil: return nil
         case .number(let text), .string(let text): return text

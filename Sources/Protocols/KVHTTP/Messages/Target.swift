@@ -1,22 +1,24 @@
 import KVBase
 import KVListening
+import KVRequests
+import KVService
 
 /// A request's path and query, with its own parser because keys are arbitrary bytes and may contain slashes.
-struct Target {
+package struct Target: QueryParameters {
     /// The maximum number of parameters, which bounds the cost of the quadratic check for duplicates.
     ///
     /// No route accepts this many parameters.
     private static let parametersMax = 32
 
     /// The path as it was sent.
-    let path: Substring
+    package let path: Substring
     /// A value is nil if the parameter has no `=`.
     private let parameters: [(name: String, value: [UInt8]?)]
 
     /// Parses a raw request target into its path and query parameters.
     ///
     /// - Throws: 400 for characters that must be percent-encoded, a bad escape in the query, or a repeated parameter.
-    init(_ raw: String) throws(HTTPFailure) {
+    package init(_ raw: String) throws(HTTPFailure) {
         guard raw.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
             throw .badRequest("the request target has bytes that must be percent-encoded")
         }
@@ -49,16 +51,16 @@ struct Target {
         self.parameters = parameters
     }
 
-    func bytes(_ name: String) -> [UInt8]? {
+    package func bytes(_ name: String) -> [UInt8]? {
         parameters.first { $0.name == name }.map { $0.value ?? [] }
     }
 
-    func text(_ name: String) -> String? {
+    package func text(_ name: String) -> String? {
         bytes(name).map { String(decoding: $0, as: UTF8.self) }
     }
 
     /// Reads a Boolean parameter; a name without `=` means true.
-    func flag(_ name: String) throws(HTTPFailure) -> Bool {
+    package func flag(_ name: String) throws(HTTPFailure) -> Bool {
         guard let parameter = parameters.first(where: { $0.name == name }) else { return false }
         guard let value = parameter.value else { return true }
         switch String(decoding: value, as: UTF8.self) {
@@ -68,16 +70,14 @@ struct Target {
         }
     }
 
-    /// Like `flag`, but throws if the parameter is missing.
-    func requiredFlag(_ name: String) throws(HTTPFailure) -> Bool {
-        guard parameters.contains(where: { $0.name == name }) else {
-            throw .badRequest("'\(name)' is missing; expected true or false")
-        }
-        return try flag(name)
+    /// Reads a duration, such as `30s`.
+    package func milliseconds(_ name: String) throws(HTTPFailure) -> UInt64? {
+        guard let text = text(name), case .after(let count) = try duration(text, named: "'\(name)'") else { return nil }
+        return count
     }
 
     /// Refuses parameters that the route does not know: a misspelt condition must not be ignored.
-    func check(_ known: Set<String>) throws(HTTPFailure) {
+    package func check(_ known: Set<String>) throws(HTTPFailure) {
         for parameter in parameters where !known.contains(parameter.name) && parameter.name != "redirect" {
             let names = known.ordered().joined(separator: ", ")
             throw .badRequest("unknown parameter '\(parameter.name)'; allowed: \(names.isEmpty ? "none" : names)")
@@ -86,7 +86,7 @@ struct Target {
 }
 
 /// Decodes `%HH` escapes once; nil if one is malformed.
-func percentDecoded(_ text: some Sequence<UInt8>, plusIsSpace: Bool = false) -> [UInt8]? {
+package func percentDecoded(_ text: some Sequence<UInt8>, plusIsSpace: Bool = false) -> [UInt8]? {
     var bytes: [UInt8] = []
     var iterator = text.makeIterator()
     while let byte = iterator.next() {

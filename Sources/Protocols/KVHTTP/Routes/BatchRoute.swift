@@ -11,18 +11,11 @@ import KVRequests
 //
 // Keys and values are base64, or text with the suffix Utf8, as in responses.
 
-extension HTTPServerContext {
-    func batch(_ request: Request, _ context: HTTPContext, _ target: Target) async throws(HTTPFailure) -> Response {
+extension HTTPCall {
+    func batch() async throws(HTTPFailure) -> Response {
         try target.check([])
-        let bytes = try await readBody(
-            request,
-            context,
-            bodies,
-            bytesMax: service.requestLimits.valueBytesMax,
-            timeout: settings.bodyTimeout
-        )
-        let plan = try BatchPlan(try JSONValue(bytes), service.requestLimits)
-        let reply = try await write(request, target) { $0 = plan.batch($0) }
+        let plan = try BatchPlan(try JSONValue(try await readBody()), service.requestLimits)
+        let reply = try await write { $0 = plan.batch($0) }
         if reply.outcome == .conditionFailed { throw plan.failure(reply) }
         let results = reply.transactionReplies(from: plan.conditionCount)
         guard results.count == plan.names.count else {
@@ -35,8 +28,7 @@ extension HTTPServerContext {
         for (index, operation) in plan.collections {
             answers[index] = try CollectionAnswer(results[index], to: operation)
         }
-        var body = JSONText()
-        body.object {
+        return .json {
             $0.key("results")
             $0.array(results.indices) { json, index in
                 guard let answer = answers[index] else {
@@ -49,7 +41,6 @@ extension HTTPServerContext {
                 }
             }
         }
-        return json(.ok, body)
     }
 }
 

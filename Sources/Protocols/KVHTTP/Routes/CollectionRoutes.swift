@@ -8,51 +8,38 @@ import KVRequests
 //
 // Keys may contain slashes, so the operation is in the query or the body, never at the end of the path.
 
-extension HTTPServerContext {
+extension HTTPCall {
     private static let readParameters: Set<String> = [
         "type", "member", "start", "stop", "min", "max", "offset", "limit", "cursor", "reverse",
     ]
 
-    /// Runs the collection route that matches the request; returns nil if the path is not a collection route.
-    func collectionRoute(
-        _ request: Request,
-        _ context: HTTPContext,
-        _ target: Target,
-        _ endpoint: inout Endpoint
-    ) async throws(HTTPFailure) -> Response? {
-        if target.path == Endpoint.collectionByQuery.rawValue {
-            endpoint = .collectionByQuery
-            guard request.method == .get else { throw notAllowed("GET") }
-            try target.check(Self.readParameters.union(["consistency", "key"]))
-            let bytesMax = service.requestLimits.keyBytesMax
-            guard let key = target.bytes("key"), service.requestLimits.allows(key: key) else {
-                throw .badRequest("give 'key' with at most \(bytesMax) bytes, or use /v1/collections/{key}")
-            }
-            return try await readCollection(key, request, target)
+    /// `GET /v1/collections?key=`, for keys that cannot be part of a path.
+    func readCollectionByQuery() async throws(HTTPFailure) -> Response {
+        try target.check(Self.readParameters.union(["consistency", "key"]))
+        let bytesMax = service.requestLimits.keyBytesMax
+        guard let key = target.bytes("key"), service.requestLimits.allows(key: key) else {
+            throw .badRequest("give 'key' with at most \(bytesMax) bytes, or use /v1/collections/{key}")
         }
-        let prefix = "/v1/collections/"
-        guard target.path.hasPrefix(prefix) else { return nil }
-        endpoint = .collection
-        let rest = target.path.dropFirst(prefix.count)
+        return try await readCollection(key)
+    }
+
+    /// Answers a request for `/v1/collections/` followed by `rest`.
+    func answerCollection(at rest: Substring) async throws(HTTPFailure) -> Response {
         switch request.method {
         case .get:
             try target.check(Self.readParameters.union(["consistency"]))
-            return try await readCollection(key(rest), request, target)
-        case .put: return try await replaceCollection(key(rest), request, context, target)
-        case .post: return try await changeCollection(key(rest), request, context, target)
-        case .delete: return try await delete(key(rest), request, target)
-        default: throw notAllowed("GET, PUT, POST, DELETE")
+            return try await readCollection(key(rest))
+        case .put: return try await replaceCollection(key(rest))
+        case .post: return try await changeCollection(key(rest))
+        case .delete: return try await delete(key(rest))
+        default: throw .notAllowed("GET, PUT, POST, DELETE")
         }
     }
 
-    private func readCollection(
-        _ key: [UInt8],
-        _ request: Request,
-        _ target: Target
-    ) async throws(HTTPFailure) -> Response {
-        let operation = try CollectionOperation(.read, key: key, try fields(of: target))
+    private func readCollection(_ key: [UInt8]) async throws(HTTPFailure) -> Response {
+        let operation = try CollectionOperation(.read, key: key, try queryFields())
         let consistency = try consistency(target)
-        let reply = try await read(request, target) { batch in
+        let reply = try await read { batch in
             batch.collection(operation.command, operation.arguments, tag: 0, consistency: consistency)
         }
         let answer = try CollectionAnswer(reply, to: operation)
@@ -63,45 +50,33 @@ extension HTTPServerContext {
         return response(.ok, answer)
     }
 
-    private func replaceCollection(
-        _ key: [UInt8],
-        _ request: Request,
-        _ context: HTTPContext,
-        _ target: Target
-    ) async throws(HTTPFailure) -> Response {
+    private func replaceCollection(_ key: [UInt8]) async throws(HTTPFailure) -> Response {
         try target.check(["ttl"])
         let (condition, expiry) = (try condition(request.headers), try expiry(target))
-        let operation = try CollectionOperation(replacing: key, try await fields(of: request, context), expiry: expiry)
-        let answer = try await perform(operation, on: key, if: condition, request, target)
+        let operation = try CollectionOperation(replacing: key, try await bodyFields(), expiry: expiry)
+        let answer = try await perform(operation, on: key, if: condition)
         return response(condition == .absent ? .created : .ok, answer)
     }
 
-    private func changeCollection(
-        _ key: [UInt8],
-        _ request: Request,
-        _ context: HTTPContext,
-        _ target: Target
-    ) async throws(HTTPFailure) -> Response {
+    private func changeCollection(_ key: [UInt8]) async throws(HTTPFailure) -> Response {
         try target.check([])
         let condition = try condition(request.headers)
-        let fields = try await fields(of: request, context)
+        let fields = try await bodyFields()
         let name = try fields.text("op") ?? ""
         guard let kind = CollectionOperation.Kind(rawValue: name), kind != .read, kind != .replace else {
             throw .badRequest("the body: 'op' is '\(name)'; expected add, remove, pop or increment")
         }
         let operation = try CollectionOperation(kind, key: key, fields, otherFields: ["op"])
-        return response(.ok, try await perform(operation, on: key, if: condition, request, target))
+        return response(.ok, try await perform(operation, on: key, if: condition))
     }
 
     /// Sends a write; a condition is checked in the same transaction.
     private func perform(
         _ operation: CollectionOperation,
         on key: [UInt8],
-        if condition: Condition,
-        _ request: Request,
-        _ target: Target
+        if condition: Condition
     ) async throws(HTTPFailure) -> CollectionAnswer {
-        let reply = try await write(request, target) { batch in
+        let reply = try await write { batch in
             if condition != .none { key.withUnsafeBytes { batch.check($0, condition, tag: 0) } }
             batch.collection(operation.command, operation.arguments, tag: 0)
             // Both requests have the same key, so they can be joined.
@@ -113,20 +88,12 @@ extension HTTPServerContext {
         return try CollectionAnswer(result, to: operation)
     }
 
-    private func fields(of request: Request, _ context: HTTPContext) async throws(HTTPFailure) -> RequestFields {
-        let limits = service.requestLimits
-        let body = try await readBody(
-            request,
-            context,
-            bodies,
-            bytesMax: limits.valueBytesMax,
-            timeout: settings.bodyTimeout
-        )
-        return try RequestFields(try JSONValue(body), "the body", limits)
+    private func bodyFields() async throws(HTTPFailure) -> RequestFields {
+        try RequestFields(try JSONValue(try await readBody()), "the body", service.requestLimits)
     }
 
     /// Converts the query parameters of a read to the equivalent JSON fields of a batch operation.
-    private func fields(of target: Target) throws(HTTPFailure) -> RequestFields {
+    private func queryFields() throws(HTTPFailure) -> RequestFields {
         var members: [String: JSONValue] = [:]
         for name in Self.readParameters {
             guard let bytes = target.bytes(name) else { continue }
@@ -140,9 +107,7 @@ extension HTTPServerContext {
     }
 
     private func response(_ status: HTTPResponse.Status, _ answer: CollectionAnswer) -> Response {
-        var body = JSONText()
-        body.object { answer.write(to: &$0) }
-        var response = json(status, body.text)
+        var response = Response.json(status) { answer.write(to: &$0) }
         if answer.version != 0 { response.headers[.eTag] = entityTag(answer.version) }
         return response
     }

@@ -7,32 +7,21 @@ import KVRequests
 import KVService
 import NIOCore
 
-extension HTTPServerContext {
+extension HTTPCall {
     /// `POST /v1/commands`: runs Redis commands with the client's permissions. docs/use/console.md
-    func runCommands(
-        _ request: Request,
-        _ context: HTTPContext,
-        _ target: Target
-    ) async throws(HTTPFailure) -> Response {
+    func runCommands() async throws -> Response {
         try target.check([])
-        guard let commands, settings.servesConsole else {
-            throw HTTPFailure(
-                .notFound,
-                "not_found",
-                "this node runs no commands over HTTP; see the setting http.console"
-            )
+        guard let commands = server.commands, settings.servesConsole else {
+            throw HTTPFailure.notFound("this node runs no commands over HTTP; see the setting http.console")
         }
-        let bytesMax = service.requestLimits.valueBytesMax
-        let body = try await readBody(request, context, bodies, bytesMax: bytesMax, timeout: settings.bodyTimeout)
-        var series = try CommandSeries(try JSONValue(body))
-        series.user = (service as? ClientSession)?.principal
-        if let address = context.channel?.remoteAddress, let host = address.ipAddress {
+        var series = try CommandSeries(try JSONValue(try await readBody()))
+        series.user = session?.principal
+        if let address = channel?.remoteAddress, let host = address.ipAddress {
             series.address = "\(host):\(address.port ?? 0)"
         }
-        let results = try await value { [series] in commands.run(series, completion: $0) }
+        let results = try await awaitResult { commands.run(series, completion: $0) }
         defer { withExtendedLifetime(results.charges) {} }
-        var text = JSONText()
-        text.object { json in
+        return .json { json in
             json.key("replies")
             json.array(results.replies) { $0.write($1) }
             json.field("watch", objects: results.watched) { json, watched in
@@ -41,7 +30,6 @@ extension HTTPServerContext {
                 json.field("version", String(watched.version))
             }
         }
-        return json(.ok, text)
     }
 }
 

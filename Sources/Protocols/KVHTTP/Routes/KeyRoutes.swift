@@ -5,18 +5,40 @@ import KVRequests
 import KVService
 import NIOCore
 
-extension HTTPServerContext {
-    func get(_ key: [UInt8], _ request: Request, _ target: Target) async throws(HTTPFailure) -> Response {
+extension HTTPCall {
+    /// Answers a request for `/v1/kv/` followed by `rest`.
+    func answerKey(at rest: Substring) async throws(HTTPFailure) -> Response {
+        switch request.method {
+        case .get: try await get(key(rest))
+        case .head: try await head(key(rest))
+        case .put: try await put(key(rest))
+        case .delete: try await delete(key(rest))
+        default: throw .notAllowed("GET, HEAD, PUT, DELETE" + (rest.hasSuffix("/increment") ? ", POST" : ""))
+        }
+    }
+
+    /// Percent-decodes a key from the path, exactly once.
+    func key(_ raw: Substring) throws(HTTPFailure) -> [UInt8] {
+        guard let key = percentDecoded(raw.utf8) else {
+            throw .badRequest("invalid percent escape in the key '\(raw)'")
+        }
+        guard !key.isEmpty else { throw .badRequest("the key is empty") }
+        let bytesMax = service.requestLimits.keyBytesMax
+        guard service.requestLimits.allows(key: key) else {
+            throw .badRequest("the key has \(key.count) bytes; the limit is \(bytesMax)")
+        }
+        return key
+    }
+
+    private func get(_ key: [UInt8]) async throws(HTTPFailure) -> Response {
         try target.check(["consistency"])
         let consistency = try consistency(target)
-        let reply = try await read(request, target) { batch in
-            key.withUnsafeBytes { batch.get($0, tag: 0, consistency: consistency) }
-        }
-        return try found(reply, request)
+        let reply = try await read { batch in key.withUnsafeBytes { batch.get($0, tag: 0, consistency: consistency) } }
+        return try found(reply)
     }
 
     /// Responds with the value, or with 304 if the client already has this version.
-    func found(_ reply: OwnedReply, _ request: Request) throws(HTTPFailure) -> Response {
+    func found(_ reply: OwnedReply) throws(HTTPFailure) -> Response {
         guard reply.outcome == .found else { throw .noSuchKey }
         if let status = try unsent(reply.version, request.headers) {
             return Response(status: status, headers: [.eTag: entityTag(reply.version)])
@@ -28,10 +50,10 @@ extension HTTPServerContext {
         )
     }
 
-    func head(_ key: [UInt8], _ request: Request, _ target: Target) async throws(HTTPFailure) -> Response {
+    private func head(_ key: [UInt8]) async throws(HTTPFailure) -> Response {
         try target.check(["consistency"])
         let consistency = try consistency(target)
-        let reply = try await read(request, target) { batch in
+        let reply = try await read { batch in
             key.withUnsafeBytes { batch.head($0, tag: 0, consistency: consistency) }
         }
         guard reply.outcome == .found else { throw .noSuchKey }
@@ -46,25 +68,14 @@ extension HTTPServerContext {
         return response
     }
 
-    func put(
-        _ key: [UInt8],
-        _ request: Request,
-        _ context: HTTPContext,
-        _ target: Target
-    ) async throws(HTTPFailure) -> Response {
+    private func put(_ key: [UInt8]) async throws(HTTPFailure) -> Response {
         try target.check(["ttl", "return"])
         let condition = try condition(request.headers)
         let expiry = try expiry(target)
-        let returnsPrevious = try returnsPrevious(target)
-        let value = try await readBody(
-            request,
-            context,
-            bodies,
-            bytesMax: service.requestLimits.valueBytesMax,
-            timeout: settings.bodyTimeout
-        )
+        let returnsPrevious = try returnsPrevious()
+        let value = try await readBody()
         let flags: RequestFlags = returnsPrevious ? .returnPrevious : []
-        let reply = try await write(request, target) { batch in
+        let reply = try await write { batch in
             key.withUnsafeBytes { key in
                 value.withUnsafeBytes {
                     batch.put(key, $0, tag: 0, condition: condition, expiry: expiry, flags: flags)
@@ -75,40 +86,31 @@ extension HTTPServerContext {
         // The key is known to be new in two cases: the condition required it to be absent, or the client asked for the
         // previous value and there was none.
         let isNew = condition == .absent || (returnsPrevious && reply.value == nil)
-        var body = JSONText()
-        body.object {
+        var response = Response.json(isNew ? .created : .ok) {
             $0.receipt(reply.version, expiresAt: reply.expiresAt)
             if returnsPrevious { $0.previous(reply.value) }
         }
-        var response = json(isNew ? .created : .ok, body.text)
         response.headers[.eTag] = entityTag(reply.version)
         return response
     }
 
-    func delete(_ key: [UInt8], _ request: Request, _ target: Target) async throws(HTTPFailure) -> Response {
+    func delete(_ key: [UInt8]) async throws(HTTPFailure) -> Response {
         try target.check(["must_exist", "return"])
-        let returnsPrevious = try returnsPrevious(target)
+        let returnsPrevious = try returnsPrevious()
         let mustExist = try target.flag("must_exist")
         let condition = try condition(request.headers)
         guard condition != .absent else { throw .badRequest("If-None-Match is not supported for DELETE") }
         let flags: RequestFlags = returnsPrevious ? .returnPrevious : []
-        let reply = try await write(request, target) { batch in
+        let reply = try await write { batch in
             key.withUnsafeBytes { batch.delete($0, tag: 0, condition: condition, flags: flags) }
         }
         if reply.outcome == .conditionFailed { throw preconditionFailed(reply) }
         if reply.outcome == .absent && mustExist { throw .noSuchKey }
         guard returnsPrevious else { return Response(status: .noContent) }
-        var body = JSONText()
-        body.object { $0.previous(reply.value) }
-        return json(.ok, body.text)
+        return .json { $0.previous(reply.value) }
     }
 
-    func increment(
-        _ key: [UInt8],
-        _ request: Request,
-        _ context: HTTPContext,
-        _ target: Target
-    ) async throws(HTTPFailure) -> Response {
+    func increment(_ key: [UInt8]) async throws(HTTPFailure) -> Response {
         try target.check(["by"])
         var amount: Int64 = 1
         if let text = target.text("by") {
@@ -121,31 +123,18 @@ extension HTTPServerContext {
             throw .badRequest("an increment takes no body; pass the amount as ?by=")
         }
         let by = amount
-        let reply = try await write(request, target) { batch in
+        let reply = try await write { batch in
             key.withUnsafeBytes { batch.increment($0, by: by, tag: 0) }
         }
-        var body = JSONText()
-        body.object {
+        var response = Response.json {
             $0.field("value", reply.integer)
             $0.field("version", String(reply.version))
         }
-        var response = json(.ok, body.text)
         response.headers[.eTag] = entityTag(reply.version)
         return response
     }
 
-    /// Calls the service, and converts its error to an `HTTPFailure`.
-    func serve<Answer: Sendable>(
-        _ call: (any KeyValueService) async throws(ServiceError) -> Answer
-    ) async throws(HTTPFailure) -> Answer {
-        do throws(ServiceError) {
-            return try await call(service)
-        } catch {
-            throw HTTPFailure(error)
-        }
-    }
-
-    private func returnsPrevious(_ target: Target) throws(HTTPFailure) -> Bool {
+    private func returnsPrevious() throws(HTTPFailure) -> Bool {
         switch target.text("return") {
         case nil: return false
         case "previous": return true

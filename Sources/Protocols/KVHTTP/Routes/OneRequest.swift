@@ -6,34 +6,26 @@ import KVRequests
 
 // Submits one HTTP request to the service, honouring its retry and redirect headers.
 
-extension HTTPServerContext {
+extension HTTPCall {
     /// Sends a read.
-    func read(
-        _ request: Request,
-        _ target: Target,
-        _ fill: (inout RequestBatch) -> Void
-    ) async throws(HTTPFailure) -> OwnedReply {
+    func read(_ fill: (inout RequestBatch) -> Void) async throws(HTTPFailure) -> OwnedReply {
         var batch = RequestBatch()
-        batch.redirects = try wantsRedirect(request, target)
+        batch.redirects = try wantsRedirect()
         fill(&batch)
-        return try await send(batch, request)
+        return try await send(batch)
     }
 
     /// Sends a write, which a session or an idempotency key makes safe to retry.
-    func write(
-        _ request: Request,
-        _ target: Target,
-        _ fill: (inout RequestBatch) -> Void
-    ) async throws(HTTPFailure) -> OwnedReply {
+    func write(_ fill: (inout RequestBatch) -> Void) async throws(HTTPFailure) -> OwnedReply {
         let safety = try RetrySafety(request.headers)
         var batch = RequestBatch()
-        batch.redirects = try wantsRedirect(request, target)
+        batch.redirects = try wantsRedirect()
         fill(&batch)
         safety.apply(to: &batch, of: user)
-        return try await send(batch, request)
+        return try await send(batch)
     }
 
-    private func send(_ batch: RequestBatch, _ request: Request) async throws(HTTPFailure) -> OwnedReply {
+    private func send(_ batch: RequestBatch) async throws(HTTPFailure) -> OwnedReply {
         guard let result = await service.replies(to: batch).first else {
             throw HTTPFailure(ServiceError(.internalError, "a submitted request got no reply"))
         }
@@ -43,11 +35,11 @@ extension HTTPServerContext {
             guard error.code == .notLeader, error.slot != nil, let leader = error.leader else {
                 throw HTTPFailure(error)
             }
-            throw await redirect(request, to: leader, error)
+            throw await redirect(to: leader, error)
         }
     }
 
-    private func wantsRedirect(_ request: Request, _ target: Target) throws(HTTPFailure) -> Bool {
+    private func wantsRedirect() throws(HTTPFailure) -> Bool {
         if try target.flag("redirect") { return true }
         switch request.headers[.kvRedirect]?.lowercased() {
         case nil, "false": return false
@@ -57,7 +49,7 @@ extension HTTPServerContext {
     }
 
     /// A 307 redirect to the same path and query on the leader.
-    private func redirect(_ request: Request, to leader: NodeID, _ error: ServiceError) async -> HTTPFailure {
+    private func redirect(to leader: NodeID, _ error: ServiceError) async -> HTTPFailure {
         let status = await service.status()
         guard let address = status.peers.first(where: { $0.id == leader.description })?.addresses["http"] else {
             return HTTPFailure(error)

@@ -2,9 +2,9 @@ import Hummingbird
 import KVJSON
 import KVRequests
 
-extension HTTPServerContext {
+extension HTTPCall {
     /// `GET /v1/kv`: a page of keys in order.
-    func scan(_ target: Target) async throws(HTTPFailure) -> Response {
+    func scan() async throws(HTTPFailure) -> Response {
         try target.check(["prefix", "start", "end", "limit", "cursor", "keys_only", "reverse", "consistency"])
         var request = ScanRequest(limit: settings.pageLimitDefault)
         request.prefix = target.bytes("prefix") ?? []
@@ -19,7 +19,7 @@ extension HTTPServerContext {
             }
             request.limit = limit
         }
-        let cursor = try cursor(target, &request)
+        let cursor = try cursor(&request)
         let asked = request
         // Only the first page has a change stream position. A stream that started at a later page's position would miss
         // changes to keys that were already listed.
@@ -37,11 +37,11 @@ extension HTTPServerContext {
                 next = cursor ?? ScanCursor(isReversed: asked.isReversed, isInclusive: true, key: asked.start)
             }
         }
-        return json(.ok, body(page, next, position, asked))
+        return response(page, next, position, asked)
     }
 
     /// Narrows the request to the keys after the cursor.
-    private func cursor(_ target: Target, _ request: inout ScanRequest) throws(HTTPFailure) -> ScanCursor? {
+    private func cursor(_ request: inout ScanRequest) throws(HTTPFailure) -> ScanCursor? {
         guard let text = target.text("cursor") else { return nil }
         guard let cursor = ScanCursor(text) else {
             throw .badRequest("'cursor' is invalid; pass the cursor of the previous page unchanged")
@@ -57,14 +57,13 @@ extension HTTPServerContext {
         return cursor
     }
 
-    private func body(
+    private func response(
         _ page: ScanPage,
         _ next: ScanCursor?,
         _ position: ChangePosition?,
         _ request: ScanRequest
-    ) -> JSONText {
-        var json = JSONText()
-        json.object {
+    ) -> Response {
+        .json {
             $0.key("items")
             $0.array(page.rows) { json, row in
                 json.object {
@@ -82,6 +81,5 @@ extension HTTPServerContext {
             if let next { $0.field("cursor", next.text) } else { $0.null("cursor") }
             if let position { $0.field("position", position.text) }
         }
-        return json
     }
 }

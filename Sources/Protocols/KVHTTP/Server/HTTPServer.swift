@@ -1,9 +1,7 @@
-import Hummingbird
+package import Hummingbird
 import HummingbirdCore
 package import KVAccess
-package import KVBase
 import KVListening
-package import KVRequests
 package import KVService
 package import KVTelemetry
 package import Logging
@@ -14,33 +12,19 @@ import ServiceLifecycle
 ///
 /// After a graceful shutdown, `run` returns once the open requests are answered.
 package struct HTTPServer: Service {
-    /// A callback that receives the encoded response to a forwarded request.
-    package typealias RelayCompletion = @Sendable (Result<[UInt8], ServiceError>) -> Void
-    /// Sends an encoded request to `answerRelayed` on another node.
-    ///
-    /// If it fails with `unavailable`, the request had no effect.
-    package typealias Relay = @Sendable ([UInt8], NodeID, _ isChange: Bool, @escaping RelayCompletion) -> Void
-
     private let server: HTTPServerContext
-    private let settings: HTTPSettings
     private let group: any EventLoopGroup
     private let host: String
     private let port: Int
-    private let logger: Logger
     private let onListening: @Sendable (SocketAddress) -> Void
     private let bound: ConnectionBound
 
     /// `onListening` receives the bound address; if `port` is 0, the system picks the port.
     package init(
         service: any KeyValueService,
-        admin: (any AdminService)? = nil,
         authenticator: Authenticator? = nil,
-        users: (any AccessAdministration)? = nil,
-        backup: (any BackupService)? = nil,
-        scheduling: (any BackupScheduling)? = nil,
-        operations: (any OperationsService)? = nil,
         commands: (any CommandRunner)? = nil,
-        relay: Relay? = nil,
+        plugin: (any HTTPPlugin)? = nil,
         settings: HTTPSettings = HTTPSettings(),
         metrics: MetricRegistry,
         on group: any EventLoopGroup,
@@ -49,26 +33,18 @@ package struct HTTPServer: Service {
         logger: Logger,
         onListening: @escaping @Sendable (SocketAddress) -> Void = { _ in }
     ) {
-        var server = HTTPServerContext(
+        server = HTTPServerContext(
             service,
-            admin: admin,
             authenticator: authenticator,
-            users: users,
-            backup: backup,
-            operations: operations,
+            commands: commands,
+            plugin: plugin,
             settings,
             metrics,
             logger
         )
-        server.commands = commands
-        server.scheduling = scheduling
-        server.relay = relay
-        self.server = server
-        self.settings = settings
         self.group = group
         self.host = host
         self.port = port
-        self.logger = logger
         self.onListening = onListening
         bound = ConnectionBound(limit: settings.connectionsMax)
     }
@@ -79,19 +55,11 @@ package struct HTTPServer: Service {
     /// Takes the timeouts and the slow log's threshold from `changed`.
     ///
     /// Open connections keep their idle and write timeouts.
-    package func follow(_ changed: HTTPSettings) { settings.live.follow(changed.live) }
+    package func follow(_ changed: HTTPSettings) { server.settings.live.follow(changed.live) }
 
-    /// Answers an administrator's request that another node has forwarded.
-    package func answerRelayed(_ request: [UInt8], from sender: NodeID, completion: @escaping RelayCompletion) {
-        Task {
-            do {
-                completion(
-                    .success(try await server.respond(to: RelayedRequest(decoding: request), from: sender).encoded)
-                )
-            } catch {
-                completion(.failure(ServiceError(.internalError, "cannot answer a forwarded request: \(error)")))
-            }
-        }
+    /// Creates the call for a request that another node has forwarded; the caller must check the user's rights.
+    package func makeCall(_ request: Request, requestID: String) throws(HTTPFailure) -> HTTPCall {
+        HTTPCall(server: server, request: request, target: try Target(request.head.path ?? "/"), requestID: requestID)
     }
 
     /// Listens and serves until a graceful shutdown or cancellation.
@@ -101,12 +69,12 @@ package struct HTTPServer: Service {
     }
 
     /// The Hummingbird application, which tests also use directly.
-    var application: Application<HTTPServerContext> {
+    var application: Application<Responder> {
         Application(
-            responder: server,
+            responder: Responder(server),
             server: HTTPServerBuilder { [server, bound] responder in ClientChannel(server, bound, responder) },
             configuration: ApplicationConfiguration(address: .hostname(host, port: port), backlog: 1_024),
-            onServerRunning: { [onListening, logger, server] channel in
+            onServerRunning: { [onListening, server, logger = server.logger] channel in
                 let failures = server.registry.counter(.rejectedTotal, "http", "accept")
                 // This fails only if the listener has already closed.
                 try? await AcceptPause.add(to: channel, logger, failures, for: .operators).get()
@@ -115,7 +83,7 @@ package struct HTTPServer: Service {
                 onListening(address)
             },
             eventLoopGroupProvider: .shared(group),
-            logger: logger
+            logger: server.logger
         )
     }
 }
