@@ -90,7 +90,8 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     let relay = node.adminRelay
     let administration = AdminPlugin(
         service: node,
-        handlers: node.adminHandlers + node.backupHandlers + backups.archive.scheduleHandlers + operations.handlers,
+        handlers: node.control.adminHandlers + node.backupHandlers + backups.archive.scheduleHandlers
+            + operations.handlers,
         authenticator: security.authenticator,
         users: node,
         relay: { relay.send($0, to: $1, isChange: $2, completion: $3) },

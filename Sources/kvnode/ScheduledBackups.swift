@@ -23,7 +23,7 @@ struct ScheduledBackups: Service {
             log: log,
             dataDirectory: dataDirectory,
             status: { await node.status() },
-            shards: { node.shards(completion: $0) }
+            shards: { node.control.shardOrders.shards(completion: $0) }
         )
         self.node = node
         archive = ArchiveService(host, on: BackupThreads())

@@ -6,8 +6,6 @@ package import KVRequests
 package import KVService
 
 extension Node: AccessAdministration, BackupService, OverviewService {
-    package var adminHandlers: [AdminHandler] { control.adminHandlers }
-
     package func change(_ command: AccessCommand, completion: @escaping @Sendable (ServiceError?) -> Void) {
         guard command.requiredFeature != nil else { return control.users.change(command, completion: completion) }
         control.ruleChanges.submit(command) { result in

@@ -22,7 +22,7 @@ package final class Node: @unchecked Sendable {
     let recordKeeper: RecordKeeper
     let services: ClusterServices
     let requests: RequestPath
-    let control: ControlPlane
+    package let control: ControlPlane
     var ticks = TickSchedule()
     /// A test hook that is called for every entry that this node applies.
     package var onApply: ((GroupID, AppliedEntry, _ payload: [UInt8]) -> Void)?

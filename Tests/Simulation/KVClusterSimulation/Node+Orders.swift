@@ -1,5 +1,6 @@
 package import KVAdminModel
 package import KVBase
+package import KVNode
 import KVOperations
 package import KVRequests
 package import KVService
