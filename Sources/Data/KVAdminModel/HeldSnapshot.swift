@@ -158,17 +158,9 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
     }
 }
 
-extension HeldSnapshot: CustomResponse {
-    func adjust(_ fields: inout ResponseFields) {
-        fields.omitNulls()
-    }
-}
+extension HeldSnapshot: OmitsNulls {}
 
-extension HeldSnapshot.Tablet: CustomResponse {
-    func adjust(_ fields: inout ResponseFields) {
-        fields.omitNulls()
-    }
-}
+extension HeldSnapshot.Tablet: OmitsNulls {}
 
 /// Applied entries of a group's log.
 public struct LogPiece: Equatable, Sendable {

@@ -136,10 +136,3 @@ public struct HotKeys: Codable, Sendable, Equatable {
 extension HotKeys.Key: OmitsNulls {}
 extension HotKeys.Slot: OmitsNulls {}
 extension HotKeys.Shard: OmitsNulls {}
-
-/// A type whose JSON leaves out the fields that are nil.
-protocol OmitsNulls: CustomResponse {}
-
-extension OmitsNulls {
-    func adjust(_ fields: inout ResponseFields) { fields.omitNulls() }
-}

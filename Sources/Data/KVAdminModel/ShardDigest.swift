@@ -30,8 +30,4 @@ public struct ShardDigest: Sendable, Equatable, Codable {
     }
 }
 
-extension ShardDigest: CustomResponse {
-    func adjust(_ fields: inout ResponseFields) {
-        fields.omitNulls()
-    }
-}
+extension ShardDigest: OmitsNulls {}

@@ -62,17 +62,9 @@ public struct UserDescription: Codable, Sendable, Equatable {
     }
 }
 
-extension UserDescription: CustomResponse {
-    func adjust(_ fields: inout ResponseFields) {
-        fields.omitNulls()
-    }
-}
+extension UserDescription: OmitsNulls {}
 
-extension UserDescription.Grant: CustomResponse {
-    func adjust(_ fields: inout ResponseFields) {
-        fields.omitNulls()
-    }
-}
+extension UserDescription.Grant: OmitsNulls {}
 
 /// Whether clients must authenticate, and how many users exist.
 public struct AuthenticationStatus: Codable, Sendable, Equatable {
@@ -102,11 +94,7 @@ public struct AuthenticationStatus: Codable, Sendable, Equatable {
     }
 }
 
-extension AuthenticationStatus: CustomResponse {
-    func adjust(_ fields: inout ResponseFields) {
-        fields.omitNulls()
-    }
-}
+extension AuthenticationStatus: OmitsNulls {}
 
 /// A new token, whose secret cannot be retrieved again.
 public struct IssuedToken: Codable, Sendable, Equatable {

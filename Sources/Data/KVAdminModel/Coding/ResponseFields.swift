@@ -32,6 +32,13 @@ protocol CustomResponse {
     func adjust(_ fields: inout ResponseFields)
 }
 
+/// A type whose JSON leaves out the fields that are nil.
+protocol OmitsNulls: CustomResponse {}
+
+extension OmitsNulls {
+    func adjust(_ fields: inout ResponseFields) { fields.omitNulls() }
+}
+
 /// Records the fields of one struct, without descending into their values.
 private final class FieldCollector: Encoder {
     var fields: [(name: String, value: Any?)] = []
