@@ -53,15 +53,19 @@ enum HostProcess {
     }
 
     /// Memory that is resident now, in bytes.
-    static var residentBytes: UInt64 {
+    static var residentBytes: UInt64 { memoryBytes(inField: 1) }
+
+    /// Address space, in bytes.
+    static var virtualBytes: UInt64 { memoryBytes(inField: 0) }
+
+    /// Reads one of the page counts in `/proc/self/statm`; 0 if the file cannot be read.
+    private static func memoryBytes(inField index: Int) -> UInt64 {
         guard let file = fopen("/proc/self/statm", "r") else { return 0 }
         defer { fclose(file) }
-        var line = [CChar](repeating: 0, count: 256)
-        guard fgets(&line, Int32(line.count), file) != nil else { return 0 }
-        let words = line.prefix { $0 != 0 }.split(separator: CChar(UInt8(ascii: " ")))
-        guard words.count > 1 else { return 0 }
-        let text = String(decoding: words[1].map { UInt8(bitPattern: $0) }, as: UTF8.self)
-        return (UInt64(text) ?? 0) * UInt64(sysconf(Int32(_SC_PAGESIZE)))
+        var bytes = [UInt8](repeating: 0, count: 256)
+        let count = fread(&bytes, 1, bytes.count, file)
+        let field = bytes.prefix(count).split(separator: UInt8(ascii: " ")).dropFirst(index).first ?? []
+        return (UInt64(String(decoding: field, as: UTF8.self)) ?? 0) * UInt64(max(0, sysconf(Int32(_SC_PAGESIZE))))
     }
 
     /// Memory and processor time, for INFO.
@@ -89,10 +93,24 @@ enum HostProcess {
             // in use.
             return errno == EMFILE ? descriptorsMax : 0
         }
+        // Excludes the directory's own descriptor.
+        return max(0, entryCount(closing: directory) - 1)
+    }
+
+    /// How many descriptors may be open.
+    static var descriptorsMax: Int {
+        var limit = rlimit()
+        guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return 0 }
+        return Int(clamping: limit.rlim_cur)
+    }
+
+    static var threads: Int { opendir("/proc/self/task").map(entryCount) ?? 0 }
+
+    /// The number of entries in a directory, without "." and "..".
+    private static func entryCount(closing directory: OpaquePointer) -> Int {
         defer { closedir(directory) }
         var count = 0
         while readdir(directory) != nil { count += 1 }
-        // Excludes ".", ".." and the directory's own descriptor.
-        return max(0, count - 3)
+        return max(0, count - 2)
     }
 }

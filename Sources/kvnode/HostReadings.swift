@@ -45,35 +45,3 @@ struct HostReadings: Sendable, Equatable {
         return ProcessLimits.current.memoryBytes(installed: machine)
     }
 }
-
-extension HostProcess {
-    /// The first 4 KiB of a system file; empty if it cannot be opened.
-    static func text(_ path: String) -> String {
-        guard let file = fopen(path, "r") else { return "" }
-        defer { fclose(file) }
-        var bytes = [UInt8](repeating: 0, count: 4096)
-        let count = fread(&bytes, 1, bytes.count, file)
-        return String(decoding: bytes.prefix(count), as: UTF8.self)
-    }
-
-    /// Address space, in bytes.
-    static var virtualBytes: UInt64 {
-        let pages = text("/proc/self/statm").split(separator: " ").first.flatMap { UInt64($0) } ?? 0
-        return pages * UInt64(max(0, sysconf(Int32(_SC_PAGESIZE))))
-    }
-
-    /// How many descriptors may be open.
-    static var descriptorsMax: Int {
-        var limit = rlimit()
-        guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return 0 }
-        return Int(clamping: limit.rlim_cur)
-    }
-
-    static var threads: Int {
-        guard let directory = opendir("/proc/self/task") else { return 0 }
-        defer { closedir(directory) }
-        var count = 0
-        while readdir(directory) != nil { count += 1 }
-        return max(0, count - 2)
-    }
-}
