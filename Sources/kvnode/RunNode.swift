@@ -75,10 +75,10 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     node.recordTimeline(as: configuration.node.id, contexts)
     security.start()
     let resp = makeRESPServices(configuration, node, machine.home, security, memory.buffers, metrics, log)
-    operations.follow(\.limits.connections) { for service in resp { service.limitConnections(to: $0) } }
+    operations.follow(\.limits.connections) { for service in resp { service.server.limitConnections(to: $0) } }
     operations.follow(\.self) { changed in
         let settings = changed.respSettings(memory.buffers) { node.steadyClock.wallMilliseconds }
-        for service in resp { service.follow(settings) }
+        for service in resp { service.server.follow(settings) }
     }
     do {
         for service in resp { try await service.start(on: ClientLoops(of: group, home: machine.home)) }
@@ -101,7 +101,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     let server = HTTPServer(
         service: node,
         authenticator: security.authenticator,
-        commands: resp[0].makeCommandRunner(machine.home),
+        commands: resp[0].server.makeCommandRunner(machine.home),
         plugin: administration,
         settings: configuration.httpSettings(security, memory.buffers, replies: node.replyBudget),
         metrics: metrics,
@@ -111,21 +111,16 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         logger: log
     )
     operations.follow(\.limits.connections) { server.limitConnections(to: $0) }
-    var http = [HTTPService("http", configuration.http.listen, server)]
+    var http = [HTTPService(name: "http", address: configuration.http.listen, server: server)]
     if let address = configuration.metrics.listen {
-        http.append(
-            HTTPService(
-                "metrics",
-                address,
-                makeMetricsServer(configuration, address, node, security, metrics, group, log)
-            )
-        )
+        let server = makeMetricsServer(configuration, address, node, security, metrics, group, log)
+        http.append(HTTPService(name: "metrics", address: address, server: server))
     }
     let grpc = GRPCService(configuration, node, security, memory.buffers, metrics, on: Array(group.makeIterator()), log)
-    operations.follow(\.limits.connections) { grpc.limitConnections(to: $0) }
+    operations.follow(\.limits.connections) { grpc.listener.limitConnections(to: $0) }
     operations.follow(\.self) { [http] changed in
-        for service in http { service.follow(changed.httpSettings(security, nil)) }
-        grpc.follow(changed.grpcSettings(security, memory.buffers))
+        for service in http { service.server.follow(changed.httpSettings(security, nil)) }
+        grpc.listener.follow(changed.grpcSettings(security, memory.buffers))
     }
     let etcd = EtcdListenerService(configuration, node, security, memory.buffers, metrics, on: group, log)
     if let etcd { operations.follow(\.self) { etcd.listener.follow($0.grpcSettings(security, memory.buffers)) } }
@@ -204,10 +199,10 @@ private func makeRESPServices(
     node.setProgramRunner(plain.makeScriptRunner(loop))
     // Scripts answer INFO from the latest status, even if this node has no Redis listener.
     plain.followStatus(on: loop)
-    var services = [RESPService("resp", configuration.resp.listen, plain)]
+    var services = [RESPService(name: "resp", address: configuration.resp.listen, server: plain)]
     if let listener = configuration.respCluster.listener {
         settings.isRedirecting = true
-        services.append(RESPService("resp_cluster", listener.listen, makeServer(settings)))
+        services.append(RESPService(name: "resp_cluster", address: listener.listen, server: makeServer(settings)))
     }
     if let listener = configuration.respSentinel.listener {
         // Build fresh settings: a copy would share state with the other listeners, so CLIENT PAUSE and busy scripts
@@ -215,7 +210,7 @@ private func makeRESPServices(
         var own = configuration.respSettings(buffers) { clock.wallMilliseconds }
         own.replies = node.replyBudget
         own.serve(as: SentinelListener.start(configuration.sentinelMasterName, node, dataServer: plain, metrics))
-        services.append(RESPService("resp_sentinel", listener.listen, makeServer(own)))
+        services.append(RESPService(name: "resp_sentinel", address: listener.listen, server: makeServer(own)))
     }
     return services
 }

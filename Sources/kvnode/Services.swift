@@ -93,21 +93,9 @@ struct ConsensusService: Service {
 
 struct RESPService: Service {
     /// The listener's section in the configuration.
-    private let name: String
-    private let address: HostPort
-    private let server: RESPServer
-
-    init(_ name: String, _ address: HostPort, _ server: RESPServer) {
-        self.name = name
-        self.address = address
-        self.server = server
-    }
-
-    func makeCommandRunner(_ loop: any EventLoop) -> any CommandRunner { server.makeCommandRunner(loop) }
-
-    func limitConnections(to count: Int) { server.limitConnections(to: count) }
-
-    func follow(_ changed: RESPSettings) { server.follow(changed) }
+    let name: String
+    let address: HostPort
+    let server: RESPServer
 
     /// - Throws: `StartError` if the address cannot be bound.
     func start(on group: any EventLoopGroup) async throws {
@@ -126,17 +114,9 @@ struct RESPService: Service {
 
 struct HTTPService: Service {
     /// `http`, or `metrics` for the metrics-only listener.
-    private let name: String
-    private let address: HostPort
-    private let server: HTTPServer
-
-    init(_ name: String, _ address: HostPort, _ server: HTTPServer) {
-        self.name = name
-        self.address = address
-        self.server = server
-    }
-
-    func follow(_ changed: HTTPSettings) { server.follow(changed) }
+    let name: String
+    let address: HostPort
+    let server: HTTPServer
 
     func run() async throws {
         do {
@@ -150,8 +130,8 @@ struct HTTPService: Service {
 }
 
 struct GRPCService: Service {
+    let listener: GRPCListener
     private let address: HostPort
-    private let listener: GRPCListener
     private let stopDeadline: Duration
 
     init(
@@ -178,10 +158,6 @@ struct GRPCService: Service {
             logger: log
         )
     }
-
-    func limitConnections(to count: Int) { listener.limitConnections(to: count) }
-
-    func follow(_ changed: GRPCSettings) { listener.follow(changed) }
 
     func run() async throws {
         try await runListener("grpc", address, stopDeadline: stopDeadline, run: listener.run, stop: listener.stop)
