@@ -17,9 +17,9 @@ extension [UInt8] {
         append(lengthPrefixed: keys.end)
     }
 
-    mutating func append<Item>(list: [Item], _ write: (Item, inout [UInt8]) -> Void) {
+    mutating func append<Item>(list: [Item], _ write: (inout [UInt8], Item) -> Void) {
         append(varint: UInt64(list.count))
-        for item in list { write(item, &self) }
+        for item in list { write(&self, item) }
     }
 
     func decoded<Value>(_ read: (inout ByteReader) throws -> Value) throws -> Value {

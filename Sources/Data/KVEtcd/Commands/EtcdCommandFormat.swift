@@ -84,15 +84,15 @@ extension EtcdStep {
             bytes.append(flags: returnsPrevious)
         case .transaction(let inner):
             bytes.append(StepKind.transaction.rawValue)
-            bytes.append(list: inner.comparisons) { comparison, bytes in
+            bytes.append(list: inner.comparisons) { bytes, comparison in
                 bytes.append(comparison.keys)
                 bytes.append(comparison.target.rawValue)
                 bytes.append(comparison.relation.rawValue)
                 bytes.append(number: comparison.number)
                 bytes.append(lengthPrefixed: comparison.value)
             }
-            bytes.append(list: inner.success) { $0.encode(into: &$1) }
-            bytes.append(list: inner.failure) { $0.encode(into: &$1) }
+            bytes.append(list: inner.success) { $1.encode(into: &$0) }
+            bytes.append(list: inner.failure) { $1.encode(into: &$0) }
         }
     }
 
@@ -156,8 +156,8 @@ extension EtcdImportStep {
         case .begin: bytes.append(ImportKind.begin.rawValue)
         case .add(let leases, let keys):
             bytes.append(ImportKind.add.rawValue)
-            bytes.append(list: leases) { $1.append(numbers: $0.id, $0.seconds) }
-            bytes.append(list: keys) { key, bytes in
+            bytes.append(list: leases) { $0.append(numbers: $1.id, $1.seconds) }
+            bytes.append(list: keys) { bytes, key in
                 key.put.encode(into: &bytes)
                 bytes.append(numbers: key.createRevision, key.modRevision, key.version)
             }

@@ -62,7 +62,7 @@ package struct EtcdGarbage: Equatable, Sendable {
         start.encode(into: &bytes)
         end.encode(into: &bytes)
         bytes.append(number: freedBytes)
-        bytes.append(list: versions) { version, bytes in
+        bytes.append(list: versions) { bytes, version in
             bytes.append(lengthPrefixed: version.key)
             version.place.encode(into: &bytes)
             version.end.encode(into: &bytes)

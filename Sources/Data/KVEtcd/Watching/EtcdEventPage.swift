@@ -66,7 +66,7 @@ package struct EtcdEventPage: Sendable {
     func encode(into bytes: inout [UInt8]) {
         bytes.reserveCapacity(events.reduce(32) { $0 + $1.key.count + $1.message.count + 24 })
         bytes.append(numbers: through, oldest)
-        bytes.append(list: events) { event, bytes in
+        bytes.append(list: events) { bytes, event in
             bytes.append(flags: event.isDeletion, event.lacksPrevious)
             bytes.append(number: event.revision)
             bytes.append(lengthPrefixed: event.key)

@@ -32,10 +32,10 @@ package struct Grant: Sendable {
         for number in [UInt64(stamp.group.rawValue), stamp.index, stamp.revision, stamp.time, stamp.millisecondsAhead] {
             bytes.append(varint: number)
         }
-        bytes.append(list: rows, Self.append)
-        bytes.append(list: stretches) { stretch, bytes in
+        bytes.append(list: rows) { Self.append($1, to: &$0) }
+        bytes.append(list: stretches) { bytes, stretch in
             bytes.append(lengthPrefixed: stretch.end)
-            bytes.append(list: stretch.rows, Self.append)
+            bytes.append(list: stretch.rows) { Self.append($1, to: &$0) }
         }
         if let slots = stamp.slots { bytes.append(slotRange: slots) }
         return bytes

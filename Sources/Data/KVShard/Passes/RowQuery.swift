@@ -46,9 +46,9 @@ package struct RowQuery: Sendable, Equatable {
     }
 
     func append(to bytes: inout [UInt8]) {
-        bytes.append(list: rowKeys) { $1.append(lengthPrefixed: $0) }
-        bytes.append(list: requests) { $1.append(lengthPrefixed: $0) }
-        bytes.append(list: stretches) { stretch, bytes in
+        bytes.append(list: rowKeys) { $0.append(lengthPrefixed: $1) }
+        bytes.append(list: requests) { $0.append(lengthPrefixed: $1) }
+        bytes.append(list: stretches) { bytes, stretch in
             bytes.append(lengthPrefixed: stretch.lower)
             bytes.append(lengthPrefixed: stretch.upper)
             bytes.append(varint: UInt64(stretch.bytesMax))

@@ -122,7 +122,7 @@ package struct RoundCommand: Sendable, Equatable {
             bytes.append(varint: UInt64(number))
             bytes.append(lengthPrefixed: part)
         case .decide(let shares):
-            bytes.append(list: shares) { share, bytes in
+            bytes.append(list: shares) { bytes, share in
                 bytes.append(varint: UInt64(share.shard.rawValue))
                 bytes.append(varint: UInt64(share.group.rawValue))
                 bytes.append(varint: share.index)
