@@ -1,5 +1,3 @@
-package import KVBase
-
 // Encodes and decodes the field types that the payloads of calls share. docs/formats/peer-call.md
 
 extension [UInt8] {

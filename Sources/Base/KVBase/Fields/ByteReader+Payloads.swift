@@ -1,5 +1,3 @@
-package import KVBase
-
 extension ByteReader {
     /// Decodes a payload with `body`, which must read all of it.
     package static func decode<Value>(
