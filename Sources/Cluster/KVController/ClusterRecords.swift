@@ -20,9 +20,8 @@ package struct ClusterRecords: Sendable, Equatable {
     package var encoded: [UInt8]? {
         guard !all.isEmpty else { return nil }
         var row = [ControllerFormat.recordsVersion]
-        row.append(varint: UInt64(all.count))
-        for (name, record) in all.ordered(by: { $0.key < $1.key }) {
-            row.append(record: name, record.version, record.bytes)
+        row.append(list: all.ordered { $0.key < $1.key }) {
+            $0.append(fields: $1.key, $1.value.version, $1.value.bytes)
         }
         return row
     }
@@ -71,14 +70,6 @@ extension ControllerState {
     /// - Throws: `truncated`, `badVarint` or `invalid`.
     package mutating func takeRecords(_ row: UnsafeRawBufferPointer) throws(DecodingError) {
         records = try ClusterRecords(row)
-    }
-}
-
-extension [UInt8] {
-    mutating func append(record name: String, _ version: UInt64, _ bytes: [UInt8]) {
-        append(lengthPrefixed: Array(name.utf8))
-        append(varint: version)
-        append(lengthPrefixed: bytes)
     }
 }
 

@@ -9,147 +9,65 @@ extension ControllerCommand {
         switch self {
         case .initialize(let plan):
             bytes.append(plan.placedReplicas == nil ? ControllerFormat.initialize : ControllerFormat.initializePlaced)
-            bytes.append(plan.cluster)
-            bytes.append(varint: UInt64(plan.featureLevel))
-            bytes.append(varint: UInt64(plan.nodes.count))
-            for (node, addresses) in plan.nodes.ordered(by: { $0.key < $1.key }) {
-                bytes.append(varint: node.rawValue)
-                bytes.append(addresses)
-            }
-            bytes.append(plan.groups)
+            bytes.append(fields: plan.cluster, plan.featureLevel)
+            bytes.append(table: plan.nodes) { $0.append($1) }
+            bytes.append(fields: plan.groups)
             plan.shardMap.encode(into: &bytes)
             if let replicas = plan.placedReplicas { bytes.append(UInt8(clamping: replicas)) }
         case .nodeAnnounced(let node, let incarnation, let addresses):
-            bytes.append(ControllerFormat.nodeAnnounced)
-            bytes.append(varint: node.rawValue)
-            bytes.append(littleEndian: incarnation.rawValue)
+            bytes.append(fields: ControllerFormat.nodeAnnounced, node, incarnation)
             bytes.append(addresses)
         case .nodeAdded(let node, let isVoter, let addresses):
-            bytes.append(ControllerFormat.nodeAdded)
-            bytes.append(varint: node.rawValue)
-            bytes.append(isVoter ? 1 : 0)
+            bytes.append(fields: ControllerFormat.nodeAdded, node, isVoter)
             bytes.append(addresses)
-        case .nodePromoted(let node):
-            bytes.append(ControllerFormat.nodePromoted)
-            bytes.append(varint: node.rawValue)
-        case .nodeRemoved(let node):
-            bytes.append(ControllerFormat.nodeRemoved)
-            bytes.append(varint: node.rawValue)
+        case .nodePromoted(let node): bytes.append(fields: ControllerFormat.nodePromoted, node)
+        case .nodeRemoved(let node): bytes.append(fields: ControllerFormat.nodeRemoved, node)
         case .nodeReplaced(let old, let new, let addresses):
-            bytes.append(ControllerFormat.nodeReplaced)
-            bytes.append(varint: old.rawValue)
-            bytes.append(varint: new.rawValue)
+            bytes.append(fields: ControllerFormat.nodeReplaced, old, new)
             bytes.append(addresses)
-        case .replicasGone(let replicas):
-            bytes.append(ControllerFormat.replicasGone)
-            bytes.append(replicas)
-        case .levelRaised(let level):
-            bytes.append(ControllerFormat.levelRaised)
-            bytes.append(varint: UInt64(level))
-        case .groupAdded(let group):
-            bytes.append(ControllerFormat.groupAdded)
-            bytes.append(varint: UInt64(group.rawValue))
+        case .replicasGone(let replicas): bytes.append(fields: ControllerFormat.replicasGone, replicas)
+        case .levelRaised(let level): bytes.append(fields: ControllerFormat.levelRaised, level)
+        case .groupAdded(let group): bytes.append(fields: ControllerFormat.groupAdded, group)
         case .movesPlanned(let moves):
             bytes.append(ControllerFormat.movesPlanned)
-            bytes.append(varint: UInt64(moves.count))
-            for move in moves.ordered(by: { $0.shard < $1.shard }) {
-                bytes.append(varint: UInt64(move.shard.rawValue))
-                bytes.append(varint: UInt64(move.target.rawValue))
-            }
+            bytes.append(list: moves.ordered { $0.shard < $1.shard }) { $0.append(fields: $1.shard, $1.target) }
         case .shardMoved(let shard, let epoch, let revision, let chainedHash):
-            bytes.append(ControllerFormat.shardMoved)
-            bytes.append(varint: UInt64(shard.rawValue))
-            bytes.append(varint: epoch.rawValue)
-            bytes.append(varint: revision)
+            bytes.append(fields: ControllerFormat.shardMoved, shard, epoch, revision)
             bytes.append(littleEndian: chainedHash)
-        case .moveGivenUp(let shard, let epoch):
-            bytes.append(ControllerFormat.moveGivenUp)
-            bytes.append(varint: UInt64(shard.rawValue))
-            bytes.append(varint: epoch.rawValue)
-        case .splitPlanned(let shard, let cut):
-            bytes.append(ControllerFormat.splitPlanned)
-            bytes.append(varint: UInt64(shard.rawValue))
-            bytes.append(varint: UInt64(cut))
-        case .shardSplit(let cut):
-            bytes.append(ControllerFormat.shardSplit)
-            bytes.append(varint: UInt64(cut))
-        case .placementOn(let replicas):
-            bytes.append(ControllerFormat.placementOn)
-            bytes.append(UInt8(clamping: replicas))
-        case .placementPaused(let isPaused):
-            bytes.append(ControllerFormat.placementPaused)
-            bytes.append(isPaused ? 1 : 0)
-        case .divideAgreed(let mayDivide):
-            bytes.append(ControllerFormat.divideAgreed)
-            bytes.append(mayDivide ? 1 : 0)
-        case .zoneSet(let node, let zone):
-            bytes.append(ControllerFormat.zoneSet)
-            bytes.append(varint: node.rawValue)
-            bytes.append(lengthPrefixed: Array(zone.utf8))
-        case .drainSet(let node, let isDraining):
-            bytes.append(ControllerFormat.drainSet)
-            bytes.append(varint: node.rawValue)
-            bytes.append(isDraining ? 1 : 0)
+        case .moveGivenUp(let shard, let epoch): bytes.append(fields: ControllerFormat.moveGivenUp, shard, epoch)
+        case .splitPlanned(let shard, let cut): bytes.append(fields: ControllerFormat.splitPlanned, shard, cut)
+        case .shardSplit(let cut): bytes.append(fields: ControllerFormat.shardSplit, cut)
+        case .placementOn(let replicas): bytes.append(fields: ControllerFormat.placementOn, UInt8(clamping: replicas))
+        case .placementPaused(let isPaused): bytes.append(fields: ControllerFormat.placementPaused, isPaused)
+        case .divideAgreed(let mayDivide): bytes.append(fields: ControllerFormat.divideAgreed, mayDivide)
+        case .zoneSet(let node, let zone): bytes.append(fields: ControllerFormat.zoneSet, node, zone)
+        case .drainSet(let node, let isDraining): bytes.append(fields: ControllerFormat.drainSet, node, isDraining)
         case .replicaMoved(let group, let source, let target):
-            bytes.append(ControllerFormat.replicaMoved)
-            bytes.append(varint: UInt64(group.rawValue))
-            bytes.append(varint: source.rawValue)
-            bytes.append(varint: target.rawValue)
-        case .replicaAdded(let group, let node):
-            bytes.append(ControllerFormat.replicaAdded)
-            bytes.append(varint: UInt64(group.rawValue))
-            bytes.append(varint: node.rawValue)
-        case .replicaDropped(let group, let node):
-            bytes.append(ControllerFormat.replicaDropped)
-            bytes.append(varint: UInt64(group.rawValue))
-            bytes.append(varint: node.rawValue)
+            bytes.append(fields: ControllerFormat.replicaMoved, group, source, target)
+        case .replicaAdded(let group, let node): bytes.append(fields: ControllerFormat.replicaAdded, group, node)
+        case .replicaDropped(let group, let node): bytes.append(fields: ControllerFormat.replicaDropped, group, node)
         case .replicaMoveCancelled(let group, let node):
-            bytes.append(ControllerFormat.replicaMoveCancelled)
-            bytes.append(varint: UInt64(group.rawValue))
-            bytes.append(varint: node.rawValue)
-        case .voteChanged(let node, let isVoter):
-            bytes.append(ControllerFormat.voteChanged)
-            bytes.append(varint: node.rawValue)
-            bytes.append(isVoter ? 1 : 0)
+            bytes.append(fields: ControllerFormat.replicaMoveCancelled, group, node)
+        case .voteChanged(let node, let isVoter): bytes.append(fields: ControllerFormat.voteChanged, node, isVoter)
         case .replicasConfirmed(let ready, let gone, let reversals):
-            bytes.append(ControllerFormat.replicasConfirmed)
-            bytes.append(ready)
-            bytes.append(gone)
-            bytes.append(varint: reversals)
+            bytes.append(fields: ControllerFormat.replicasConfirmed, ready, gone, reversals)
         case .colocatedGroupAdded(let group, let model, let isManual):
-            bytes.append(ControllerFormat.colocatedGroupAdded)
-            bytes.append(varint: UInt64(group.rawValue))
-            bytes.append(varint: UInt64(model.rawValue))
-            bytes.append(isManual ? 1 : 0)
-        case .groupRemoved(let group):
-            bytes.append(ControllerFormat.groupRemoved)
-            bytes.append(varint: UInt64(group.rawValue))
-        case .groupPinned(let group, let isPinned):
-            bytes.append(ControllerFormat.groupPinned)
-            bytes.append(varint: UInt64(group.rawValue))
-            bytes.append(isPinned ? 1 : 0)
-        case .shardSettled(let shard, let epoch):
-            bytes.append(ControllerFormat.shardSettled)
-            bytes.append(varint: UInt64(shard.rawValue))
-            bytes.append(varint: epoch.rawValue)
+            bytes.append(fields: ControllerFormat.colocatedGroupAdded, group, model, isManual)
+        case .groupRemoved(let group): bytes.append(fields: ControllerFormat.groupRemoved, group)
+        case .groupPinned(let group, let isPinned): bytes.append(fields: ControllerFormat.groupPinned, group, isPinned)
+        case .shardSettled(let shard, let epoch): bytes.append(fields: ControllerFormat.shardSettled, shard, epoch)
         case .multiSlotUsed(let group, let milliseconds):
-            bytes.append(ControllerFormat.multiSlotUsed)
-            bytes.append(varint: UInt64(group.rawValue))
-            bytes.append(varint: milliseconds)
+            bytes.append(fields: ControllerFormat.multiSlotUsed, group, milliseconds)
         case .groupRecovered(let group, let survivor):
-            bytes.append(ControllerFormat.groupRecovered)
-            bytes.append(varint: UInt64(group.rawValue))
-            bytes.append(varint: survivor.rawValue)
+            bytes.append(fields: ControllerFormat.groupRecovered, group, survivor)
         case .retentionSet(let milliseconds, let byteCount, let time):
-            bytes.append(ControllerFormat.retentionSet)
-            for number in [milliseconds, byteCount, time] { bytes.append(varint: number) }
+            bytes.append(fields: ControllerFormat.retentionSet, milliseconds, byteCount, time)
         case .evictionSet(let rules, let generation):
             bytes.append(ControllerFormat.evictionSet)
             rules.encode(into: &bytes)
             bytes.append(varint: generation)
         case .recordSet(let name, let value, let base):
-            bytes.append(ControllerFormat.recordSet)
-            bytes.append(record: name, base, value)
+            bytes.append(fields: ControllerFormat.recordSet, name, base, value)
         }
         return bytes
     }
@@ -164,12 +82,7 @@ extension ControllerCommand {
         case ControllerFormat.initialize, ControllerFormat.initializePlaced:
             let cluster = try reader.readCluster()
             let featureLevel = try reader.readFeatureLevel()
-            var nodes: [NodeID: [String: String]] = [:]
-            var last: UInt64?
-            for _ in 0..<(try reader.readCount(atMost: ControllerFormat.nodesMax, "nodes")) {
-                let node = NodeID(try reader.readAscending(&last, "node"))
-                nodes[node] = try reader.readAddresses()
-            }
+            let nodes = try reader.readNodes { reader throws(DecodingError) in try reader.readAddresses() }
             let groups = try reader.readGroups()
             let map = try ShardMap(&reader)
             var plan = Plan(cluster: cluster, featureLevel: featureLevel, nodes: nodes, groups: groups, shardMap: map)
@@ -193,12 +106,8 @@ extension ControllerCommand {
         case ControllerFormat.levelRaised: self = .levelRaised(try reader.readFeatureLevel())
         case ControllerFormat.groupAdded: self = .groupAdded(try reader.readGroup())
         case ControllerFormat.movesPlanned:
-            var moves: [Self.PlannedMove] = []
-            var last: ShardID?
-            for _ in 0..<(try reader.readCount(atMost: ShardMapFormat.shardsMax, "moves")) {
-                moves.append(PlannedMove(try reader.readShard(after: &last), to: try reader.readGroup()))
-            }
-            self = .movesPlanned(moves)
+            let targets = try reader.readShards("moves") { reader throws(DecodingError) in try reader.readGroup() }
+            self = .movesPlanned(targets.ordered { $0.key < $1.key }.map { PlannedMove($0.key, to: $0.value) })
         case ControllerFormat.shardMoved:
             self = .shardMoved(
                 try reader.readShard(),

@@ -13,41 +13,55 @@ extension [UInt8] {
         if let replaces { append(varint: replaces) }
     }
 
-    mutating func append(_ replicas: [ControllerCommand.Replica]) {
-        append(varint: UInt64(replicas.count))
-        for named in replicas {
-            append(varint: UInt64(named.group.rawValue))
-            append(varint: named.replica.rawValue)
-        }
-    }
-
-    mutating func append(_ cluster: ClusterID) {
-        append(littleEndian: cluster.high)
-        append(littleEndian: cluster.low)
-    }
-
     mutating func append(_ addresses: [String: String]) {
-        append(varint: UInt64(addresses.count))
-        for (protocolName, address) in addresses.ordered(by: { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }) {
-            append(lengthPrefixed: Array(protocolName.utf8))
-            append(lengthPrefixed: Array(address.utf8))
-        }
-    }
-
-    mutating func append(_ groups: [GroupID: [ReplicaID: NodeID]]) {
-        append(varint: UInt64(groups.count))
-        for (group, replicas) in groups.ordered(by: { $0.key < $1.key }) {
-            append(varint: UInt64(group.rawValue))
-            append(varint: UInt64(replicas.count))
-            for (replica, node) in replicas.ordered(by: { $0.key < $1.key }) {
-                append(varint: replica.rawValue)
-                append(varint: node.rawValue)
-            }
-        }
+        let ordered = addresses.ordered { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }
+        append(list: ordered) { $0.append(fields: $1.key, $1.value) }
     }
 }
 
+extension ControllerCommand.Replica: EncodedField {
+    package func write(to bytes: inout [UInt8]) { bytes.append(fields: group, replica) }
+}
+
 extension ByteReader {
+    typealias Read<Value> = (inout ByteReader) throws(DecodingError) -> Value
+
+    /// Reads what `append(table:)` wrote, and checks that the ids ascend.
+    ///
+    /// Errors call an id by `name`, and the entries by `plural`.
+    private mutating func readTable<ID: RawRepresentable & Hashable, Value>(
+        _ name: String,
+        _ plural: String,
+        atMost limit: Int,
+        _ read: Read<Value>
+    ) throws(DecodingError) -> [ID: Value] where ID.RawValue: FixedWidthInteger {
+        var table: [ID: Value] = [:]
+        var last: ID.RawValue?
+        for _ in 0..<(try readCount(atMost: limit, plural)) {
+            let (start, number) = (offset, try readVarint(as: ID.RawValue.self, name))
+            if let last, number <= last { throw .invalid(offset: start, what: "\(name) \(number) after \(last)") }
+            guard let id = ID(rawValue: number) else { throw .invalid(offset: start, what: "\(name) \(number)") }
+            last = number
+            table[id] = try read(&self)
+        }
+        return table
+    }
+
+    mutating func readNodes<Value>(_ read: Read<Value>) throws(DecodingError) -> [NodeID: Value] {
+        try readTable("node", "nodes", atMost: ControllerFormat.nodesMax, read)
+    }
+
+    mutating func readShards<Value>(_ plural: String, _ read: Read<Value>) throws(DecodingError) -> [ShardID: Value] {
+        try readTable("shard", plural, atMost: ShardMapFormat.shardsMax, read)
+    }
+
+    private mutating func readGroups<Value>(_ read: Read<Value>) throws(DecodingError) -> [GroupID: [ReplicaID: Value]]
+    {
+        try readTable("group", "groups", atMost: ControllerFormat.groupsMax) { reader throws(DecodingError) in
+            try reader.readTable("replica", "replicas", atMost: ControllerFormat.replicasMax, read)
+        }
+    }
+
     mutating func readFlags() throws(DecodingError) -> (UInt8, Incarnation?, UInt64?) {
         let flags = try readByte()
         guard flags <= ControllerFormat.Flag.all else { throw .invalid(offset: offset - 1, what: "flags \(flags)") }
@@ -58,29 +72,15 @@ extension ByteReader {
         return (flags, incarnation, replaces)
     }
 
-    mutating func readPlacements() throws(DecodingError) -> [GroupID: [ReplicaID: ControllerState
-        .Placement]]
-    {
-        var groups: [GroupID: [ReplicaID: ControllerState.Placement]] = [:]
-        var lastGroup: UInt64?
-        for _ in 0..<(try readCount(atMost: ControllerFormat.groupsMax, "groups")) {
-            let start = offset
-            let number = try readAscending(&lastGroup, "group")
-            guard let group = UInt32(exactly: number) else { throw .invalid(offset: start, what: "group \(number)") }
-            var replicas: [ReplicaID: ControllerState.Placement] = [:]
-            var lastReplica: UInt64?
-            for _ in 0..<(try readCount(atMost: ControllerFormat.replicasMax, "replicas")) {
-                let replica = ReplicaID(try readAscending(&lastReplica, "replica"))
-                var placement = ControllerState.Placement(node: NodeID(try readVarint()))
-                let (flags, incarnation, replaces) = try readFlags()
-                placement.incarnation = incarnation
-                placement.isLeaving = flags & ControllerFormat.Flag.isLeaving != 0
-                placement.replaces = replaces.map { ReplicaID($0) }
-                replicas[replica] = placement
-            }
-            groups[GroupID(group)] = replicas
+    mutating func readPlacements() throws(DecodingError) -> [GroupID: [ReplicaID: ControllerState.Placement]] {
+        try readGroups { reader throws(DecodingError) in
+            var placement = ControllerState.Placement(node: NodeID(try reader.readVarint()))
+            let (flags, incarnation, replaces) = try reader.readFlags()
+            placement.incarnation = incarnation
+            placement.isLeaving = flags & ControllerFormat.Flag.isLeaving != 0
+            placement.replaces = replaces.map { ReplicaID($0) }
+            return placement
         }
-        return groups
     }
 
     mutating func readReplicas() throws(DecodingError) -> [ControllerCommand.Replica] {
@@ -92,43 +92,18 @@ extension ByteReader {
     }
 
     mutating func readRemoved() throws(DecodingError) -> [NodeID: [Incarnation]] {
-        var removed: [NodeID: [Incarnation]] = [:]
-        var last: UInt64?
-        for _ in 0..<(try readCount(atMost: ControllerFormat.removedNodesMax, "removed nodes")) {
-            let node = NodeID(try readAscending(&last, "node"))
+        try readTable("node", "removed nodes", atMost: ControllerFormat.removedNodesMax) {
+            reader throws(DecodingError) in
             var lives: [Incarnation] = []
-            for _ in 0..<(try readCount(atMost: ControllerFormat.removedMax, "lives")) {
-                lives.append(Incarnation(try readLittleEndian()))
+            for _ in 0..<(try reader.readCount(atMost: ControllerFormat.removedMax, "lives")) {
+                lives.append(Incarnation(try reader.readLittleEndian()))
             }
-            removed[node] = lives
+            return lives
         }
-        return removed
-    }
-
-    mutating func readCluster() throws(DecodingError) -> ClusterID {
-        let high: UInt64 = try readLittleEndian()
-        return ClusterID(high: high, low: try readLittleEndian())
     }
 
     mutating func readFeatureLevel() throws(DecodingError) -> UInt32 {
-        let start = offset
-        let level = try readVarint()
-        guard let level = UInt32(exactly: level) else { throw .invalid(offset: start, what: "feature level \(level)") }
-        return level
-    }
-
-    mutating func readFlag() throws(DecodingError) -> Bool {
-        let byte = try readByte()
-        guard byte < 2 else { throw .invalid(offset: offset - 1, what: "flag \(byte)") }
-        return byte == 1
-    }
-
-    mutating func readAscending(_ last: inout UInt64?, _ what: String) throws(DecodingError) -> UInt64 {
-        let start = offset
-        let number = try readVarint()
-        if let last, number <= last { throw .invalid(offset: start, what: "\(what) \(number) after \(last)") }
-        last = number
-        return number
+        try readVarint(as: UInt32.self, "feature level")
     }
 
     mutating func readAddresses() throws(DecodingError) -> [String: String] {
@@ -147,65 +122,25 @@ extension ByteReader {
     }
 
     mutating func readGroups() throws(DecodingError) -> [GroupID: [ReplicaID: NodeID]] {
-        var groups: [GroupID: [ReplicaID: NodeID]] = [:]
-        var lastGroup: UInt64?
-        for _ in 0..<(try readCount(atMost: ControllerFormat.groupsMax, "groups")) {
-            let start = offset
-            let number = try readAscending(&lastGroup, "group")
-            guard let group = UInt32(exactly: number) else { throw .invalid(offset: start, what: "group \(number)") }
-            var replicas: [ReplicaID: NodeID] = [:]
-            var lastReplica: UInt64?
-            for _ in 0..<(try readCount(atMost: ControllerFormat.replicasMax, "replicas")) {
-                let replica = ReplicaID(try readAscending(&lastReplica, "replica"))
-                replicas[replica] = NodeID(try readVarint())
-            }
-            groups[GroupID(group)] = replicas
-        }
-        return groups
+        try readGroups { reader throws(DecodingError) in NodeID(try reader.readVarint()) }
     }
 
-    mutating func readShard() throws(DecodingError) -> ShardID {
-        let start = offset
-        let number = try readVarint()
-        guard let shard = UInt32(exactly: number) else { throw .invalid(offset: start, what: "shard \(number)") }
-        return ShardID(shard)
-    }
+    mutating func readShard() throws(DecodingError) -> ShardID { ShardID(try readVarint(as: UInt32.self, "shard")) }
 
     mutating func readMoves() throws(DecodingError) -> [ShardID: ControllerState.Move] {
-        var moves: [ShardID: ControllerState.Move] = [:]
-        var last: ShardID?
-        for _ in 0..<(try readCount(atMost: ShardMapFormat.shardsMax, "moves")) {
-            let shard = try readShard(after: &last)
-            let target = try readGroup()
-            moves[shard] = ControllerState.Move(to: target, epoch: Epoch(try readVarint()))
+        try readShards("moves") { reader throws(DecodingError) in
+            ControllerState.Move(to: try reader.readGroup(), epoch: Epoch(try reader.readVarint()))
         }
-        return moves
     }
 
     mutating func readArrivals() throws(DecodingError) -> [ShardID: ControllerState.Arrival] {
-        var arrivals: [ShardID: ControllerState.Arrival] = [:]
-        var last: ShardID?
-        for _ in 0..<(try readCount(atMost: ShardMapFormat.shardsMax, "arrivals")) {
-            let shard = try readShard(after: &last)
-            arrivals[shard] = ControllerState.Arrival(
-                from: try readGroup(),
-                epoch: Epoch(try readVarint()),
-                revision: try readVarint(),
-                chainedHash: try readLittleEndian()
+        try readShards("arrivals") { reader throws(DecodingError) in
+            ControllerState.Arrival(
+                from: try reader.readGroup(),
+                epoch: Epoch(try reader.readVarint()),
+                revision: try reader.readVarint(),
+                chainedHash: try reader.readLittleEndian()
             )
         }
-        return arrivals
-    }
-
-    mutating func readShard(after last: inout ShardID?) throws(DecodingError) -> ShardID {
-        let start = offset
-        let shard = try readShard()
-        if let last, shard <= last { throw .invalid(offset: start, what: "shard \(shard) after \(last)") }
-        last = shard
-        return shard
-    }
-
-    func expectEnd() throws(DecodingError) {
-        guard isAtEnd else { throw .invalid(offset: offset, what: "\(remaining) bytes left over") }
     }
 }

@@ -7,35 +7,21 @@ extension ControllerState {
     package var encoded: [UInt8] {
         var bytes = [ControllerFormat.stateVersion]
         guard let cluster, let shardMap else { return bytes + [0] }
-        bytes.append(1)
-        bytes.append(cluster)
-        bytes.append(varint: UInt64(featureLevel))
-        bytes.append(varint: UInt64(nodes.count))
-        for (id, node) in nodes.ordered(by: { $0.key < $1.key }) {
-            bytes.append(varint: id.rawValue)
+        bytes.append(fields: true, cluster, featureLevel)
+        bytes.append(table: nodes) { bytes, node in
             var flags = node.isVoter ? ControllerFormat.Flag.isVoter : 0
             if node.isLeaving { flags |= ControllerFormat.Flag.isLeaving }
             bytes.append(flags, node.incarnation, node.replaces?.rawValue)
             bytes.append(node.addresses)
         }
-        bytes.append(varint: UInt64(groups.count))
-        for (group, replicas) in groups.ordered(by: { $0.key < $1.key }) {
-            bytes.append(varint: UInt64(group.rawValue))
-            bytes.append(varint: UInt64(replicas.count))
-            for (replica, placement) in replicas.ordered(by: { $0.key < $1.key }) {
-                bytes.append(varint: replica.rawValue)
+        bytes.append(table: groups) { bytes, replicas in
+            bytes.append(table: replicas) { bytes, placement in
                 bytes.append(varint: placement.node.rawValue)
                 let flags = placement.isLeaving ? ControllerFormat.Flag.isLeaving : 0
                 bytes.append(flags, placement.incarnation, placement.replaces?.rawValue)
             }
         }
-        bytes.append(varint: nextReplica)
-        bytes.append(varint: UInt64(removed.count))
-        for (id, lives) in removed.ordered(by: { $0.key < $1.key }) {
-            bytes.append(varint: id.rawValue)
-            bytes.append(varint: UInt64(lives.count))
-            for life in lives { bytes.append(littleEndian: life.rawValue) }
-        }
+        bytes.append(fields: nextReplica, removed)
         shardMap.encode(into: &bytes)
         return bytes
     }
@@ -43,20 +29,10 @@ extension ControllerState {
     /// The `shards` row, which encodes added groups and shard moves; nil if no group was added and placement is off.
     package var encodedShards: [UInt8]? {
         guard !founders.isEmpty || placement != nil else { return nil }
-        var bytes = [ControllerFormat.shardsVersion]
-        bytes.append(founders)
-        bytes.append(varint: UInt64(moves.count))
-        for (shard, move) in moves.ordered(by: { $0.key < $1.key }) {
-            bytes.append(varint: UInt64(shard.rawValue))
-            bytes.append(varint: UInt64(move.target.rawValue))
-            bytes.append(varint: move.epoch.rawValue)
-        }
-        bytes.append(varint: UInt64(arrivals.count))
-        for (shard, arrival) in arrivals.ordered(by: { $0.key < $1.key }) {
-            bytes.append(varint: UInt64(shard.rawValue))
-            bytes.append(varint: UInt64(arrival.source.rawValue))
-            bytes.append(varint: arrival.epoch.rawValue)
-            bytes.append(varint: arrival.revision)
+        var bytes = [UInt8](fields: ControllerFormat.shardsVersion, founders)
+        bytes.append(table: moves) { $0.append(fields: $1.target, $1.epoch) }
+        bytes.append(table: arrivals) { bytes, arrival in
+            bytes.append(fields: arrival.source, arrival.epoch, arrival.revision)
             bytes.append(littleEndian: arrival.chainedHash)
         }
         return bytes
@@ -78,17 +54,14 @@ extension ControllerState {
         }
         let cluster = try reader.readCluster()
         let featureLevel = try reader.readFeatureLevel()
-        var nodes: [NodeID: Node] = [:]
-        var last: UInt64?
-        for _ in 0..<(try reader.readCount(atMost: ControllerFormat.nodesMax, "nodes")) {
-            let id = NodeID(try reader.readAscending(&last, "node"))
+        let nodes = try reader.readNodes { reader throws(DecodingError) in
             var (flags, incarnation, replaces) = try reader.readFlags()
             if version == 1 { flags = ControllerFormat.Flag.isVoter }
             var node = Node(incarnation: incarnation, addresses: try reader.readAddresses())
             node.isVoter = flags & ControllerFormat.Flag.isVoter != 0
             node.isLeaving = flags & ControllerFormat.Flag.isLeaving != 0
             node.replaces = replaces.map { NodeID($0) }
-            nodes[id] = node
+            return node
         }
         let groups: [GroupID: [ReplicaID: Placement]]
         var nextReplica: UInt64

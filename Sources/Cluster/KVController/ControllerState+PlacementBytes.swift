@@ -8,23 +8,19 @@ extension ControllerState {
     package var encodedPlacement: [UInt8]? {
         guard let placement else { return nil }
         var bytes = [ControllerFormat.placementVersion, UInt8(clamping: placement.replicas)]
-        bytes.append(flags: placement.isPaused, placement.mayDivide)
-        bytes.append(varint: UInt64(highestRemovedGroup.rawValue))
-        bytes.append(varint: reversals)
-        for (_, node) in nodes.ordered(by: { $0.key < $1.key }) {
-            bytes.append(flags: node.isDraining)
-            bytes.append(lengthPrefixed: Array(node.zone.utf8))
-        }
+        bytes.append(bits: placement.isPaused, placement.mayDivide)
+        bytes.append(fields: highestRemovedGroup, reversals)
+        for (_, node) in nodes.ordered(by: { $0.key < $1.key }) { bytes.append(fields: node.isDraining, node.zone) }
         for (group, replicas) in groups.ordered(by: { $0.key < $1.key }) {
-            bytes.append(flags: pinnedGroups.contains(group), manualGroups.contains(group))
+            bytes.append(bits: pinnedGroups.contains(group), manualGroups.contains(group))
             bytes.append(varint: lastMultiSlotUse[group] ?? 0)
             bytes.append(varint: recoveries[group] ?? 0)
             for (_, replica) in replicas.ordered(by: { $0.key < $1.key }) {
-                bytes.append(flags: replica.isVoter, replica.isArriving)
+                bytes.append(bits: replica.isVoter, replica.isArriving)
             }
         }
-        for shard in moves.keys.ordered() { bytes.append(flags: startedShards.contains(shard)) }
-        for shard in arrivals.keys.ordered() { bytes.append(flags: unsettledShards.contains(shard)) }
+        for shard in moves.keys.ordered() { bytes.append(bits: startedShards.contains(shard)) }
+        for shard in arrivals.keys.ordered() { bytes.append(bits: unsettledShards.contains(shard)) }
         return bytes
     }
 
@@ -58,12 +54,6 @@ extension ControllerState {
         for shard in arrivals.keys.ordered() where try reader.readFlag() { read.unsettledShards.insert(shard) }
         try reader.expectEnd()
         self = read
-    }
-}
-
-extension [UInt8] {
-    fileprivate mutating func append(flags first: Bool, _ second: Bool = false) {
-        append((first ? 1 : 0) | (second ? 2 : 0))
     }
 }
 

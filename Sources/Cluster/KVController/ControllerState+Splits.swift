@@ -63,11 +63,9 @@ extension ControllerState {
     var encodedSplits: [UInt8]? {
         guard let splits = shardMap?.ranges.splits, plannedCut != nil || !splits.isEmpty else { return nil }
         var bytes = [ControllerFormat.splitsVersion]
-        bytes.append(varint: UInt64(splits.count))
-        for split in splits {
-            bytes.append(varint: UInt64(split.cut))
-            bytes.append(varint: UInt64(firstOwners[split.upper]?.group.rawValue ?? 0))
-            bytes.append(varint: firstOwners[split.upper]?.epoch.rawValue ?? 0)
+        bytes.append(list: splits) { bytes, split in
+            let owner = firstOwners[split.upper]
+            bytes.append(fields: split.cut, owner?.group ?? GroupID(0), owner?.epoch ?? Epoch(0))
         }
         bytes.append(varint: UInt64(plannedCut ?? 0))
         return bytes

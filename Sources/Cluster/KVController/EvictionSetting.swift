@@ -13,8 +13,7 @@ package struct EvictionSetting: Sendable, Equatable {
     /// The setting encoded as group 0's row named `eviction`; nil if the rules were never set.
     package var encoded: [UInt8]? {
         guard generation > 0 else { return nil }
-        var row = [ControllerFormat.evictionVersion]
-        row.append(varint: generation)
+        var row = [UInt8](fields: ControllerFormat.evictionVersion, generation)
         rules.encode(into: &row)
         return row
     }

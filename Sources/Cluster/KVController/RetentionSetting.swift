@@ -24,9 +24,7 @@ package struct RetentionSetting: Sendable, Equatable {
     /// The setting encoded as group 0's row named `changes`; nil if retention was never set.
     package var encoded: [UInt8]? {
         guard generation > 0 else { return nil }
-        var row = [ControllerFormat.changesVersion]
-        for number in [generation, milliseconds, bytes] { row.append(varint: number) }
-        return row
+        return [UInt8](fields: ControllerFormat.changesVersion, generation, milliseconds, bytes)
     }
 }
 

@@ -13,11 +13,7 @@ package enum ShardMapFormat {
 
 extension ShardMap {
     package func encode(into bytes: inout [UInt8]) {
-        bytes.append(varint: UInt64(shardCount))
-        for owner in owners {
-            bytes.append(varint: UInt64(owner.group.rawValue))
-            bytes.append(varint: owner.epoch.rawValue)
-        }
+        bytes.append(list: owners) { $0.append(fields: $1.group, $1.epoch) }
     }
 
     /// Reads a map and advances the reader past it.
@@ -40,20 +36,7 @@ extension ShardMap {
 }
 
 extension ByteReader {
-    /// Reads a varint element count of at most `limit`.
-    mutating func readCount(atMost limit: Int, _ what: String) throws(DecodingError) -> Int {
-        let start = offset
-        let count = try readVarint()
-        guard count <= UInt64(limit) else { throw .invalid(offset: start, what: "\(count) \(what), over \(limit)") }
-        return Int(count)
-    }
-
-    mutating func readGroup() throws(DecodingError) -> GroupID {
-        let start = offset
-        let number = try readVarint()
-        guard let group = UInt32(exactly: number) else { throw .invalid(offset: start, what: "group \(number)") }
-        return GroupID(group)
-    }
+    mutating func readGroup() throws(DecodingError) -> GroupID { GroupID(try readVarint(as: UInt32.self, "group")) }
 
     /// Reads a length-prefixed UTF-8 string of at most `limit` bytes.
     mutating func readText(atMost limit: Int) throws(DecodingError) -> String {

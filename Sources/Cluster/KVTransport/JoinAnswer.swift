@@ -60,41 +60,23 @@ package struct JoinAnswer: Sendable, Equatable {
     private static let countMax: UInt64 = 4_096
 
     package var encoded: [UInt8] {
-        var bytes: [UInt8] = [Self.version]
-        bytes.append(littleEndian: cluster.high)
-        bytes.append(littleEndian: cluster.low)
-        bytes.append(varint: UInt64(shardCount))
-        bytes.append(state.rawValue)
-        bytes.append(lengthPrefixed: Array(text.utf8))
-        bytes.append(varint: UInt64(members.count))
-        for member in members {
-            bytes.append(varint: member.node.rawValue)
-            bytes.append(lengthPrefixed: Array(member.address.utf8))
-            bytes.append(member.incarnation == nil ? 0 : 1)
-            if let incarnation = member.incarnation { bytes.append(littleEndian: incarnation.rawValue) }
+        var bytes = [UInt8](fields: Self.version, cluster, shardCount, state.rawValue, text)
+        bytes.append(list: members) { bytes, member in
+            bytes.append(fields: member.node, member.address, member.incarnation != nil)
+            member.incarnation?.write(to: &bytes)
         }
-        bytes.append(varint: UInt64(replicas.count))
-        for (group, replica) in replicas.ordered(by: { $0.key < $1.key }) {
-            bytes.append(varint: UInt64(group.rawValue))
-            bytes.append(varint: replica.rawValue)
-        }
+        bytes.append(fields: replicas)
         return bytes
     }
 
     /// Decodes an answer.
     /// - Throws: `DecodingError` if the bytes are invalid.
-    package init(decoding bytes: [UInt8]) throws(DecodingError) {
-        self = try bytes.withUnsafeBufferPointer { (buffer) throws(DecodingError) in
-            var reader = ByteReader(UnsafeRawBufferPointer(buffer))
-            return try Self.read(&reader)
-        }
-    }
+    package init(decoding bytes: [UInt8]) throws(DecodingError) { self = try ByteReader.decode(bytes, Self.read) }
 
     private static func read(_ reader: inout ByteReader) throws(DecodingError) -> JoinAnswer {
         let version = try reader.readByte()
         guard version == Self.version else { throw .invalid(offset: 0, what: "join answer of version \(version)") }
-        let high: UInt64 = try reader.readLittleEndian()
-        let cluster = ClusterID(high: high, low: try reader.readLittleEndian())
+        let cluster = try reader.readCluster()
         let shards = try reader.readVarint()
         guard (1...UInt64(UInt16.max)).contains(shards) else {
             throw .invalid(offset: reader.offset, what: "\(shards) shards")
@@ -102,11 +84,11 @@ package struct JoinAnswer: Sendable, Equatable {
         guard let state = State(rawValue: try reader.readByte()) else {
             throw .invalid(offset: reader.offset, what: "unknown join state")
         }
-        let text = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
+        let text = try reader.readText()
         var answer = JoinAnswer(cluster: cluster, shardCount: Int(shards), state: state, text: text)
         for _ in 0..<(try readCount(&reader)) {
             let node = NodeID(try reader.readVarint())
-            let address = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
+            let address = try reader.readText()
             var incarnation: Incarnation?
             if try reader.readByte() == 1 { incarnation = Incarnation(try reader.readLittleEndian()) }
             answer.members.append(Member(node: node, address: address, incarnation: incarnation))
@@ -122,7 +104,6 @@ package struct JoinAnswer: Sendable, Equatable {
             }
             answer.replicas[GroupID(group)] = ReplicaID(replica)
         }
-        guard reader.isAtEnd else { throw .invalid(offset: reader.offset, what: "\(reader.remaining) bytes left over") }
         return answer
     }
 

@@ -7,9 +7,7 @@ extension ByteReader {
         try payload.withUnsafeBufferPointer { (buffer) throws(DecodingError) in
             var reader = ByteReader(UnsafeRawBufferPointer(buffer))
             let value = try body(&reader)
-            guard reader.isAtEnd else {
-                throw .invalid(offset: reader.offset, what: "\(reader.remaining) bytes left over")
-            }
+            try reader.expectEnd()
             return value
         }
     }
@@ -19,10 +17,17 @@ extension ByteReader {
         try decode(payload) { reader throws(DecodingError) in try reader.readVarint(as: Number.self) }
     }
 
-    /// Reads a varint that must fit in `Number`.
-    package mutating func readVarint<Number: FixedWidthInteger>(as type: Number.Type) throws(DecodingError) -> Number {
+    package func expectEnd() throws(DecodingError) {
+        guard isAtEnd else { throw .invalid(offset: offset, what: "\(remaining) bytes left over") }
+    }
+
+    /// Reads a varint that must fit in `Number`; otherwise the error calls it `what`.
+    package mutating func readVarint<Number: FixedWidthInteger>(
+        as type: Number.Type,
+        _ what: String = "the number"
+    ) throws(DecodingError) -> Number {
         let (start, value) = (offset, try readVarint())
-        guard let number = Number(exactly: value) else { throw .invalid(offset: start, what: "the number \(value)") }
+        guard let number = Number(exactly: value) else { throw .invalid(offset: start, what: "\(what) \(value)") }
         return number
     }
 }

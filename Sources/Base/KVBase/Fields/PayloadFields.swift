@@ -1,4 +1,5 @@
-// Encodes and decodes the field types that the payloads of calls share. docs/formats/peer-call.md
+// Encodes and decodes the field types that commands, rows and the payloads of calls share.
+// docs/formats/peer-call.md
 
 extension [UInt8] {
     package mutating func append(text: String) { append(lengthPrefixed: Array(text.utf8)) }
@@ -26,6 +27,25 @@ extension [UInt8] {
 extension ByteReader {
     package mutating func readText() throws(DecodingError) -> String {
         String(decoding: try readLengthPrefixed(), as: UTF8.self)
+    }
+
+    /// Reads a byte that must be 0 or 1.
+    package mutating func readFlag() throws(DecodingError) -> Bool {
+        let byte = try readByte()
+        guard byte < 2 else { throw .invalid(offset: offset - 1, what: "flag \(byte)") }
+        return byte == 1
+    }
+
+    package mutating func readCluster() throws(DecodingError) -> ClusterID {
+        ClusterID(high: try readLittleEndian(), low: try readLittleEndian())
+    }
+
+    /// Reads a varint element count of at most `limit`.
+    package mutating func readCount(atMost limit: Int, _ what: String = "items") throws(DecodingError) -> Int {
+        let start = offset
+        let count = try readVarint()
+        guard count <= UInt64(limit) else { throw .invalid(offset: start, what: "\(count) \(what), over \(limit)") }
+        return Int(count)
     }
 
     /// Reads a byte of flags; higher bits are left for later releases.

@@ -21,10 +21,7 @@ package struct LeaderClaims: Equatable {
 
     var encoded: [UInt8] {
         var bytes: [UInt8] = []
-        for (group, term) in terms.ordered(by: { $0.key < $1.key }) {
-            bytes.append(varint: UInt64(group.rawValue))
-            bytes.append(varint: term)
-        }
+        for (group, term) in terms.ordered(by: { $0.key < $1.key }) { bytes.append(fields: group, term) }
         return bytes
     }
 }

@@ -37,20 +37,16 @@ package struct Introduction: Equatable {
                     throw .invalid(offset: reader.offset, what: "more than \(ControllerFormat.nodesMax) voters")
                 }
                 let (node, incarnation) = (NodeID(try reader.readVarint()), Incarnation(try reader.readVarint()))
-                let address = String(decoding: try reader.readLengthPrefixed(), as: UTF8.self)
-                read.voters[node] = Voter(incarnation: incarnation, address: address)
+                read.voters[node] = Voter(incarnation: incarnation, address: try reader.readText())
             }
             return read
         }
     }
 
     package var encoded: [UInt8] {
-        var bytes: [UInt8] = []
-        bytes.append(varint: viewIndex)
+        var bytes = [UInt8](fields: viewIndex)
         for (node, voter) in voters.ordered(by: { $0.key < $1.key }) {
-            bytes.append(varint: node.rawValue)
-            bytes.append(varint: voter.incarnation.rawValue)
-            bytes.append(lengthPrefixed: Array(voter.address.utf8))
+            bytes.append(fields: node, voter.incarnation.rawValue, voter.address)
         }
         return bytes
     }

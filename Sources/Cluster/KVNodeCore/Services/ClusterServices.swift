@@ -40,7 +40,7 @@ package final class ClusterServices: ClusterService, @unchecked Sendable {
     package func add(_ service: String, with handler: @escaping Handler) { handlers[service] = handler }
 
     package func call(_ service: String, on node: NodeID, _ question: [UInt8], completion: @escaping Completion) {
-        let payload = Self.payload(service, question)
+        let payload = [UInt8](fields: service, question)
         core.home.perform { [self] in core.calls.call(node, .service, payload, completion: completion) }
     }
 
@@ -55,23 +55,16 @@ package final class ClusterServices: ClusterService, @unchecked Sendable {
         patienceNanoseconds patience: UInt64?,
         completion: @escaping @Sendable (Answers) -> Void
     ) {
-        let payload = Self.payload(service, question)
+        let payload = [UInt8](fields: service, question)
         core.calls.callAll(core.cluster.membersAndSelf, .service, payload, patienceNanoseconds: patience) {
             completion($0.reduce(into: [:]) { $0[$1.node] = $1.answer })
         }
     }
 
-    private static func payload(_ service: String, _ question: [UInt8]) -> [UInt8] {
-        var payload: [UInt8] = []
-        payload.append(lengthPrefixed: Array(service.utf8))
-        payload.append(lengthPrefixed: question)
-        return payload
-    }
-
     /// Passes a question to its service, on the home scheduler.
     package func receive(_ payload: [UInt8], from sender: NodeID, reply: @escaping Completion) throws {
         let (service, question) = try ByteReader.decode(payload) { reader throws(DecodingError) in
-            (String(decoding: try reader.readLengthPrefixed(), as: UTF8.self), Array(try reader.readLengthPrefixed()))
+            (try reader.readText(), Array(try reader.readLengthPrefixed()))
         }
         guard let handler = handlers[service] else {
             throw ServiceError(.unavailable, "node \(core.settings.node) does not serve '\(service)' yet; try again")

@@ -15,15 +15,10 @@ extension ChangeRead {
             bytes[0] |= Self.shardCountFlag
             bytes.append(varint: UInt64(shardCount))
         }
-        for number in [UInt64(eventsMax), UInt64(bytesMax), holdMilliseconds] { bytes.append(varint: number) }
+        bytes.append(varints: UInt64(eventsMax), UInt64(bytesMax), holdMilliseconds)
         bytes.append(littleEndian: filter.databases.rawValue)
-        for names in [filter.keys, filter.prefixes] {
-            bytes.append(varint: UInt64(names.count))
-            for name in names { bytes.append(lengthPrefixed: name) }
-        }
-        for start in starts {
-            for number in [UInt64(start.shard.rawValue), start.after, start.reached] { bytes.append(varint: number) }
-        }
+        bytes.append(fields: filter.keys, filter.prefixes)
+        for start in starts { bytes.append(varints: UInt64(start.shard.rawValue), start.after, start.reached) }
         return bytes
     }
 
@@ -61,11 +56,9 @@ extension [ShardChanges] {
     package var encoded: [UInt8] {
         var bytes: [UInt8] = []
         for part in self {
-            let head = [UInt64(part.shard.rawValue), part.floor, part.newest, part.through]
-            for number in head { bytes.append(varint: number) }
+            bytes.append(varints: UInt64(part.shard.rawValue), part.floor, part.newest, part.through)
             bytes.append(part.isCompacted ? 1 : 0)
-            bytes.append(varint: UInt64(part.events.count))
-            for event in part.events { Self.append(event, to: &bytes) }
+            bytes.append(list: part.events) { Self.append($1, to: &$0) }
         }
         return bytes
     }

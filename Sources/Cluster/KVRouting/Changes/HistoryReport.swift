@@ -43,13 +43,9 @@ package struct HistoryReport: Sendable, Equatable {
     }
 
     package var encoded: [UInt8] {
-        var bytes: [UInt8] = []
-        bytes.append(varint: generation)
+        var bytes = [UInt8](fields: generation)
         for one in shards {
-            bytes.append(varint: UInt64(one.shard.rawValue))
-            for number in [one.generation, one.oldest, one.revision, one.keptBytes, one.oldestTime] {
-                bytes.append(varint: number)
-            }
+            bytes.append(fields: one.shard, one.generation, one.oldest, one.revision, one.keptBytes, one.oldestTime)
         }
         return bytes
     }

@@ -76,9 +76,8 @@ package final class RetentionKeeper: @unchecked Sendable {
                 "the time and the bytes of a retention must be from 1 to 2^60; to keep nothing, run 'kvctl changes off'"
             return completion(.failure(ServiceError(.badRequest, text)))
         }
-        var order: [UInt8] = []
-        for limit in limits ?? [0, 0] { order.append(varint: limit) }
-        core.home.perform { [self, order] in
+        let order = [UInt8](fields: retention?.milliseconds ?? 0, retention?.bytes ?? 0)
+        core.home.perform { [self] in
             core.controllerClient.sendToLeader(.retention, .harmless) { [self] in
                 ControllerClient.Attempt(order) { [self] in
                     awaitRetention(try ByteReader.decodeVarint($0), since: core.clock.monotonicNanoseconds, completion)
@@ -96,9 +95,7 @@ package final class RetentionKeeper: @unchecked Sendable {
         }
         let control = try core.controllerClient.controllerForOrders()
         let answer: @Sendable () -> Void = { [self] in
-            var generation: [UInt8] = []
-            generation.append(varint: core.controller.state.retention.generation)
-            reply(.success(generation))
+            reply(.success([UInt8](fields: core.controller.state.retention.generation)))
         }
         // Turning off a stream that was never on must not raise the feature level.
         guard milliseconds > 0 || core.controller.state.retention.generation > 0 else { return answer() }

@@ -91,10 +91,5 @@ package final class MessageRelay: @unchecked Sendable {
         member != core.settings.node && !core.cluster.isConnected(member) && !messageLinks.isLinked(to: member)
     }
 
-    private func header(to target: NodeID) -> [UInt8] {
-        var bytes: [UInt8] = []
-        bytes.append(varint: core.settings.node.rawValue)
-        bytes.append(varint: target.rawValue)
-        return bytes
-    }
+    private func header(to target: NodeID) -> [UInt8] { [UInt8](fields: core.settings.node, target) }
 }

@@ -25,8 +25,8 @@ extension ShardQuery {
 
     var encoded: [UInt8] {
         var bytes = [consistency.rawValue | (markedSlots.isEmpty ? 0 : Self.hasSlots)]
-        bytes.append(shards: shards)
-        if !markedSlots.isEmpty { bytes.append(shards: markedSlots.keys.ordered()) }
+        bytes.append(fields: shards)
+        if !markedSlots.isEmpty { bytes.append(fields: markedSlots.keys.ordered()) }
         for (_, slots) in markedSlots.ordered(by: { $0.key < $1.key }) { bytes.append(slotRange: slots) }
         if let censusPrefix {
             bytes.append(Flags.census.rawValue)
@@ -87,14 +87,10 @@ extension ShardFindings {
     ///
     /// If the last row would exceed the size limit of a peer call, that row is left for the next page.
     package var encoded: [UInt8] {
-        var bytes: [UInt8] = []
-        bytes.append(shards: shards)
-        bytes.append(varint: census.total)
+        var bytes = [UInt8](fields: shards, census.total)
         guard census == KeyCensus(total: census.total) else {
             bytes.append(Self.censusMark)
-            for count in census.counts {
-                for number in [count.keys, count.expiring, count.expirySeconds] { bytes.append(varint: number) }
-            }
+            for count in census.counts { bytes.append(varints: count.keys, count.expiring, count.expirySeconds) }
             return bytes
         }
         let hasMoreOffset = bytes.count
@@ -162,16 +158,7 @@ extension ByteReader {
         guard let type = ValueType(rawValue: number) else { throw .invalid(offset: offset - 1, what: "type \(number)") }
         return type
     }
-}
 
-extension [UInt8] {
-    fileprivate mutating func append(shards: [ShardID]) {
-        append(varint: UInt64(shards.count))
-        for shard in shards { append(varint: UInt64(shard.rawValue)) }
-    }
-}
-
-extension ByteReader {
     fileprivate mutating func readShards() throws(DecodingError) -> [ShardID] {
         var shards: [ShardID] = []
         for _ in 0..<(try readVarint(as: UInt16.self)) {

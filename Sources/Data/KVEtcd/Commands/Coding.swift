@@ -17,11 +17,6 @@ extension [UInt8] {
         append(lengthPrefixed: keys.end)
     }
 
-    mutating func append<Item>(list: [Item], _ write: (inout [UInt8], Item) -> Void) {
-        append(varint: UInt64(list.count))
-        for item in list { write(&self, item) }
-    }
-
     func decoded<Value>(_ read: (inout ByteReader) throws -> Value) throws -> Value {
         try withUnsafeBytes { try $0.decoded(read) }
     }

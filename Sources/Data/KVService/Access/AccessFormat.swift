@@ -60,62 +60,28 @@ extension AccessCommand {
         var bytes = [AccessFormat.commandNumber]
         switch self {
         case .addUser(let name, let isAdministrator, let hash, let grants):
-            bytes.append(AccessFormat.addUser)
-            bytes.append(text: name)
-            bytes.append(flag: isAdministrator)
-            bytes.append(text: hash)
-            bytes.append(grants)
-        case .setPassword(let name, let hash):
-            bytes.append(AccessFormat.setPassword)
-            bytes.append(text: name)
-            bytes.append(text: hash)
+            bytes.append(fields: AccessFormat.addUser, name, isAdministrator, hash, grants)
+        case .setPassword(let name, let hash): bytes.append(fields: AccessFormat.setPassword, name, hash)
         case .setAdministrator(let name, let isAdministrator):
-            bytes.append(AccessFormat.setAdministrator)
-            bytes.append(text: name)
-            bytes.append(flag: isAdministrator)
-        case .allowBackups(let name, let isAllowed):
-            bytes.append(AccessFormat.allowBackups)
-            bytes.append(text: name)
-            bytes.append(flag: isAllowed)
-        case .grant(let name, let grants):
-            bytes.append(AccessFormat.grant)
-            bytes.append(text: name)
-            bytes.append(grants)
-        case .revoke(let name, let prefixes):
-            bytes.append(AccessFormat.revoke)
-            bytes.append(text: name)
-            bytes.append(varint: UInt64(prefixes.count))
-            for prefix in prefixes { bytes.append(lengthPrefixed: prefix) }
-        case .removeUser(let name):
-            bytes.append(AccessFormat.removeUser)
-            bytes.append(text: name)
+            bytes.append(fields: AccessFormat.setAdministrator, name, isAdministrator)
+        case .allowBackups(let name, let isAllowed): bytes.append(fields: AccessFormat.allowBackups, name, isAllowed)
+        case .grant(let name, let grants): bytes.append(fields: AccessFormat.grant, name, grants)
+        case .revoke(let name, let prefixes): bytes.append(fields: AccessFormat.revoke, name, prefixes)
+        case .removeUser(let name): bytes.append(fields: AccessFormat.removeUser, name)
         case .addToken(let name, let id, let digest):
-            bytes.append(AccessFormat.addToken)
-            bytes.append(text: name)
+            bytes.append(fields: AccessFormat.addToken, name)
             bytes.append(littleEndian: id)
             bytes += digest
         case .removeToken(let name, let id):
-            bytes.append(AccessFormat.removeToken)
-            bytes.append(text: name)
+            bytes.append(fields: AccessFormat.removeToken, name)
             bytes.append(littleEndian: id)
-        case .enable(let isOn):
-            bytes.append(AccessFormat.enable)
-            bytes.append(flag: isOn)
+        case .enable(let isOn): bytes.append(fields: AccessFormat.enable, isOn)
         case .bootstrap(let name, let hash, let isRecovery):
-            bytes.append(AccessFormat.bootstrap)
-            bytes.append(text: name)
-            bytes.append(text: hash)
-            bytes.append(flag: isRecovery)
+            bytes.append(fields: AccessFormat.bootstrap, name, hash, isRecovery)
         case .setUsers(let edits, let isLoginDemanded):
-            bytes.append(AccessFormat.setUsers)
-            bytes.append(flag: isLoginDemanded)
-            bytes.append(list: edits) { bytes, edit in
-                bytes.append(text: edit.name)
-                bytes.append(list: edit.rules) { $0.append(lengthPrefixed: $1.word) }
-            }
-        case .removeUsers(let names):
-            bytes.append(AccessFormat.removeUsers)
-            bytes.append(list: names) { $0.append(text: $1) }
+            bytes.append(fields: AccessFormat.setUsers, isLoginDemanded)
+            bytes.append(list: edits) { $0.append(fields: $1.name, $1.rules.map(\.word)) }
+        case .removeUsers(let names): bytes.append(fields: AccessFormat.removeUsers, names)
         }
         return bytes
     }
@@ -193,24 +159,17 @@ extension AccessState {
             case FeatureLevel.installations: AccessFormat.stateVersionWithRules
             default: AccessFormat.stateVersion
             }
-        var bytes = [version]
-        bytes.append(flag: isEnabled)
-        bytes.append(varint: revision)
-        bytes.append(varint: UInt64(users.count))
+        var bytes = [UInt8](fields: version, isEnabled, revision, users.count)
         for (name, user) in users.ordered(by: { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }) {
-            bytes.append(text: name)
-            bytes.append(flag: user.isAdministrator)
-            bytes.append(text: user.passwordHash)
-            bytes.append(varint: user.credentialVersion)
-            bytes.append(user.grants)
+            bytes.append(fields: name, user.isAdministrator, user.passwordHash, user.credentialVersion, user.grants)
             bytes.append(varint: UInt64(user.tokens.count))
             for (id, digest) in user.tokens.ordered(by: { $0.key < $1.key }) {
                 bytes.append(littleEndian: id)
                 bytes += digest
             }
-            if version >= AccessFormat.stateVersionWithRules { bytes.append(flag: user.rules != nil) }
-            if let rules = user.rules { bytes.append(rules: rules) }
-            if version >= AccessFormat.stateVersionWithBackups { bytes.append(flag: user.mayBackUp) }
+            if version >= AccessFormat.stateVersionWithRules { bytes.append(fields: user.rules != nil) }
+            if let rules = user.rules { bytes.append(fields: rules) }
+            if version >= AccessFormat.stateVersionWithBackups { bytes.append(fields: user.mayBackUp) }
         }
         return bytes
     }
@@ -260,53 +219,26 @@ extension AccessState {
     }
 }
 
-extension [UInt8] {
-    fileprivate mutating func append(text: String) { append(lengthPrefixed: Array(text.utf8)) }
+extension AccessGrant: EncodedField {
+    package func write(to bytes: inout [UInt8]) { bytes.append(fields: prefix, permissions.rawValue) }
+}
 
-    fileprivate mutating func append(flag: Bool) { append(flag ? 1 : 0) }
-
-    fileprivate mutating func append(_ grants: [AccessGrant]) {
-        append(varint: UInt64(grants.count))
-        for grant in grants {
-            append(lengthPrefixed: grant.prefix)
-            append(grant.permissions.rawValue)
-        }
-    }
-
-    fileprivate mutating func append<Item>(list: [Item], _ write: (inout [UInt8], Item) -> Void) {
-        append(varint: UInt64(list.count))
-        for item in list { write(&self, item) }
-    }
-
-    fileprivate mutating func append(rules: ACLRules) {
-        for flag in [rules.isOn, rules.acceptsAnyPassword, rules.skipsSanitizing] { append(flag: flag) }
-        append(list: rules.passwords) { $0 += $1 }
-        append(list: rules.selectors) { bytes, selector in
-            bytes.append(flag: selector.startsWithAllCommands)
-            bytes.append(list: selector.commands) { bytes, rule in
-                bytes.append(flag: rule.isAllowed)
-                bytes.append(text: rule.name)
-            }
-            bytes.append(selector.keys.map { AccessGrant($0.permissions, prefix: $0.pattern) })
-            bytes.append(list: selector.channels) { $0.append(lengthPrefixed: $1) }
+extension ACLRules: EncodedField {
+    package func write(to bytes: inout [UInt8]) {
+        bytes.append(fields: isOn, acceptsAnyPassword, skipsSanitizing)
+        bytes.append(list: passwords) { $0 += $1 }
+        bytes.append(list: selectors) { bytes, selector in
+            bytes.append(fields: selector.startsWithAllCommands)
+            bytes.append(list: selector.commands) { $0.append(fields: $1.isAllowed, $1.name) }
+            bytes.append(
+                fields: selector.keys.map { AccessGrant($0.permissions, prefix: $0.pattern) },
+                selector.channels
+            )
         }
     }
 }
 
 extension ByteReader {
-    fileprivate mutating func readFlag() throws(DecodingError) -> Bool {
-        let byte = try readByte()
-        guard byte < 2 else { throw .invalid(offset: offset - 1, what: "flag \(byte)") }
-        return byte == 1
-    }
-
-    fileprivate mutating func readCount(atMost countMax: Int) throws(DecodingError) -> Int {
-        let start = offset
-        let count = try readVarint()
-        guard count <= UInt64(countMax) else { throw .invalid(offset: start, what: "\(count) items, over \(countMax)") }
-        return Int(count)
-    }
-
     fileprivate mutating func readBlob(atMost bytesMax: Int) throws(DecodingError) -> [UInt8] {
         let start = offset
         let bytes = try readLengthPrefixed()
@@ -372,9 +304,5 @@ extension ByteReader {
             rules.selectors.append(selector)
         }
         return rules
-    }
-
-    fileprivate func expectEnd() throws(DecodingError) {
-        guard isAtEnd else { throw .invalid(offset: offset, what: "\(remaining) bytes left over") }
     }
 }

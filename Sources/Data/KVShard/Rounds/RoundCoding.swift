@@ -37,10 +37,5 @@ extension ByteReader {
 }
 
 extension [UInt8] {
-    mutating func append<Item>(list: [Item], _ write: (inout [UInt8], Item) -> Void) {
-        append(varint: UInt64(list.count))
-        for item in list { write(&self, item) }
-    }
-
     mutating func append(slots: [Slot]) { append(list: slots) { $0.append(littleEndian: $1.rawValue) } }
 }
