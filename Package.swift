@@ -511,7 +511,7 @@ let tree: [[Module]] = [
         Module("KVRequestsTests", .test, ["KVBase", "KVRequests"]),
         Module("KVScriptTests", .test, ["KVScript"]),
         Module("KVSetupTests", .test, ["KVBase", "KVConfiguration", "KVEnvironment", "KVSetup", "KVSimulation"]),
-        Module("KVServiceTests", .test, ["KVAdminModel", "KVBase", "KVRequests", "KVService"]),
+        Module("KVServiceTests", .test, ["KVAdminModel", "KVBase", "KVFakeService", "KVRequests", "KVService"]),
         Module(
             "KVShardTests",
             .test,

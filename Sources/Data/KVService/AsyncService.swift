@@ -2,7 +2,7 @@ package import KVAdminModel
 package import KVRequests
 import Synchronization
 
-// `async` wrappers for callers off the hot path (HTTP, administration, tests). Each call costs an allocation or two and
+// `async` wrappers for callers off the hot path (HTTP, administration). Each call costs an allocation or two and
 // a hop between a thread and a task, so servers that pipeline requests call `submit` instead.
 
 extension KeyValueService {
@@ -21,71 +21,10 @@ extension KeyValueService {
         }
     }
 
-    package func get(_ key: [UInt8], consistency: Consistency = .linearizable) async throws(ServiceError) -> OwnedReply
-    {
-        try await one { batch in key.withUnsafeBytes { batch.get($0, tag: 0, consistency: consistency) } }
-    }
-
-    /// Reads a value's length, version and expiry, but not the value itself.
-    package func head(_ key: [UInt8], consistency: Consistency = .linearizable) async throws(ServiceError) -> OwnedReply
-    {
-        try await one { batch in key.withUnsafeBytes { batch.head($0, tag: 0, consistency: consistency) } }
-    }
-
-    package func put(
-        _ key: [UInt8],
-        _ value: [UInt8],
-        condition: Condition = .none,
-        expiry: Expiry = .none,
-        flags: RequestFlags = []
-    ) async throws(ServiceError) -> OwnedReply {
-        try await one { batch in
-            key.withUnsafeBytes { key in
-                value.withUnsafeBytes { value in
-                    batch.put(key, value, tag: 0, condition: condition, expiry: expiry, flags: flags)
-                }
-            }
-        }
-    }
-
-    package func delete(
-        _ key: [UInt8],
-        condition: Condition = .none,
-        flags: RequestFlags = []
-    ) async throws(ServiceError) -> OwnedReply {
-        try await one { batch in key.withUnsafeBytes { batch.delete($0, tag: 0, condition: condition, flags: flags) } }
-    }
-
-    /// Sets or removes an expiry.
-    package func expire(
-        _ key: [UInt8],
-        _ expiry: Expiry,
-        rule: ExpireRule = .always
-    ) async throws(ServiceError) -> OwnedReply {
-        try await one { batch in key.withUnsafeBytes { batch.expire($0, expiry, rule: rule, tag: 0) } }
-    }
-
-    package func increment(_ key: [UInt8], by amount: Int64) async throws(ServiceError) -> OwnedReply {
-        try await one { batch in key.withUnsafeBytes { batch.increment($0, by: amount, tag: 0) } }
-    }
-
-    package func append(_ key: [UInt8], _ suffix: [UInt8]) async throws(ServiceError) -> OwnedReply {
-        try await one { batch in
-            key.withUnsafeBytes { key in suffix.withUnsafeBytes { batch.append(key, $0, tag: 0) } }
-        }
-    }
-
     /// Reads a page of keys.
     package func scan(_ request: ScanRequest) async throws(ServiceError) -> ScanPage {
         try await withCheckedContinuation { continuation in
             scan(request) { continuation.resume(returning: $0) }
-        }.get()
-    }
-
-    /// Counts the keys of all shards.
-    package func count(_ consistency: Consistency = .linearizable) async throws(ServiceError) -> UInt64 {
-        try await withCheckedContinuation { continuation in
-            count(consistency) { continuation.resume(returning: $0) }
         }.get()
     }
 
@@ -107,15 +46,6 @@ extension KeyValueService {
         try await withCheckedContinuation { continuation in
             digest { continuation.resume(returning: $0) }
         }.get()
-    }
-
-    private func one(_ fill: (inout RequestBatch) -> Void) async throws(ServiceError) -> OwnedReply {
-        var batch = RequestBatch()
-        fill(&batch)
-        guard let reply = await replies(to: batch).first else {
-            throw ServiceError(.internalError, "a submitted request got no reply")
-        }
-        return try reply.get()
     }
 }
 

@@ -1,5 +1,6 @@
 import KVAdminModel
 import KVBase
+import KVFakeService
 import KVRequests
 import KVService
 import Testing

@@ -1,6 +1,5 @@
 package import KVAdminModel
 package import KVRequests
-import Synchronization
 
 /// The change stream's interface for protocol servers (docs/design/changes.md).
 ///
@@ -93,23 +92,6 @@ extension ChangeService {
     package func listingPosition(_ consistency: Consistency) async throws(ServiceError) -> ChangePosition? {
         try await withCheckedContinuation { continuation in
             listingPosition(consistency) { continuation.resume(returning: $0) }
-        }.get()
-    }
-
-    /// Reads a page of changes.
-    ///
-    /// If the task is cancelled, the query stops waiting but does not throw, so the caller should check for
-    /// cancellation afterwards.
-    package func changes(_ query: ChangeQuery) async throws(ChangeFailure) -> ChangePage {
-        let pending = Mutex<ChangeWait?>(nil)
-        return try await withTaskCancellationHandler {
-            await withCheckedContinuation { continuation in
-                let wait = changes(query) { continuation.resume(returning: $0) }
-                pending.withLock { $0 = wait }
-                if Task.isCancelled { wait.end() }
-            }
-        } onCancel: {
-            pending.withLock { $0 }?.end()
         }.get()
     }
 
