@@ -27,12 +27,6 @@ func complain(_ text: String) {
     _ = write(STDERR_FILENO, line, line.count)
 }
 
-/// Prints the error, and returns the exit code to throw.
-func reported(_ error: any Error) -> ExitCode {
-    complain("kvbench: \(error)")
-    return ExitCode.failure
-}
-
 /// Formats a number with `digits` decimal places, right-aligned to `width`.
 func fixed(_ value: Double, _ digits: Int, _ width: Int = 0) -> String {
     // 512 bytes suffice: the largest `Double` has 309 digits before the decimal point.
@@ -48,3 +42,20 @@ func padded(_ text: String, _ width: Int) -> String { String(repeating: " ", cou
 
 /// Left-aligns the text to `width`.
 func filled(_ text: String, _ width: Int) -> String { text + String(repeating: " ", count: max(0, width - text.count)) }
+
+/// A subcommand of `kvbench`.
+protocol Benchmark: ParsableCommand {
+    func measureAndReport() throws
+}
+
+extension Benchmark {
+    /// Prints an error of `measureAndReport` on standard error, and then exits with 1.
+    func run() throws {
+        do {
+            try measureAndReport()
+        } catch {
+            complain("kvbench: \(error)")
+            throw ExitCode.failure
+        }
+    }
+}

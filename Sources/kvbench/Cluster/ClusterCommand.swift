@@ -2,7 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 
 /// `kvbench cluster` generates load on a cluster over the Redis protocol.
-struct ClusterCommand: ParsableCommand {
+struct ClusterCommand: Benchmark {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
         abstract: "Generate load on a cluster over the Redis protocol and measure latency.",
@@ -98,24 +98,20 @@ struct ClusterCommand: ParsableCommand {
         }
     }
 
-    func run() throws {
-        do {
-            let settings = try settings()
-            if fill { try fillKeys(settings) }
-            let records = settings.workload.map { _ in RecordCounter(count: keys) }
-            let (tally, cpu, wall) =
-                try records.map { try LoadRun.run(settings, workload: settings.workload, records: $0) }
-                ?? LoadRun.run(settings)
-            var report = LoadReport(settings, tally, cpuSeconds: cpu, wallSeconds: wall)
-            report.records = records?.count
-            try show(report, json: json)
-            if let histograms { try write(tally, names: settings.kindNames, to: histograms) }
-            guard report.operations > 0 else { throw BenchmarkError("no request succeeded") }
-            if let failedMax, report.failed > failedMax {
-                throw BenchmarkError("\(report.failed) requests failed; --failed-max allows \(failedMax)")
-            }
-        } catch {
-            throw reported(error)
+    func measureAndReport() throws {
+        let settings = try settings()
+        if fill { try fillKeys(settings) }
+        let records = settings.workload.map { _ in RecordCounter(count: keys) }
+        let (tally, cpu, wall) =
+            try records.map { try LoadRun.run(settings, workload: settings.workload, records: $0) }
+            ?? LoadRun.run(settings)
+        var report = LoadReport(settings, tally, cpuSeconds: cpu, wallSeconds: wall)
+        report.records = records?.count
+        try show(report, json: json)
+        if let histograms { try write(tally, names: settings.kindNames, to: histograms) }
+        guard report.operations > 0 else { throw BenchmarkError("no request succeeded") }
+        if let failedMax, report.failed > failedMax {
+            throw BenchmarkError("\(report.failed) requests failed; --failed-max allows \(failedMax)")
         }
     }
 
@@ -134,7 +130,7 @@ struct ClusterCommand: ParsableCommand {
 
     func settings() throws -> LoadSettings {
         LoadSettings(
-            endpoints: try endpoints.split(separator: ",").map { try LoadEndpoint(String($0)) },
+            endpoints: try LoadEndpoint.list(endpoints),
             threads: threads,
             connections: connections,
             // An open loop needs a deep pipeline to keep sending during a stall.

@@ -26,37 +26,30 @@ enum LoadRun {
         let begin = nowNanoseconds() + 20_000_000
         let before = (ProcessUsage(), nowNanoseconds())
         let sources = (0..<settings.threads).map { makeSource($0, begin) }
-        var loops: [Running<Source>] = []
+        var loops: [RequestLoop<Source>] = []
         for (index, source) in sources.enumerated() {
             let share =
                 settings.connections / settings.threads + (index < settings.connections % settings.threads ? 1 : 0)
             loops.append(
-                Running(
-                    loop: try RequestLoop(
-                        source,
-                        endpoints: settings.endpoints,
-                        offset: index * (settings.connections / settings.threads),
-                        connections: max(share, 1),
-                        depth: settings.pipeline,
-                        timeoutNanoseconds: UInt64(settings.timeoutSeconds * 1e9)
-                    )
+                try RequestLoop(
+                    source,
+                    endpoints: settings.endpoints,
+                    offset: index * (settings.connections / settings.threads),
+                    connections: max(share, 1),
+                    depth: settings.pipeline,
+                    timeoutNanoseconds: UInt64(settings.timeoutSeconds * 1e9)
                 )
             )
         }
         // With a fixed request count, fail if no server is reachable, because the run would never end. A timed run
         // always ends, and may be meant to span an outage.
         let needsServer = settings.requests != nil
-        runThreads(loops.map { running in { running.loop.run(needsServer: needsServer) } })
-        if let failure = loops.compactMap(\.loop.failure).first { throw failure }
+        runThreads(loops.map { loop in { loop.run(needsServer: needsServer) } })
+        if let failure = loops.compactMap(\.failure).first { throw failure }
         var total = LoadTally(kindCount: settings.kindNames.count)
         for source in sources { total.add(source.meter.tally) }
         let after = (ProcessUsage(), nowNanoseconds())
         return (total, after.0.cpuSeconds - before.0.cpuSeconds, Double(after.1 - before.1) / 1e9)
-    }
-
-    // SENDABLE: created on one thread, and then used only by the thread that runs the loop.
-    private struct Running<Source: RequestSource>: @unchecked Sendable {
-        let loop: RequestLoop<Source>
     }
 }
 

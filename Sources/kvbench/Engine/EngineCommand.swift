@@ -1,7 +1,7 @@
 import ArgumentParser
 
 /// `kvbench engine`: the storage engine by itself, with the workloads and flags of RocksDB's db_bench.
-struct EngineCommand: ParsableCommand {
+struct EngineCommand: Benchmark {
     static let configuration = CommandConfiguration(
         commandName: "engine",
         abstract: "Benchmark the storage engine alone, with the workloads of RocksDB's db_bench.",
@@ -77,14 +77,10 @@ struct EngineCommand: ParsableCommand {
         _ = try chosen()
     }
 
-    func run() throws {
+    func measureAndReport() throws {
         let session = EngineSession(settings)
         defer { session.close() }
-        do {
-            for workload in try chosen() { try show(try session.run(workload), json: json) }
-        } catch {
-            throw reported(error)
-        }
+        for workload in try chosen() { try show(try session.run(workload), json: json) }
     }
 
     private func chosen() throws -> [Workload] {
@@ -118,8 +114,7 @@ struct EngineCommand: ParsableCommand {
             logSegmentBytes: logSegmentSize,
             compressionLevel: Int(compression),
             usesExistingTablet: useExisting,
-            backgroundThreads: backgroundThreads,
-            fillsCache: true
+            backgroundThreads: backgroundThreads
         )
     }
 }

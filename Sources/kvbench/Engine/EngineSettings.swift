@@ -26,7 +26,6 @@ struct EngineSettings {
     var compressionLevel: Int?
     var usesExistingTablet: Bool
     var backgroundThreads: Int
-    var fillsCache: Bool
 
     /// The tablet's options for a workload.
     func options(synchronizes: Bool, workers: ThreadWorkerPool) -> TabletOptions {

@@ -1,7 +1,7 @@
 import ArgumentParser
 
 /// `kvbench etcd` sends the calls of kube-apiserver to kv or etcd.
-struct EtcdCommand: ParsableCommand {
+struct EtcdCommand: Benchmark {
     enum Workload: String, CaseIterable, ExpressibleByArgument {
         case fill, update, get, list
     }
@@ -55,12 +55,8 @@ struct EtcdCommand: ParsableCommand {
         }
     }
 
-    func run() throws {
-        do {
-            try show(EtcdLoad(self).run(), json: json)
-        } catch {
-            throw reported(error)
-        }
+    func measureAndReport() throws {
+        try show(EtcdLoad(self).run(), json: json)
     }
 }
 

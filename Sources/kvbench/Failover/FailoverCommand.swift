@@ -1,7 +1,7 @@
 import ArgumentParser
 
 /// `kvbench failover` measures a cluster's downtime and data loss during failures.
-struct FailoverCommand: ParsableCommand {
+struct FailoverCommand: Benchmark {
     static let configuration = CommandConfiguration(
         commandName: "failover",
         abstract: "Measure how long a cluster is unavailable after a failure, and count lost and duplicated writes.",
@@ -49,27 +49,10 @@ struct FailoverCommand: ParsableCommand {
         else { throw ValidationError("counts and times must be positive, and --rate must be between 10 and 100000") }
     }
 
-    func run() throws {
-        do {
-            let run = FailoverRun(
-                endpoints: try endpoints.split(separator: ",").map { try LoadEndpoint(String($0)) },
-                connections: connections,
-                rate: rate,
-                rounds: rounds,
-                command: command,
-                restore: restore,
-                settleSeconds: settle,
-                observeSeconds: observe,
-                recoverySecondsMax: recoveryMax,
-                requestTimeoutSeconds: timeout,
-                keepsKeys: keep
-            )
-            let report = try run.run()
-            try show(report, json: json)
-            try judge(report)
-        } catch {
-            throw reported(error)
-        }
+    func measureAndReport() throws {
+        let report = try FailoverRun(settings: self, endpoints: LoadEndpoint.list(endpoints)).run()
+        try show(report, json: json)
+        try judge(report)
     }
 
     private func judge(_ report: FailoverReport) throws {

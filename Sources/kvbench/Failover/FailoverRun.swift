@@ -10,63 +10,47 @@ import KVPosix
 /// 3. Waits for ten consecutive successes, and then for the observation time.
 /// 4. Runs the repair command.
 struct FailoverRun {
-    var endpoints: [LoadEndpoint]
-    var connections: Int
-    var rate: Double
-    var rounds: Int
-    var command: String
-    var restore: String?
-    var settleSeconds: Double
-    var observeSeconds: Double
-    var recoverySecondsMax: Double
-    var requestTimeoutSeconds: Double
-    var keepsKeys: Bool
+    let settings: FailoverCommand
+    let endpoints: [LoadEndpoint]
 
     func run() throws -> FailoverReport {
         let name = "failover:\(String(UInt64.random(in: 0 ... .max), radix: 36)):"
-        let probes = ProbeSource(name: name, rate: rate, begin: nowNanoseconds() + 50_000_000)
-        let loop = Running(
-            loop: try RequestLoop(
-                probes,
-                endpoints: endpoints,
-                connections: connections,
-                depth: 65_536,
-                timeoutNanoseconds: UInt64(requestTimeoutSeconds * 1e9)
-            )
+        let probes = ProbeSource(name: name, rate: settings.rate, begin: nowNanoseconds() + 50_000_000)
+        let loop = try RequestLoop(
+            probes,
+            endpoints: endpoints,
+            connections: settings.connections,
+            depth: 65_536,
+            timeoutNanoseconds: UInt64(settings.timeout * 1e9)
         )
         let thread = ThreadWorkerPool(name: "probes", count: 1)
-        thread.submit { loop.loop.run() }
-        let measured = Result { try (1...rounds).map { try round($0, probes) } }
+        thread.submit { loop.run() }
+        let measured = Result { try (1...settings.rounds).map { try round($0, probes) } }
         probes.stop()
         thread.stop()
-        if let failure = loop.loop.failure { throw failure }
+        if let failure = loop.failure { throw failure }
         let results = try measured.get()
         let count = probes.outcomes.count
         let check = try pass(name, count, removes: false)
-        if !keepsKeys { _ = try pass(name, count, removes: true) }
+        if !settings.keep { _ = try pass(name, count, removes: true) }
         return FailoverReport(results, probes, check)
-    }
-
-    // SENDABLE: created on one thread, and then used only by the thread that runs the loop.
-    private struct Running: @unchecked Sendable {
-        let loop: RequestLoop<ProbeSource>
     }
 
     private func round(_ number: Int, _ probes: ProbeSource) throws -> FailoverReport.Trial {
         let start = try settle(probes, number)
         let before = probes.eventCount
-        let code = try shell(command, round: number)
+        let code = try shell(settings.command, round: number)
         let after = probes.eventCount
-        var isBack = wait(recoverySecondsMax) { GapMeasurement.recovered(probes.events(from: after), from: 0) != nil }
+        var isBack = wait(settings.recoveryMax) { GapMeasurement.recovered(probes.events(from: after), from: 0) != nil }
         if isBack {
-            let until = nowNanoseconds() + UInt64(observeSeconds * 1e9)
-            _ = wait(observeSeconds * 2) { nowNanoseconds() >= until }
+            let until = nowNanoseconds() + UInt64(settings.observe * 1e9)
+            _ = wait(settings.observe * 2) { nowNanoseconds() >= until }
             // Service may have failed again, and the round must end with a working cluster.
-            isBack = wait(recoverySecondsMax) { Self.serves(probes.events(from: after)) }
+            isBack = wait(settings.recoveryMax) { Self.serves(probes.events(from: after)) }
         }
         let events = probes.events(from: start)
         let failed = probes.events(from: before).count { !$0.succeeded }
-        if let restore { _ = try shell(restore, round: number) }
+        if let restore = settings.restore { _ = try shell(restore, round: number) }
         let gap = isBack ? GapMeasurement.longest(events) : nil
         let result = FailoverReport.Trial(
             round: number,
@@ -83,17 +67,17 @@ struct FailoverRun {
         events.count >= GapMeasurement.rowLength && events.suffix(GapMeasurement.rowLength).allSatisfy(\.succeeded)
     }
 
-    /// Waits until no write has failed for `settleSeconds`, and returns the index of the first event in that period.
+    /// Waits until no write has failed for `settings.settle`, and returns the index of the first event in that period.
     private func settle(_ probes: ProbeSource, _ number: Int) throws -> Int {
         var start = probes.eventCount
         var since = nowNanoseconds()
-        let isCalm = wait(recoverySecondsMax + settleSeconds) {
+        let isCalm = wait(settings.recoveryMax + settings.settle) {
             let fresh = probes.events(from: start)
             if let last = fresh.lastIndex(where: { !$0.succeeded }) {
                 start += last + 1
                 since = nowNanoseconds()
             }
-            let isLong = nowNanoseconds() > since + UInt64(settleSeconds * 1e9)
+            let isLong = nowNanoseconds() > since + UInt64(settings.settle * 1e9)
             return isLong && probes.eventCount >= start + GapMeasurement.rowLength
         }
         guard isCalm else {
@@ -113,14 +97,14 @@ struct FailoverRun {
     }
 
     private func pass(_ name: String, _ count: Int, removes: Bool) throws -> CheckSource {
-        let deadline = nowNanoseconds() + UInt64(recoverySecondsMax * 1e9)
+        let deadline = nowNanoseconds() + UInt64(settings.recoveryMax * 1e9)
         let source = CheckSource(name: name, count: count, removes: removes, deadline: deadline)
         let loop = try RequestLoop(
             source,
             endpoints: endpoints,
-            connections: min(connections, 8),
+            connections: min(settings.connections, 8),
             depth: 16,
-            timeoutNanoseconds: UInt64(requestTimeoutSeconds * 1e9)
+            timeoutNanoseconds: UInt64(settings.timeout * 1e9)
         )
         loop.run()
         if let failure = loop.failure { throw failure }

@@ -2,7 +2,7 @@ import ArgumentParser
 import Histogram
 
 /// `kvbench grpc` generates gRPC load on kv or etcd.
-struct GRPCCommand: ParsableCommand {
+struct GRPCCommand: Benchmark {
     static let configuration = CommandConfiguration(
         commandName: "grpc",
         abstract: "Generate gRPC load on a kv node or on etcd.",
@@ -47,17 +47,13 @@ struct GRPCCommand: ParsableCommand {
         }
     }
 
-    func run() throws {
-        do {
-            guard let kind = CallKind(rawValue: call) else { return }
-            let load = try GRPCLoad(self, kind)
-            let report = try load.run()
-            try show(report, json: json)
-            guard report.failed == 0, report.operations > 0 else {
-                throw BenchmarkError("\(report.failed) of \(report.operations + report.failed) calls failed")
-            }
-        } catch {
-            throw reported(error)
+    func measureAndReport() throws {
+        guard let kind = CallKind(rawValue: call) else { return }
+        let load = try GRPCLoad(self, kind)
+        let report = try load.run()
+        try show(report, json: json)
+        guard report.failed == 0, report.operations > 0 else {
+            throw BenchmarkError("\(report.failed) of \(report.operations + report.failed) calls failed")
         }
     }
 }

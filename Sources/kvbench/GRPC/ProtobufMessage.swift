@@ -1,3 +1,4 @@
+import KVBase
 import KVEtcd
 
 /// Finds the fields of an encoded message without copying them.
@@ -87,14 +88,5 @@ extension [UInt8] {
             self[index] = UInt8(ascii: "0") + UInt8(rest % 10)
             rest /= 10
         }
-    }
-
-    private mutating func append(varint number: UInt64) {
-        var rest = number
-        while rest >= 0x80 {
-            append(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
-        }
-        append(UInt8(rest))
     }
 }

@@ -51,15 +51,9 @@ final class ByteQueue {
 
     /// Appends a decimal number, zero-padded to `width`.
     func append(decimal number: UInt64, width: Int = 1) {
-        var rest = number
-        var digits = 1
-        while rest >= 10 {
-            rest /= 10
-            digits += 1
-        }
-        let count = max(width, digits)
+        let count = max(width, decimalDigits(number))
         makeRoom(count)
-        rest = number
+        var rest = number
         for offset in stride(from: end + count - 1, through: end, by: -1) {
             memory.storeBytes(of: UInt8(ascii: "0") + UInt8(rest % 10), toByteOffset: offset, as: UInt8.self)
             rest /= 10

@@ -28,6 +28,9 @@ struct LoadEndpoint: Sendable {
         self.address = [UInt8](UnsafeRawBufferPointer(start: address, count: Int(first.ai_addrlen)))
     }
 
+    /// Resolves a comma-separated list.
+    static func list(_ text: String) throws -> [Self] { try text.split(separator: ",").map { try Self(String($0)) } }
+
     /// Starts a non-blocking connect, and returns the socket; nil if it fails immediately.
     func connect() -> Int32? {
         let kind = Int32(SOCK_STREAM.rawValue) | Int32(SOCK_NONBLOCK.rawValue) | Int32(SOCK_CLOEXEC.rawValue)

@@ -9,12 +9,6 @@ extension ByteQueue {
         append("\r\n")
     }
 
-    func appendSet(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
-        append("*3\r\n$3\r\nSET\r\n")
-        append(word: key)
-        append(word: value)
-    }
-
     func appendGet(_ key: UnsafeRawBufferPointer) {
         append("*2\r\n$3\r\nGET\r\n")
         append(word: key)

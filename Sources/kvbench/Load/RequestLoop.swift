@@ -8,7 +8,8 @@ import Glibc
 ///
 /// Latency counts from a request's due time, even if it had to wait for room, which avoids coordinated omission.
 /// Requests are never retried.
-final class RequestLoop<Source: RequestSource> {
+// SENDABLE: created on one thread, and then used only by the thread that runs the loop until `run` has returned.
+final class RequestLoop<Source: RequestSource>: @unchecked Sendable {
     private let source: Source
     private let connections: [LoadConnection]
     private let timeoutNanoseconds: UInt64

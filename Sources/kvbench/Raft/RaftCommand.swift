@@ -1,7 +1,7 @@
 import ArgumentParser
 
 /// `kvbench raft`: the consensus core alone.
-struct RaftCommand: ParsableCommand {
+struct RaftCommand: Benchmark {
     static let configuration = CommandConfiguration(
         commandName: "raft",
         abstract: "Benchmark the Raft core alone: three replicas with in-memory disks and network.",
@@ -29,12 +29,8 @@ struct RaftCommand: ParsableCommand {
         }
     }
 
-    func run() throws {
-        do {
-            try show(try measure(), json: json)
-        } catch {
-            throw reported(error)
-        }
+    func measureAndReport() throws {
+        try show(try measure(), json: json)
     }
 
     /// - Throws: `BenchmarkError` if commits stall or the replicas diverge.
