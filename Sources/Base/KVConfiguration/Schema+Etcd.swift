@@ -23,12 +23,7 @@ extension Schema {
             "The listener is off.",
             "The address to listen on, for both gRPC and JSON. Port 0 picks a free port."
         ),
-        .optionalAddress(
-            "etcd.advertise",
-            \.etcd.address.advertise,
-            "The same as etcd.listen.",
-            "The address given to clients, if it differs from the listen address."
-        ),
+        .advertise("etcd.advertise", \.etcd.address.advertise, insteadOf: "etcd.listen"),
         .count(
             "etcd.keyspace",
             \.etcd.keyspace,

@@ -5,14 +5,11 @@ import KVBase
 extension Schema {
     static let listeners = clientListeners + etcd + peerListener
 
+    private static let listen = "The address to listen on. Port 0 picks a free port."
+
     private static let clientListeners: [Setting] = [
-        .address("resp.listen", \.resp.listen, "127.0.0.1:6400", "The address to listen on. Port 0 picks a free port."),
-        .optionalAddress(
-            "resp.advertise",
-            \.resp.advertise,
-            "The same as resp.listen.",
-            "The address given to clients, if it differs from the listen address."
-        ),
+        .address("resp.listen", \.resp.listen, "127.0.0.1:6400", listen),
+        .advertise("resp.advertise", \.resp.advertise, insteadOf: "resp.listen"),
         .flag("resp.tls", \.tls.isOnRESP, "false", "Enables TLS. Requires tls.certificate and tls.key."),
         .duration(
             "resp.idle_timeout",
@@ -49,30 +46,10 @@ extension Schema {
             bytesMax: 32,
             "The keyspace notifications to publish, in Redis's letters, such as Ex. Use the same value on all nodes."
         ),
-        .optionalAddress(
-            "resp_cluster.listen",
-            \.respCluster.listen,
-            "The listener is off.",
-            "The address to listen on. Port 0 picks a free port."
-        ),
-        .optionalAddress(
-            "resp_cluster.advertise",
-            \.respCluster.advertise,
-            "The same as resp_cluster.listen.",
-            "The address given to clients, if it differs from the listen address."
-        ),
-        .optionalAddress(
-            "resp_sentinel.listen",
-            \.respSentinel.listen,
-            "The listener is off.",
-            "The address to listen on. Port 0 picks a free port."
-        ),
-        .optionalAddress(
-            "resp_sentinel.advertise",
-            \.respSentinel.advertise,
-            "The same as resp_sentinel.listen.",
-            "The address given to clients, if it differs from the listen address."
-        ),
+        .optionalAddress("resp_cluster.listen", \.respCluster.listen, "The listener is off.", listen),
+        .advertise("resp_cluster.advertise", \.respCluster.advertise, insteadOf: "resp_cluster.listen"),
+        .optionalAddress("resp_sentinel.listen", \.respSentinel.listen, "The listener is off.", listen),
+        .advertise("resp_sentinel.advertise", \.respSentinel.advertise, insteadOf: "resp_sentinel.listen"),
         .text(
             "resp_sentinel.master_name",
             \.sentinelMasterName,
@@ -80,13 +57,8 @@ extension Schema {
             bytesMax: 128,
             "The name under which clients ask for the master. Use the same value on all nodes."
         ),
-        .address("http.listen", \.http.listen, "127.0.0.1:8080", "The address to listen on. Port 0 picks a free port."),
-        .optionalAddress(
-            "http.advertise",
-            \.http.advertise,
-            "The same as http.listen.",
-            "The address given to clients, if it differs from the listen address."
-        ),
+        .address("http.listen", \.http.listen, "127.0.0.1:8080", listen),
+        .advertise("http.advertise", \.http.advertise, insteadOf: "http.listen"),
         .flag("http.tls", \.tls.isOnHTTP, "false", "Enables TLS. Requires tls.certificate and tls.key."),
         .flag(
             "http.query_routes",
@@ -138,13 +110,8 @@ extension Schema {
             .milliseconds(100) ... .seconds(3_600),
             "How long a client may leave a response unread."
         ),
-        .address("grpc.listen", \.grpc.listen, "127.0.0.1:9080", "The address to listen on. Port 0 picks a free port."),
-        .optionalAddress(
-            "grpc.advertise",
-            \.grpc.advertise,
-            "The same as grpc.listen.",
-            "The address given to clients, if it differs from the listen address."
-        ),
+        .address("grpc.listen", \.grpc.listen, "127.0.0.1:9080", listen),
+        .advertise("grpc.advertise", \.grpc.advertise, insteadOf: "grpc.listen"),
         .flag("grpc.tls", \.tls.isOnGRPC, "false", "Enables TLS. Requires tls.certificate and tls.key."),
         .count(
             "grpc.calls",
@@ -177,7 +144,7 @@ extension Schema {
     ]
 
     private static let peerListener: [Setting] = [
-        .address("peer.listen", \.peer.listen, "127.0.0.1:7400", "The address to listen on. Port 0 picks a free port."),
+        .address("peer.listen", \.peer.listen, "127.0.0.1:7400", listen),
         .optionalAddress(
             "peer.advertise",
             \.peer.advertise,
@@ -219,4 +186,11 @@ extension Schema {
             "The rate limit for sending snapshots, per peer."
         ),
     ]
+}
+
+extension Setting {
+    static func advertise(_ path: String, _ field: any Field<HostPort?>, insteadOf listen: String) -> Setting {
+        let documentation = "The address given to clients, if it differs from the listen address."
+        return .optionalAddress(path, field, "The same as \(listen).", documentation)
+    }
 }
