@@ -8,12 +8,8 @@ extension GRPCServerContext: Kv_V1_KV.ServiceProtocol {
         request: ServerRequest<Kv_V1_GetRequest>,
         context: ServerContext
     ) async throws -> ServerResponse<Kv_V1_GetResponse> {
-        await serve(.get, request.metadata, context) { [reader] call throws(GRPCFailure) in
-            try await one(
-                call,
-                { (batch) throws(GRPCFailure) in try reader.add(request.message, to: &batch, tag: 0) },
-                { (reply, _) throws(GRPCFailure) in try Kv_V1_GetResponse(reply) }
-            )
+        await serveOne(.get, request, context, reader.add) { reply, _ throws(GRPCFailure) in
+            try Kv_V1_GetResponse(reply)
         }
     }
 
@@ -21,12 +17,8 @@ extension GRPCServerContext: Kv_V1_KV.ServiceProtocol {
         request: ServerRequest<Kv_V1_PutRequest>,
         context: ServerContext
     ) async throws -> ServerResponse<Kv_V1_PutResponse> {
-        await serve(.put, request.metadata, context) { [reader] call throws(GRPCFailure) in
-            try await one(
-                call,
-                { (batch) throws(GRPCFailure) in try reader.add(request.message, to: &batch, tag: 0) },
-                { (reply, _) throws(GRPCFailure) in try Kv_V1_PutResponse(reply) }
-            )
+        await serveOne(.put, request, context, reader.add) { reply, _ throws(GRPCFailure) in
+            try Kv_V1_PutResponse(reply)
         }
     }
 
@@ -34,12 +26,8 @@ extension GRPCServerContext: Kv_V1_KV.ServiceProtocol {
         request: ServerRequest<Kv_V1_DeleteRequest>,
         context: ServerContext
     ) async throws -> ServerResponse<Kv_V1_DeleteResponse> {
-        await serve(.delete, request.metadata, context) { [reader] call throws(GRPCFailure) in
-            try await one(
-                call,
-                { (batch) throws(GRPCFailure) in try reader.add(request.message, to: &batch, tag: 0) },
-                { (reply, _) throws(GRPCFailure) in try Kv_V1_DeleteResponse(reply) }
-            )
+        await serveOne(.delete, request, context, reader.add) { reply, _ throws(GRPCFailure) in
+            try Kv_V1_DeleteResponse(reply)
         }
     }
 
@@ -47,12 +35,8 @@ extension GRPCServerContext: Kv_V1_KV.ServiceProtocol {
         request: ServerRequest<Kv_V1_IncrementRequest>,
         context: ServerContext
     ) async throws -> ServerResponse<Kv_V1_IncrementResponse> {
-        await serve(.increment, request.metadata, context) { [reader] call throws(GRPCFailure) in
-            try await one(
-                call,
-                { (batch) throws(GRPCFailure) in try reader.add(request.message, to: &batch, tag: 0) },
-                { (reply, _) throws(GRPCFailure) in try Kv_V1_IncrementResponse(reply) }
-            )
+        await serveOne(.increment, request, context, reader.add) { reply, _ throws(GRPCFailure) in
+            try Kv_V1_IncrementResponse(reply)
         }
     }
 
@@ -60,15 +44,9 @@ extension GRPCServerContext: Kv_V1_KV.ServiceProtocol {
         request: ServerRequest<Kv_V1_BatchRequest>,
         context: ServerContext
     ) async throws -> ServerResponse<Kv_V1_BatchResponse> {
-        await serve(.batch, request.metadata, context) { [reader] call throws(GRPCFailure) in
-            try await one(
-                call,
-                { (batch) throws(GRPCFailure) in try reader.add(request.message, to: &batch, tag: 0) },
-                { (reply, asked) throws(GRPCFailure) in
-                    guard case .batch(let plan) = asked else { return Kv_V1_BatchResponse() }
-                    return try plan.response(reply)
-                }
-            )
+        await serveOne(.batch, request, context, reader.add) { reply, asked throws(GRPCFailure) in
+            guard case .batch(let plan) = asked else { return Kv_V1_BatchResponse() }
+            return try plan.response(reply)
         }
     }
 

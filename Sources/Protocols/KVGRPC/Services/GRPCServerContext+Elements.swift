@@ -8,67 +8,53 @@ extension GRPCServerContext {
         request: ServerRequest<Kv_V1_ReadElementsRequest>,
         context: ServerContext
     ) async throws -> ServerResponse<Kv_V1_ReadElementsResponse> {
-        await serveElements(.readElements, request.metadata, context) { batch throws(GRPCFailure) in
-            try reader.add(request.message, to: &batch, tag: 0)
-        }
+        await serveElements(.readElements, request, context, reader.add)
     }
 
     func replaceElements(
         request: ServerRequest<Kv_V1_ReplaceElementsRequest>,
         context: ServerContext
     ) async throws -> ServerResponse<Kv_V1_ReplaceElementsResponse> {
-        await serveElements(.replaceElements, request.metadata, context) { batch throws(GRPCFailure) in
-            try reader.add(request.message, to: &batch, tag: 0)
-        }
+        await serveElements(.replaceElements, request, context, reader.add)
     }
 
     func addElements(
         request: ServerRequest<Kv_V1_AddElementsRequest>,
         context: ServerContext
     ) async throws -> ServerResponse<Kv_V1_AddElementsResponse> {
-        await serveElements(.addElements, request.metadata, context) { batch throws(GRPCFailure) in
-            try reader.add(request.message, to: &batch, tag: 0)
-        }
+        await serveElements(.addElements, request, context, reader.add)
     }
 
     func removeElements(
         request: ServerRequest<Kv_V1_RemoveElementsRequest>,
         context: ServerContext
     ) async throws -> ServerResponse<Kv_V1_RemoveElementsResponse> {
-        await serveElements(.removeElements, request.metadata, context) { batch throws(GRPCFailure) in
-            try reader.add(request.message, to: &batch, tag: 0)
-        }
+        await serveElements(.removeElements, request, context, reader.add)
     }
 
     func popElements(
         request: ServerRequest<Kv_V1_PopElementsRequest>,
         context: ServerContext
     ) async throws -> ServerResponse<Kv_V1_PopElementsResponse> {
-        await serveElements(.popElements, request.metadata, context) { batch throws(GRPCFailure) in
-            try reader.add(request.message, to: &batch, tag: 0)
-        }
+        await serveElements(.popElements, request, context, reader.add)
     }
 
     func incrementElement(
         request: ServerRequest<Kv_V1_IncrementElementRequest>,
         context: ServerContext
     ) async throws -> ServerResponse<Kv_V1_IncrementElementResponse> {
-        await serveElements(.incrementElement, request.metadata, context) { batch throws(GRPCFailure) in
-            try reader.add(request.message, to: &batch, tag: 0)
-        }
+        await serveElements(.incrementElement, request, context, reader.add)
     }
 
-    private func serveElements<Response: ElementsResponse>(
+    private func serveElements<Message, Response: ElementsResponse>(
         _ method: GRPCMethod,
-        _ metadata: Metadata,
+        _ request: ServerRequest<Message>,
         _ context: ServerContext,
-        _ fill: (inout RequestBatch) throws(GRPCFailure) -> Asked
+        _ add: (Message, inout RequestBatch, _ tag: UInt64) throws(GRPCFailure) -> Asked
     ) async -> ServerResponse<Response> {
-        await serve(method, metadata, context) { call throws(GRPCFailure) in
-            try await one(call, fill) { (reply, asked) throws(GRPCFailure) in
-                guard case .elements(let plan) = asked else { preconditionFailure("\(method) asked for \(asked)") }
-                return try Response(reply, plan)
-            }
+        await serveOne(method, request, context, add) { reply, asked throws(GRPCFailure) in
+            guard case .elements(let plan) = asked else { preconditionFailure("\(method) asked for \(asked)") }
+            return try Response(reply, plan)
         }
     }
 }

@@ -100,25 +100,31 @@ final class GRPCServerContext: Sendable {
         }
     }
 
-    /// Submits one request and waits for its answer.
-    func one<Answer: Sendable>(
-        _ call: OneCall,
-        _ fill: (inout RequestBatch) throws(GRPCFailure) -> Asked,
+    /// Runs a call that submits one request and waits for its answer.
+    func serveOne<Message, Answer: Sendable>(
+        _ method: GRPCMethod,
+        _ request: ServerRequest<Message>,
+        _ context: ServerContext,
+        _ add: (Message, inout RequestBatch, _ tag: UInt64) throws(GRPCFailure) -> Asked,
         _ make: @escaping @Sendable (borrowing Reply, Asked) throws(GRPCFailure) -> Answer
-    ) async throws(GRPCFailure) -> Answer {
-        var batch = RequestBatch()
-        batch.redirects = try call.redirects
-        let safety = try call.safety
-        let asked = try fill(&batch)
-        if safety != .none {
-            guard asked.isWrite else { throw .badRequest("sessions and idempotency-key are only allowed for writes") }
-            safety.apply(to: &batch, of: call.session.name)
+    ) async -> ServerResponse<Answer> {
+        await serve(method, request.metadata, context) { call throws(GRPCFailure) in
+            var batch = RequestBatch()
+            batch.redirects = try call.redirects
+            let safety = try call.safety
+            let asked = try add(request.message, &batch, 0)
+            if safety != .none {
+                guard asked.isWrite else {
+                    throw .badRequest("sessions and idempotency-key are only allowed for writes")
+                }
+                safety.apply(to: &batch, of: call.session.name)
+            }
+            let sink = AnswerSink<Answer> { (reply: borrowing Reply) throws(GRPCFailure) in try make(reply, asked) }
+            call.session.submit(batch, to: sink)
+            // The sink holds the memory reservation for the answer.
+            defer { withExtendedLifetime(sink) {} }
+            return try await wait(for: sink, call)
         }
-        let sink = AnswerSink<Answer> { (reply: borrowing Reply) throws(GRPCFailure) in try make(reply, asked) }
-        call.session.submit(batch, to: sink)
-        // The sink holds the memory reservation for the answer.
-        defer { withExtendedLifetime(sink) {} }
-        return try await wait(for: sink, call)
     }
 
     /// Waits for the answer until the client's deadline.
