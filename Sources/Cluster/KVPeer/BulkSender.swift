@@ -69,7 +69,7 @@ final class BulkSender: @unchecked Sendable {
     /// Keeps the connection alive, or closes it if it has been idle for too long.
     func tick(now: NIODeadline) {
         guard let connection else { return }
-        if queueHead == queue.count, !isWriting, now - lastUse > settings.bulkIdleTimeout.timeAmount {
+        if queueHead == queue.count, !isWriting, now - lastUse > TimeAmount(settings.bulkIdleTimeout) {
             close("nothing left to send")
         } else {
             connection.tick(now: now)

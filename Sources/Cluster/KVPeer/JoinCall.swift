@@ -19,11 +19,11 @@ package enum JoinCall {
     ) -> EventLoopFuture<JoinAnswer> {
         let loop = group.next()
         let promise = loop.makePromise(of: JoinAnswer.self)
-        let timer = loop.scheduleTask(in: settings.connectTimeout.timeAmount * 2) {
+        let timer = loop.scheduleTask(in: TimeAmount(settings.connectTimeout) * 2) {
             promise.fail(Failure(description: "\(address) does not answer"))
         }
         promise.futureResult.whenComplete { _ in timer.cancel() }
-        let timeout = settings.connectTimeout.timeAmount
+        let timeout = TimeAmount(settings.connectTimeout)
         SocketDialer.dial(host: address.host, port: address.port, timeout: timeout, on: loop) { result in
             switch result {
             case .success(let socket):

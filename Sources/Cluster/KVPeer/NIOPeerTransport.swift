@@ -260,7 +260,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         // Send snapshots to the same address as the main connection, since the node's other addresses may be stale.
         let target = purpose == .bulk ? link.dialled ?? link.target : link.target
         if purpose == .stream { link.dialled = target }
-        let timeout = settings.connectTimeout.timeAmount
+        let timeout = TimeAmount(settings.connectTimeout)
         SocketDialer.dial(host: target.host, port: target.port, timeout: timeout, on: loop) { [self] result in
             switch result {
             case .success(let stream):
@@ -276,7 +276,7 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
     // MARK: Keepalive
 
     private func startTicking() {
-        let interval = TimeAmount.nanoseconds(max(1_000_000, settings.idleTimeout.timeAmount.nanoseconds / 4))
+        let interval = TimeAmount.nanoseconds(max(1_000_000, TimeAmount(settings.idleTimeout).nanoseconds / 4))
         lastTick = .now()
         ticker = loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [weak self] _ in
             self?.tick(interval)

@@ -131,7 +131,7 @@ final class PeerConnection: ByteStreamOwner, @unchecked Sendable {
         guard stage == .opening else { return socket.close() }
         let stream = secure?(socket) ?? socket
         (self.stream, isSecured, lastArrival) = (stream, secure != nil, .now())
-        handshakeTimer = ConnectionTimer(on: stream.eventLoop, in: settings.connectTimeout.timeAmount) { [self] in
+        handshakeTimer = ConnectionTimer(on: stream.eventLoop, in: TimeAmount(settings.connectTimeout)) { [self] in
             if stage != .ready { fail("the handshake took longer than \(settings.connectTimeout)") }
         }
         stream.open(for: self)
@@ -163,7 +163,7 @@ final class PeerConnection: ByteStreamOwner, @unchecked Sendable {
     func tick(now: NIODeadline, partner: PeerConnection? = nil) {
         guard stage == .ready else { return }
         let silence = now - max(lastArrival, partner?.lastArrival ?? lastArrival)
-        guard silence <= settings.idleTimeout.timeAmount else {
+        guard silence <= TimeAmount(settings.idleTimeout) else {
             return fail("nothing arrived for \(silence.nanoseconds / 1_000_000) ms")
         }
         guard case .dialing = role else { return }
@@ -423,7 +423,7 @@ final class PeerConnection: ByteStreamOwner, @unchecked Sendable {
         if role == .accepting, !hasHeard { return stream.close() }
         let isStopping = envelope.goodbye.isStopping
         closeTimer?.cancel()
-        closeTimer = ConnectionTimer(on: stream.eventLoop, in: settings.closeTimeout.timeAmount) {
+        closeTimer = ConnectionTimer(on: stream.eventLoop, in: TimeAmount(settings.closeTimeout)) {
             // A frozen peer must not hold up a stop. Other goodbyes stay queued, or this node would seem to have died.
             if isStopping { stream.close() } else { stream.closeWhenSent() }
         }

@@ -89,8 +89,8 @@ final class PeerLink: @unchecked Sendable {
     /// Calls `dial` after a delay that grows with the number of failed attempts.
     func scheduleRedial(on loop: any EventLoop, _ settings: PeerSettings, _ dial: @escaping @Sendable () -> Void) {
         redial?.cancel()
-        let shortest = max(1, settings.backOffMin.timeAmount.nanoseconds)
-        let longest = max(shortest, settings.backOffMax.timeAmount.nanoseconds)
+        let shortest = max(1, TimeAmount(settings.backOffMin).nanoseconds)
+        let longest = max(shortest, TimeAmount(settings.backOffMax).nanoseconds)
         let ceiling = min(longest, shortest << min(attempts, 10))
         attempts += 1
         redial = loop.scheduleTask(in: .nanoseconds(Int64.random(in: (ceiling / 2)...ceiling)), dial)

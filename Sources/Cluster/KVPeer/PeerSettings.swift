@@ -1,6 +1,5 @@
 package import KVBase
 package import KVSockets
-import NIOCore
 
 /// A host name or IP address (without brackets), and a port.
 package struct PeerAddress: Hashable, Sendable, CustomStringConvertible {
@@ -61,11 +60,4 @@ package struct PeerSettings: Sendable {
     package var certifiedNodes: (@Sendable (any ByteStream) -> [NodeID]?)?
 
     package init() {}
-}
-
-extension Duration {
-    var timeAmount: TimeAmount {
-        let (seconds, attoseconds) = components
-        return .nanoseconds(seconds * 1_000_000_000 + attoseconds / 1_000_000_000)
-    }
 }

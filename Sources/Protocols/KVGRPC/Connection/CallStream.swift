@@ -49,7 +49,7 @@ package final class CallLimits: Sendable {
 
     /// How long a client may leave output unread.
     package var outputPatience: TimeAmount {
-        let patience = settings.writeTimeout.amount
+        let patience = TimeAmount(settings.writeTimeout)
         return settings.replies?.needsRoom == true ? min(patience, Self.stallMax) : patience
     }
 }
@@ -300,7 +300,7 @@ package final class CallStream {
             return
         }
         let owesInput = !isInputOver && !hasEnded && (!mayBeSilent || progress.isInside)
-        let isInputLate = owesInput && awaitedSince.map { $0 + settings.messageTimeout.amount <= now } == true
+        let isInputLate = owesInput && awaitedSince.map { $0 + TimeAmount(settings.messageTimeout) <= now } == true
         let isOutputLate = (hasEnded || unreadBytes > 0) && outputMovedAt + limits.outputPatience <= now
         if isInputLate || isOutputLate { connection.reset(id, isResumable ? .internalError : .cancel) }
     }
@@ -317,8 +317,4 @@ package final class CallStream {
         (hasEnded, handler, received) = (true, nil, nil)
         forgetUnfinished()
     }
-}
-
-extension Duration {
-    var amount: TimeAmount { .nanoseconds(Int64(self / .nanoseconds(1))) }
 }

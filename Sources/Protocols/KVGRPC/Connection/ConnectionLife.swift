@@ -30,8 +30,9 @@ struct ConnectionLife {
     private var busyAt: NIODeadline
 
     init(_ settings: GRPCSettings, now: NIODeadline) {
-        (idleTimeout, grace) = (settings.idleTimeout.amount, settings.stopDeadline.amount)
-        (keepaliveInterval, keepaliveTimeout) = (settings.keepaliveInterval.amount, settings.keepaliveTimeout.amount)
+        (idleTimeout, grace) = (TimeAmount(settings.idleTimeout), TimeAmount(settings.stopDeadline))
+        keepaliveInterval = TimeAmount(settings.keepaliveInterval)
+        keepaliveTimeout = TimeAmount(settings.keepaliveTimeout)
         (heardAt, busyAt) = (now, now)
     }
 

@@ -106,7 +106,7 @@ private final class ProtocolChoice: ChannelInboundHandler, RemovableChannelHandl
 
     func look(_ now: NIODeadline) {
         if let chosen { return chosen.look(now) }
-        if acceptedAt + server.limits.settings.messageTimeout.amount <= now { stop() }
+        if acceptedAt + TimeAmount(server.limits.settings.messageTimeout) <= now { stop() }
     }
 
     func stop() { if let chosen { chosen.stop() } else { channel.close(promise: nil) } }
