@@ -15,8 +15,7 @@ final class BulkSender: @unchecked Sendable {
     ///
     /// A chunk's size was chosen for that rate. At a much lower rate, the chunk would take so long that the snapshot
     /// sender would consider it lost and resend it.
-    private var queue: [(message: PeerMessage, bytesPerSecond: Int)] = []
-    private var queueHead = 0
+    private var queue = CircularBuffer<(message: PeerMessage, bytesPerSecond: Int)>()
     private var queuedBytes = 0
     private(set) var connection: PeerConnection?
     private var isWriting: Bool { connection?.queuedBytes ?? 0 > 0 }
@@ -69,7 +68,7 @@ final class BulkSender: @unchecked Sendable {
     /// Keeps the connection alive, or closes it if it has been idle for too long.
     func tick(now: NIODeadline) {
         guard let connection else { return }
-        if queueHead == queue.count, !isWriting, now - lastUse > TimeAmount(settings.bulkIdleTimeout) {
+        if queue.isEmpty, !isWriting, now - lastUse > TimeAmount(settings.bulkIdleTimeout) {
             close("nothing left to send")
         } else {
             connection.tick(now: now)
@@ -77,15 +76,14 @@ final class BulkSender: @unchecked Sendable {
     }
 
     private func clear() {
-        queue = []
-        queueHead = 0
+        queue.removeAll()
         queuedBytes = 0
         timer?.cancel()
         timer = nil
     }
 
     private func pump() {
-        guard let connection, connection.isReady, !isWriting, timer == nil, queueHead < queue.count else { return }
+        guard let connection, connection.isReady, !isWriting, timer == nil, !queue.isEmpty else { return }
         let now = NIODeadline.now()
         guard now >= nextSend else {
             timer = loop.scheduleTask(deadline: nextSend) { [self] in
@@ -94,16 +92,8 @@ final class BulkSender: @unchecked Sendable {
             }
             return
         }
-        let (message, queuedRate) = queue[queueHead]
-        queueHead += 1
+        let (message, queuedRate) = queue.removeFirst()
         queuedBytes -= message.wireBytesMax
-        if queueHead == queue.count {
-            queue = []
-            queueHead = 0
-        } else if queueHead > 64 {
-            queue.removeFirst(queueHead)
-            queueHead = 0
-        }
         write(message, to: connection, rate: max(1, queuedRate, bytesPerSecond), now: now)
     }
 
