@@ -22,13 +22,13 @@ package struct NodeSettings: Sendable {
     /// This node's id.
     package var node: NodeID
     /// A name that distinguishes this cluster from others on the same hosts; it is one input to the cluster id.
-    package var clusterName: String
+    package var clusterName = "kv"
     /// The answer to this node's join request; nil if the node is a founder or has already joined.
     package var join: JoinAnswer?
     /// All members that the cluster starts with, this node among them.
     package var members: [Member]
     /// How many shards a new cluster has.
-    package var shardCount: Int
+    package var shardCount = Limits.shardCountDefault
     /// The failure zone of this node; empty if it has none.
     package var zone = ""
     /// The placement settings that the node starts with.
@@ -36,12 +36,12 @@ package struct NodeSettings: Sendable {
     package var dataDirectory: String
     /// The directory of the Raft log; nil selects the subdirectory `log` of the data directory.
     package var logDirectory: String?
-    package var logSegmentBytes: UInt64
-    package var group: GroupSettings
+    package var logSegmentBytes: UInt64 = 64 * 1024 * 1024
+    package var group = GroupSettings()
     /// The settings for every tablet; the node adds each tablet's paths.
-    package var tablet: TabletSettings
+    package var tablet = TabletSettings()
     /// The maximum size in bytes of the block cache, which all tablets share.
-    package var blockCacheBytes: Int
+    package var blockCacheBytes = 64 * 1024 * 1024
     /// The maximum number of bytes for the indexes and filters of open tables.
     ///
     /// If this is nil, the limit is derived from `blockCacheBytes`.
@@ -59,11 +59,11 @@ package struct NodeSettings: Sendable {
     /// Idle groups sleep only if at least this many groups own shards; the heartbeats of fewer groups cost little.
     package var sleepingGroupsMin = 16
     /// The size limits that the protocol servers enforce.
-    package var limits: RequestLimits
+    package var limits = RequestLimits()
     /// How long a request waits for a leader before it fails.
-    package var leaderWaitNanoseconds: UInt64
+    package var leaderWaitNanoseconds: UInt64 = 1_000_000_000
     /// How many requests may wait for a leader.
-    package var leaderWaitersMax: Int
+    package var leaderWaitersMax = 10_000
     /// How many unfinished SCANs are remembered; the oldest is evicted first.
     package var scanPositionsMax = 16_384
     /// The initial keyspace notification flags; CONFIG SET can change them.
@@ -74,7 +74,7 @@ package struct NodeSettings: Sendable {
     /// Whether pub/sub messages may go through a third node when two members cannot connect directly.
     package var relaysMessages = true
     /// The maximum number of forwarded requests that may be in flight to other nodes.
-    package var proxiedRequestsMax: Int
+    package var proxiedRequestsMax = 100_000
     /// The byte limit for forwarded requests in flight; the same limit applies to each queue of waiting requests.
     package var waitingBytesMax = Int.max
     /// The memory budget for large results, in bytes.
@@ -86,7 +86,7 @@ package struct NodeSettings: Sendable {
     /// The limit applies only if `replyBytesMax` is set.
     package var touchedBytesMax = Int.max
     /// Requests that take at least this long are logged as slow; 0 turns the slow log off.
-    package var slowRequestNanoseconds: UInt64
+    package var slowRequestNanoseconds: UInt64 = 0
     /// Whether requests are timed stage by stage.
     package var timesRequests = true
     /// Distinguishes this process from others with the same node identity; 0 if unset.
@@ -94,13 +94,13 @@ package struct NodeSettings: Sendable {
     /// A peer connection is closed after this long without incoming data.
     package var peerIdleNanoseconds: UInt64 = 2_000_000_000
     /// The addresses that this node announces, by protocol.
-    package var addresses: [String: String]
+    package var addresses: [String: String] = [:]
     /// Bugs that a test switched on; empty in production.
     package var plantedBugs: PlantedBugs { group.plantedBugs }
     /// The rate at which tables are scanned for corruption, in bytes per second; 0 turns the scan off.
     package var checkedBytesPerSecond: UInt64 = 4 << 20
     /// The program's version, for `status`.
-    package var softwareVersion: String
+    package var softwareVersion = "0"
     /// The highest feature level that this node supports; tests lower it to imitate an older version.
     package var featureLevel = PeerProtocol.featureLevel
     /// The feature level that the cluster enables automatically.
@@ -110,29 +110,13 @@ package struct NodeSettings: Sendable {
     /// A move is aborted if its shard stays frozen for longer than this.
     package var moveFreezeNanosecondsMax: UInt64 = 2_000_000_000
     /// Whether clients must authenticate, regardless of the setting in group 0.
-    package var demandsAuthentication: Bool
+    package var demandsAuthentication = false
 
     /// The defaults for a node of a cluster.
     package init(node: NodeID, members: [Member], dataDirectory: String) {
         self.node = node
         self.members = members
         self.dataDirectory = dataDirectory
-        join = nil
-        clusterName = "kv"
-        shardCount = Limits.shardCountDefault
-        logDirectory = nil
-        logSegmentBytes = 64 * 1024 * 1024
-        group = GroupSettings()
-        tablet = TabletSettings()
-        blockCacheBytes = 64 * 1024 * 1024
-        limits = RequestLimits()
-        leaderWaitNanoseconds = 1_000_000_000
-        leaderWaitersMax = 10_000
-        proxiedRequestsMax = 100_000
-        slowRequestNanoseconds = 0
-        addresses = [:]
-        softwareVersion = "0"
-        demandsAuthentication = false
     }
 
     /// The id of a new cluster, which every founder derives from the name, shard count and members.
