@@ -126,8 +126,22 @@ struct ClusterCommands: CommandHandlers {
     ///
     /// This scans the slot's whole shard, because keys are not sorted by slot.
     private func keysInSlot(_ slot: Slot, limit: Int?) throws(RESPError) {
-        let collector = SlotCollector(session: session, sequence: expectCustom(), slot: slot, limit: limit)
-        collector.readPage(from: [])
+        let sequence = expectCustom()
+        let limit = limit.map { min($0, shared.settings.keysMax) }
+        var keys: [[UInt8]] = []
+        var count: Int64 = 0
+        let reader = PageReader(session, sequence, in: .first) { page in
+            for row in page.rows where Slot(key: row.key) == slot {
+                count += 1
+                if keys.count < limit ?? 0 { keys.append(row.key) }
+            }
+            if page.hasMore, keys.count < limit ?? .max { return true }
+            finish(sequence) { [keys, count] output, _ in
+                if limit == nil { output.writeNumber(count) } else { output.writeBulks(keys) }
+            }
+            return false
+        }
+        reader.read(ScanRequest(limit: 10_000, keysOnly: true, consistency: consistency, slots: SlotSet(slot)))
     }
 
     fileprivate func setStaleReads(_ isStale: Bool) {

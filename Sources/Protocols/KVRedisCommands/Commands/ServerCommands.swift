@@ -255,10 +255,8 @@ struct ServerCommands: CommandHandlers {
         let sequence = expectCustom()
         shared.findScope { [consistency, database] slots in
             service.census(consistency, of: database, in: slots) { result in
-                switch result.map({ $0[database].keys }) {
-                case .failure(let error): fail(sequence, error)
-                case .success(let count): finish(sequence) { output, _ in output.writeNumber(Int64(clamping: count)) }
-                }
+                guard let census = session.replies.value(of: result, orFail: sequence) else { return }
+                finish(sequence) { output, _ in output.writeNumber(Int64(clamping: census[database].keys)) }
             }
         }
     }

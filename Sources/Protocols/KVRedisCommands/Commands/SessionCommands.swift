@@ -87,10 +87,8 @@ struct SessionCommands: CommandHandlers {
     private func submit(_ request: ShardRequest) {
         let sequence = expectCustom()
         service.submit(request) { result in
-            switch result {
-            case .failure(let error): fail(sequence, error)
-            case .success(let isDone): finish(sequence) { output, _ in output.writeNumber(isDone ? 1 : 0) }
-            }
+            guard let isDone = session.replies.value(of: result, orFail: sequence) else { return }
+            finish(sequence) { output, _ in output.writeNumber(isDone ? 1 : 0) }
         }
     }
 

@@ -10,14 +10,11 @@ struct ScanCommands: CommandHandlers {
     private func findRandomKey(_ first: ScanRequest, in database: Database, _ sequence: UInt64) {
         let service = self.service
         let end: @Sendable (Result<ScanPage, ServiceError>) -> Void = { result in
-            switch result {
-            case .failure(let error): fail(sequence, error)
-            case .success(let page):
-                let key = page.rows.randomElement()?.key
-                finish(sequence) { output, isRESP3 in
-                    guard let key else { return output.writeNull(isRESP3: isRESP3) }
-                    key.withUnsafeBytes { output.writeBulk($0) }
-                }
+            guard let page = session.replies.value(of: result, orFail: sequence) else { return }
+            let key = page.rows.randomElement()?.key
+            finish(sequence) { output, isRESP3 in
+                guard let key else { return output.writeNull(isRESP3: isRESP3) }
+                key.withUnsafeBytes { output.writeBulk($0) }
             }
         }
         service.scan(first, in: database) { result in
@@ -60,10 +57,7 @@ struct ScanCommands: CommandHandlers {
         }
         guard cursor != 0 else { return shared.findScanScope(of: info) { scan(ScanPosition([], $0)) } }
         service.scanPosition(cursor) { found in
-            switch found {
-            case .failure(let error): fail(sequence, error)
-            case .success(let position): scan(ScanPosition(position))
-            }
+            if let position = session.replies.value(of: found, orFail: sequence) { scan(ScanPosition(position)) }
         }
     }
 
@@ -76,19 +70,16 @@ struct ScanCommands: CommandHandlers {
         after cursor: UInt64
     ) {
         service.scan(request, in: database) { result in
-            switch result {
-            case .failure(let error): fail(sequence, error)
-            case .success(let page):
-                // A page can be empty although more keys follow; the scan then resumes at the same key.
-                let position = ScanPosition(page.rows.last.map { $0.key + [0] } ?? request.start, request.slots)
-                let next = page.hasMore ? service.keepScanPosition(position.bytes, after: cursor) : 0
-                let rows = page.rows.filter { options.accepts($0) }
-                finish(sequence) { output, _ in
-                    output.writeArrayHead(2)
-                    output.writeBulk(String(next))
-                    output.writeArrayHead(rows.count)
-                    for row in rows { row.key.withUnsafeBytes { output.writeBulk($0) } }
-                }
+            guard let page = session.replies.value(of: result, orFail: sequence) else { return }
+            // A page can be empty although more keys follow; the scan then resumes at the same key.
+            let position = ScanPosition(page.rows.last.map { $0.key + [0] } ?? request.start, request.slots)
+            let next = page.hasMore ? service.keepScanPosition(position.bytes, after: cursor) : 0
+            let rows = page.rows.filter { options.accepts($0) }
+            finish(sequence) { output, _ in
+                output.writeArrayHead(2)
+                output.writeBulk(String(next))
+                output.writeArrayHead(rows.count)
+                for row in rows { row.key.withUnsafeBytes { output.writeBulk($0) } }
             }
         }
     }
@@ -105,8 +96,28 @@ struct ScanCommands: CommandHandlers {
                 consistency: consistency,
                 slots: slots
             )
-            KeysCollector(session: session, sequence: sequence, pattern: pattern, request: request, database: database)
-                .readPage(from: [])
+            keysReader(pattern, in: database, sequence).read(request)
+        }
+    }
+
+    private func keysReader(_ pattern: GlobPattern, in database: Database, _ sequence: UInt64) -> PageReader {
+        let settings = shared.settings
+        var keys: [[UInt8]] = []
+        var bytes = 0
+        return PageReader(session, sequence, in: database) { page in
+            for row in page.rows where pattern.matches(row.key) {
+                keys.append(row.key)
+                bytes += row.key.count
+            }
+            guard keys.count <= settings.keysMax, bytes <= settings.outputBytesMax / 2 else {
+                finish(sequence, .failed) { output, _ in
+                    output.writeError("ERR KEYS matched more than \(settings.keysMax) keys or too many bytes: use SCAN")
+                }
+                return false
+            }
+            if page.hasMore { return true }
+            finish(sequence) { [keys] output, _ in output.writeBulks(keys) }
+            return false
         }
     }
 

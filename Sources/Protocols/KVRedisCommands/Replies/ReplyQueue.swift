@@ -156,6 +156,12 @@ struct ReplyQueue: SessionPart {
         finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
     }
 
+    /// The value of a successful result; for an error, this fails the command and returns nil.
+    func value<Value>(of result: Result<Value, ServiceError>, orFail sequence: UInt64) -> Value? {
+        if case .failure(let error) = result { fail(sequence, error) }
+        return try? result.get()
+    }
+
     /// Like `finish`, on the session's event loop.
     func finishHere(_ sequence: UInt64, _ outcome: OperationOutcome, _ write: (inout ByteBuffer, Bool) -> Void) {
         guard !session.isClosed, state.pending.contains(sequence) else { return }
