@@ -123,8 +123,7 @@ struct ClusterMap: Sendable {
     func id(of node: NodeID) -> String {
         let cluster = status.cluster.filter(\.isHexDigit).lowercased()
         let padded = String(cluster.prefix(24)) + String(repeating: "0", count: max(0, 24 - cluster.count))
-        let number = String(node.rawValue, radix: 16)
-        return padded + String(repeating: "0", count: 16 - number.count) + number
+        return padded + hexadecimal(node.rawValue)
     }
 
     // MARK: As text

@@ -112,13 +112,7 @@ struct ConfigCommands: CommandHandlers {
             try GlobPattern(argument: Array(arguments.text(index).lowercased().utf8))
         }
         let found = values.filter { row in patterns.contains { $0.matches(Array(row.0.utf8)) } }
-        reply { output, isRESP3 in
-            output.writeMapHead(found.count, isRESP3: isRESP3)
-            for (name, value) in found {
-                output.writeBulk(name)
-                output.writeBulk(value)
-            }
-        }
+        reply { output, isRESP3 in output.writeFields(found, isRESP3: isRESP3) }
     }
 
     /// The settings that CONFIG GET reports.

@@ -140,11 +140,3 @@ struct PubSubCommands: CommandHandlers {
         reply { output, _ in output.writeBulks(names.ordered { $0.lexicographicallyPrecedes($1) }) }
     }
 }
-
-extension ByteBuffer {
-    /// An array of bulk strings.
-    mutating func writeBulks(_ names: [[UInt8]]) {
-        writeArrayHead(names.count)
-        for name in names { name.withUnsafeBytes { writeBulk($0) } }
-    }
-}

@@ -183,13 +183,3 @@ private struct SentinelCommands: CommandHandlers {
         }
     }
 }
-
-extension ByteBuffer {
-    fileprivate mutating func writeFields(_ fields: SentinelReport.Fields, isRESP3: Bool) {
-        writeMapHead(fields.count, isRESP3: isRESP3)
-        for (name, value) in fields {
-            writeBulk(name)
-            writeBulk(value)
-        }
-    }
-}

@@ -66,6 +66,21 @@ extension ByteBuffer {
         if isRESP3 { writeHead(UInt8(ascii: "%"), Int64(count)) } else { writeArrayHead(2 * count) }
     }
 
+    /// Writes an array of bulk strings.
+    mutating func writeBulks(_ names: [[UInt8]]) {
+        writeArrayHead(names.count)
+        for name in names { name.withUnsafeBytes { writeBulk($0) } }
+    }
+
+    /// Writes a map whose keys and values are bulk strings.
+    mutating func writeFields(_ fields: [(name: String, value: String)], isRESP3: Bool) {
+        writeMapHead(fields.count, isRESP3: isRESP3)
+        for (name, value) in fields {
+            writeBulk(name)
+            writeBulk(value)
+        }
+    }
+
     /// Writes the header of a set, which RESP2 sends as an array.
     mutating func writeSetHead(_ count: Int, isRESP3: Bool) {
         writeHead(isRESP3 ? UInt8(ascii: "~") : UInt8(ascii: "*"), Int64(count))

@@ -250,8 +250,7 @@ extension ByteBuffer {
         if let running {
             writeMapHead(3, isRESP3: isRESP3)
             for word in ["name", running.name, "command"] { writeBulk(word) }
-            writeArrayHead(running.command.count)
-            for word in running.command { word.withUnsafeBytes { writeBulk($0) } }
+            writeBulks(running.command)
             writeBulk("duration_ms")
             writeNumber(running.milliseconds)
         } else {
