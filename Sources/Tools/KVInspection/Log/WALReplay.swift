@@ -60,15 +60,7 @@ package struct WALReplay {
         do throws(DecodingError) {
             return .success(try RecordContent(record))
         } catch {
-            return .failure(
-                InspectionFinding(
-                    file: path,
-                    offset: record.location.offset,
-                    length: UInt64(record.payload.count),
-                    what: "\(record.kind): \(error)",
-                    part: "record \(record.sequence)"
-                )
-            )
+            return .failure(InspectionFinding(record, in: path, "\(record.kind): \(error)"))
         }
     }
 
@@ -77,13 +69,7 @@ package struct WALReplay {
         guard case .node(.entries(let group, let entries)) = content,
             let wrong = entries.first(where: { !$0.holdsChecksum(group: group) })
         else { return nil }
-        return InspectionFinding(
-            file: path,
-            offset: record.location.offset,
-            length: UInt64(record.payload.count),
-            what: "entry \(wrong.index) of group \(group) does not match its checksum",
-            part: "record \(record.sequence)"
-        )
+        return InspectionFinding(record, in: path, "entry \(wrong.index) of group \(group) does not match its checksum")
     }
 
     /// Reads the logs and checks every record.
@@ -158,5 +144,19 @@ package struct WALReplay {
                 }
             )
         }
+    }
+}
+
+extension InspectionFinding {
+    /// Creates a finding for a log record with invalid content.
+    init(_ record: LogRecord, in path: String, _ what: String) {
+        let length = UInt64(record.payload.count)
+        self.init(
+            file: path,
+            offset: record.location.offset,
+            length: length,
+            what: what,
+            part: "record \(record.sequence)"
+        )
     }
 }

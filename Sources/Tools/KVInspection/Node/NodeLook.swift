@@ -88,7 +88,7 @@ struct NodeLook {
     private mutating func readIdentity() {
         let path = directory + "/node.yaml"
         func damage(_ length: UInt64, _ what: String) -> InspectionFinding {
-            InspectionFinding(file: path, offset: 0, length: length, what: what, part: "identity")
+            InspectionFinding(file: path, length: length, what: what, part: "identity")
         }
         do throws(FileError) {
             let size = try fileSystem.size(path)
@@ -129,11 +129,7 @@ struct NodeLook {
         let path = directory + "/groups"
         let names: [String]
         do throws(FileError) { names = try fileSystem.list(path) } catch {
-            findings.append(
-                error.reason == .notFound
-                    ? InspectionFinding(file: path, offset: 0, length: 0, what: "the directory is missing")
-                    : InspectionFinding(unreadable: path, "\(error)")
-            )
+            findings.append(InspectionFinding(error, at: path, ifMissing: "the directory is missing"))
             return []
         }
         for name in names {
@@ -164,7 +160,7 @@ struct NodeLook {
         guard !goneGroups.contains(group), !groups.contains(where: { $0.group == group }) else { return }
         let path = "\(directory)/groups/\(group)"
         let what = "the group's directory is \(fileSystem.exists(path) ? "empty" : "missing")"
-        findings.append(InspectionFinding(file: path, offset: 0, length: 0, what: what))
+        findings.append(InspectionFinding(file: path, what: what))
     }
 
     // MARK: Log
@@ -189,15 +185,8 @@ struct NodeLook {
                 case .success(.node(let content)):
                     if let finding = reader.wrongEntry(.node(content), record, path) { wrong.append(finding) }
                 case .success:
-                    wrong.append(
-                        InspectionFinding(
-                            file: path,
-                            offset: record.location.offset,
-                            length: UInt64(record.payload.count),
-                            what: "unexpected record of kind \(record.kind) in a node's log",
-                            part: "record \(record.sequence)"
-                        )
-                    )
+                    let what = "unexpected record of kind \(record.kind) in a node's log"
+                    wrong.append(InspectionFinding(record, in: path, what))
                 case .failure(let finding): wrong.append(finding)
                 }
             }
@@ -208,8 +197,6 @@ struct NodeLook {
             if try LogEnd(fileSystem, directory: directory) == .damaged {
                 var finding = InspectionFinding(
                     file: "\(directory)/\(LogEnd.name)",
-                    offset: 0,
-                    length: 0,
                     what: "not a valid end marker of a closed log"
                 )
                 finding.lost = "nothing: this file only records whether the last segment is complete"
@@ -222,22 +209,12 @@ struct NodeLook {
             fileCount += log.count
             byteCount += log.reduce(0) { $0 + $1.size }
         } catch {
-            findings.append(
-                error.reason == .notFound
-                    ? InspectionFinding(
-                        file: logDirectory,
-                        offset: 0,
-                        length: 0,
-                        what: "the log's directory is missing; if log.dir is set, pass it with --log-dir"
-                    )
-                    : InspectionFinding(unreadable: logDirectory, "\(error)")
-            )
+            let missing = "the log's directory is missing; if log.dir is set, pass it with --log-dir"
+            findings.append(InspectionFinding(error, at: logDirectory, ifMissing: missing))
             return nil
         }
         if log.isEmpty, identity?.isFormed == true {
-            findings.append(
-                InspectionFinding(file: logDirectory, offset: 0, length: 0, what: "the log has no segments")
-            )
+            findings.append(InspectionFinding(file: logDirectory, what: "the log has no segments"))
         }
         guard wrong.isEmpty, !log.contains(where: \.isDamaged),
             let offline = try? OfflineNodeLog(fileSystem, directory: logDirectory)
@@ -304,11 +281,21 @@ struct NodeLook {
 extension NodeLook {
     /// A finding for a log that has lost acknowledged entries.
     private func lostLog(_ path: String, _ what: String) -> InspectionFinding {
-        var finding = InspectionFinding(file: path, offset: 0, length: 0, what: what)
+        var finding = InspectionFinding(file: path, what: what)
         finding.lost = "acknowledged entries of the log"
         finding.next =
             "this node must not vote with an incomplete log: move the data directory away and replace the node"
         return finding
+    }
+}
+
+extension InspectionFinding {
+    fileprivate init(_ error: FileError, at path: String, ifMissing what: String) {
+        if error.reason == .notFound {
+            self.init(file: path, what: what)
+        } else {
+            self.init(unreadable: path, "\(error)")
+        }
     }
 }
 

@@ -197,8 +197,7 @@ package struct SSTDump {
         }
         let edits = targets.reduce(0) { $0 + ($1.manifest?.edits.count ?? 0) }
         let findings = targets.flatMap { $0.manifest?.findings ?? [] }
-        let verdict = Verdict(findings, tornTails: targets.flatMap(\.tornTails), Self.count(edits, "edit"))
-        output.verdict(verdict)
+        let exit = conclude(findings, targets, Self.count(edits, "edit"))
         for target in targets {
             guard let manifest = target.manifest else { continue }
             output.heading("")
@@ -218,7 +217,7 @@ package struct SSTDump {
             )
         }
         output.findings(findings.advised())
-        return verdict.exit
+        return exit
     }
 
     private func show(_ edit: InspectedEdit, _ number: Int, _ path: String) {

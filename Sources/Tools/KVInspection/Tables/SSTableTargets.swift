@@ -186,7 +186,7 @@ struct Paths {
                 let state = GroupManifestInspection.read(fileSystem, group).state, state.truncatedIndex > 0
             else { return [] }
             return state.tablets.map { group + "/" + $0.directory }.filter { !fileSystem.exists($0) }.map { path in
-                let failure = InspectionFinding(file: path, offset: 0, length: 0, what: "the tablet is missing")
+                let failure = InspectionFinding(file: path, what: "the tablet is missing")
                 return SSTableLook(path: path, inspector: nil, expected: nil, isLive: true, failure: failure)
             }
         }
@@ -229,7 +229,7 @@ struct Paths {
         } catch {
             var finding = InspectionFinding(unreadable: path, "\(error)")
             if error.reason == .notFound, let expected {
-                finding = InspectionFinding(file: path, offset: 0, length: expected.size, what: "the file is missing")
+                finding = InspectionFinding(file: path, length: expected.size, what: "the file is missing")
                 finding.lost = manifest.loss(of: expected)
             }
             return SSTableLook(path: path, inspector: nil, expected: expected, isLive: isLive, failure: finding)
