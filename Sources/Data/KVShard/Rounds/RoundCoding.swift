@@ -37,10 +37,5 @@ extension ByteReader {
 }
 
 extension [UInt8] {
-    mutating func append<Item>(list: [Item], _ write: (Item, inout [UInt8]) -> Void) {
-        append(varint: UInt64(list.count))
-        for item in list { write(item, &self) }
-    }
-
-    mutating func append(slots: [Slot]) { append(list: slots) { $1.append(littleEndian: $0.rawValue) } }
+    mutating func append(slots: [Slot]) { append(list: slots) { $0.append(littleEndian: $1.rawValue) } }
 }
