@@ -79,7 +79,7 @@ import Testing
     @Test(arguments: [false, true])
     func `a node receives one large group at a time, unless the driver ignores what is under way`(hasBug: Bool) throws {
         var cluster = try ModelCluster.settled("------")
-        cluster.plantedBugs = hasBug ? .ignoresWhatIsUnderWay : []
+        cluster.plantedBugs = hasBug ? [.ignoresWhatIsUnderWay] : []
         cluster.slowness = .max
         cluster.add("-")
         for _ in 0..<3 { cluster.round() }

@@ -53,7 +53,7 @@ import Testing
     @Test(arguments: [false, true], UInt64(1)...3)
     func `noisy load lets the driver rest, unless it chases the load`(hasBug: Bool, seed: UInt64) throws {
         var cluster = try skewed(seed: seed)
-        cluster.plantedBugs = hasBug ? .chasesLoad : []
+        cluster.plantedBugs = hasBug ? [.chasesLoad] : []
         let activeMinutes = (0..<60).filter { _ in
             cluster.steps = []
             run(&cluster, minutes: 1, noise: 0.3)

@@ -276,7 +276,7 @@ private struct WatchedCluster {
 
     @Test(arguments: [false, true])
     func `a node with an old map skips the upper half's changes only with the planted bug`(hasBug: Bool) throws {
-        let cluster = try WatchedCluster(bugs: hasBug ? .readsHistoryByOldRange : [])
+        let cluster = try WatchedCluster(bugs: hasBug ? [.readsHistoryByOldRange] : [])
         let (placed, start) = (cluster.placed, try cluster.now())
         try placed.put("k", "v", at: cluster.leader)
         let node = try cluster.nodeWithOldMap(for: .seconds(2))

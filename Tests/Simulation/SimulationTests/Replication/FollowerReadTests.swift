@@ -51,7 +51,7 @@ import Testing
     ) throws {
         let placed = try PlacedCluster(seed: 1, nodes: 5, spares: 0) {
             ($0.placement.replicas, $0.placement.divide) = (.all, .never)
-            if isPlanted { $0.group.plantedBugs = .answersFollowerWithoutQuorum }
+            if isPlanted { $0.group.plantedBugs = [.answersFollowerWithoutQuorum] }
         }
         let leader = try placed.leader(of: GroupID(1))
         let others = placed.running.filter { $0 != leader }

@@ -39,7 +39,7 @@ import Testing
 
     @Test func `a lock raises the alarm only if it outlasts any job, and until it ends`() throws {
         let cluster = try PlacedCluster(seed: 2, nodes: 3, spares: 0) {
-            ($0.group.plantedBugs, $0.group.requestTimeoutNanoseconds) = (.neverResolves, 2_000_000_000)
+            ($0.group.plantedBugs, $0.group.requestTimeoutNanoseconds) = ([.neverResolves], 2_000_000_000)
         }
         let leader = try lock(cluster)
         try cluster.run(for: .seconds(3))

@@ -119,7 +119,7 @@ struct NodeLogSweepTests {
         for operation in 1...120 {
             let node = LogNode(seed: UInt64(operation))
             node.options.segmentBytes = 2048
-            node.options.plantedBugs = .logCompletesBeforeSync
+            node.options.plantedBugs = [.logCompletesBeforeSync]
             node.disk.faults.crashAt = operation
             do { try work(node) } catch {}
             node.kill(.loseAll)

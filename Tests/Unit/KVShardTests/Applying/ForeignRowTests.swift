@@ -76,7 +76,7 @@ struct ForeignRowTests {
         #expect(try bench.keys() == ["{b}h", "{b}orphan"])
     }
 
-    @Test(arguments: [[], PlantedBugs.sweepsForeignRow])
+    @Test(arguments: [[], [.sweepsForeignRow]] as [PlantedBugs])
     func `logged removals of foreign rows have no effect`(bugs: PlantedBugs) throws {
         var entry = EntryBuilder()
         entry.append(try #require(try orphans().last), shard: shard, epoch: epoch)
@@ -89,7 +89,7 @@ struct ForeignRowTests {
         #expect((bench.tablet.lastSequence == before) == bugs.isEmpty)
     }
 
-    @Test(arguments: [[], PlantedBugs.sweepsForeignRow])
+    @Test(arguments: [[], [.sweepsForeignRow]] as [PlantedBugs])
     func `replicas agree whether they clean before or after the sweep of a foreign row`(bugs: PlantedBugs) throws {
         let marks = try [true, false].map { try Self().markAfterForeignSweep(cleansFirst: $0, bugs) }
         #expect((marks[0].chainedHash == marks[1].chainedHash) == bugs.isEmpty)

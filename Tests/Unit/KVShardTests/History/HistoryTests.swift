@@ -198,7 +198,7 @@ import Testing
     @Test func `with the planted bug, a reader behind the trim gets no error`() throws {
         try writeEverySecond(10)
         try bench.trim(milliseconds: 500)
-        let read = try bench.read(after: 0, bugs: .trimOvertakesReader)
+        let read = try bench.read(after: 0, bugs: [.trimOvertakesReader])
         #expect(try read == bench.read(after: 9))
     }
 

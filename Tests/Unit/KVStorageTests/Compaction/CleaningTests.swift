@@ -96,7 +96,7 @@ struct CleaningTests {
 
     @Test func `the model finds cleaning under a snapshot`() throws {
         #expect(
-            try (1...16).contains { try runModel(seed: $0, bugs: .cleansUnderSnapshot)?.hasPrefix("a snap") == true }
+            try (1...16).contains { try runModel(seed: $0, bugs: [.cleansUnderSnapshot])?.hasPrefix("a snap") == true }
         )
     }
 
