@@ -111,7 +111,13 @@ struct KVSim: ParsableCommand {
     )
     var kept = false
 
-    @Option(help: "Plant a bug and expect to find it: \(PlantedBug.allCases.map(\.rawValue).joined(separator: ", ")).")
+    @Option(
+        help: "Plant a bug and expect to find it: \(PlantedBug.simulated.map(\.name).joined(separator: ", ")).",
+        transform: { name in
+            guard let bug = PlantedBug(name: name) else { throw ValidationError("no such bug; --help lists them") }
+            return bug
+        }
+    )
     var bug: PlantedBug?
 
     @Flag(help: "Print the nodes' logs, to debug a failed run.")
@@ -225,12 +231,12 @@ struct KVSim: ParsableCommand {
                 failed.append(seed)
                 if let bug, !keepGoing {
                     print(
-                        "planted bug '\(bug.rawValue)' found by '\(violation.invariant)' after \(seed - first + 1) seeds"
+                        "planted bug '\(bug.name)' found by '\(violation.invariant)' after \(seed - first + 1) seeds"
                     )
                     return
                 }
                 print(
-                    "repeat with: scripts/simulate --seeds 1 --from \(seed) \(options.arguments)\(bug.map { " --bug \($0.rawValue)" } ?? "")"
+                    "repeat with: scripts/simulate --seeds 1 --from \(seed) \(options.arguments)\(bug.map { " --bug \($0.name)" } ?? "")"
                 )
                 if !keepGoing { throw ExitCode(1) }
             }
@@ -243,7 +249,7 @@ struct KVSim: ParsableCommand {
             throw ExitCode(bug == nil ? 1 : 0)
         }
         if let bug {
-            print("planted bug '\(bug.rawValue)' NOT found in \(seeds) seeds")
+            print("planted bug '\(bug.name)' NOT found in \(seeds) seeds")
             throw ExitCode(1)
         }
         if isVaried { for kind in 0..<UInt64(12) { faults.formUnion(varied(options, by: kind).faults) } }
@@ -271,4 +277,3 @@ extension TransactionRace: ExpressibleByArgument {}
 extension SplitRace: ExpressibleByArgument {}
 extension SleepRace: ExpressibleByArgument {}
 extension EtcdScenario: ExpressibleByArgument {}
-extension PlantedBug: ExpressibleByArgument {}

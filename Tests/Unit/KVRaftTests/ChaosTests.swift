@@ -52,7 +52,7 @@ struct ChaosTests {
         #expect(counts["rebuilds", default: 0] > 5, "\(counts)")
     }
 
-    private static let brokenInvariants: [(PlantedBugs, ChaosViolation.Invariant)] = [
+    private static let brokenInvariants: [(PlantedBug, ChaosViolation.Invariant)] = [
         (.appliedAheadOfOwnLog, .contiguousLog), (.voteNotSynced, .syncBeforeReply),
         (.commitOldTermByCounting, .commitRule), (.skipPreviousEntryCheck, .stateMachineSafety),
         (.stalePersistedAckAccepted, .durability), (.acknowledgeBeforeSync, .syncBeforeReply),
@@ -60,11 +60,11 @@ struct ChaosTests {
     ]
 
     @Test(arguments: brokenInvariants)
-    func `a planted bug is found by its invariant`(_ bug: PlantedBugs, _ invariant: ChaosViolation.Invariant) throws {
+    func `a planted bug is found by its invariant`(_ bug: PlantedBug, _ invariant: ChaosViolation.Invariant) throws {
         for start: UInt64 in TestSet.thorough.cases(0, 10_000, 20_000) {
             let violation = #expect(throws: ChaosViolation.self, "from seed \(start)") {
                 for seed in start..<(start + 3_000) {
-                    var chaos = try Chaos(seed: seed, changesMembership: false, plantedBugs: bug)
+                    var chaos = try Chaos(seed: seed, changesMembership: false, plantedBugs: [bug])
                     try chaos.run(steps: 2_000)
                 }
             }

@@ -23,9 +23,9 @@ struct BackupSimulationTests {
         #expect(brokenInvariant(.restoresByTimeAlone) == "a restore to a time has whole transfers")
     }
 
-    private func brokenInvariant(_ bug: PlantedBugs) -> String? {
+    private func brokenInvariant(_ bug: PlantedBug) -> String? {
         for seed in stride(from: UInt64(0), to: 40, by: 4) {
-            do { try run(seed, timeCount: 8, bugs: bug) } catch {
+            do { try run(seed, timeCount: 8, bugs: [bug]) } catch {
                 return (error as? SimulationViolation)?.invariant ?? "\(error)"
             }
         }

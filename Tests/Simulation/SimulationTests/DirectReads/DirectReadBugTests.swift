@@ -12,7 +12,7 @@ import Testing
 ///
 /// Node n leads group n, and key `c` is in group 1.
 @Suite struct `planted bugs of direct reads` {
-    private func makeStage(with bug: PlantedBugs, if isPlanted: Bool) throws -> RaceCluster {
+    private func makeStage(with bug: PlantedBug, if isPlanted: Bool) throws -> RaceCluster {
         try RaceCluster(seed: 1, SimulationOptions(), separatesGroups: false) {
             if isPlanted { $0.group.plantedBugs.insert(bug) }
         }

@@ -1,3 +1,4 @@
+import KVBase
 import KVClusterSimulation
 import KVTestSupport
 import Testing

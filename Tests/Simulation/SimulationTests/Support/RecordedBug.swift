@@ -1,4 +1,5 @@
 import Foundation
+import KVBase
 import KVClusterSimulation
 import KVTestSupport
 import Testing
@@ -18,7 +19,7 @@ struct RecordedBug {
         for (index, record) in records.enumerated() {
             // Try the recorded seed first. Any timing change can invalidate it, so fall back to a search.
             let found = ([record.seed] + Array(1...300)).first { record.isShown(by: $0, options) }
-            records[index].seed = try #require(found, "\(record.bug.rawValue) went unnoticed in 300 seeds")
+            records[index].seed = try #require(found, "\(record.bug.name) went unnoticed in 300 seeds")
         }
         _ = try Seeds.run(Set(records.map(\.seed)).sorted(), options)
         guard ProcessInfo.processInfo.environment["KV_WRITE_FIXTURES"] != nil else { return }
@@ -28,12 +29,12 @@ struct RecordedBug {
     private init(_ line: Substring) throws {
         let fields = line.split(separator: " ", maxSplits: 2).map(String.init)
         try #require(fields.count == 3)
-        bug = try #require(PlantedBug(rawValue: fields[0]))
+        bug = try #require(PlantedBug(name: fields[0]))
         seed = try #require(UInt64(fields[1]))
         invariant = fields[2]
     }
 
-    private var line: String { "\(bug.rawValue) \(seed) \(invariant)\n" }
+    private var line: String { "\(bug.name) \(seed) \(invariant)\n" }
 
     private func isShown(by seed: UInt64, _ options: SimulationOptions) -> Bool {
         var planted = options
