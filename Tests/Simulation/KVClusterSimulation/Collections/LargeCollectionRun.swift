@@ -22,7 +22,7 @@ package enum LargeCollectionRun {
     private static let (first, renamed, copy) = ("{large}first", "{large}renamed", "{large}copy")
 
     package static func run(seed: UInt64) throws -> Outcome {
-        let placed = try PlacedCluster(seed: seed, nodes: 3) {
+        let placed = try ScriptedCluster(seed: seed, nodes: 3) {
             $0.shardCount = 2
             $0.tablet.memtableBytes = 256 * 1024
             $0.group.snapshotChunkBytes = 64 * 1024

@@ -10,7 +10,7 @@ import KVService
 /// A calm cluster with one data group, on which the scenarios of `EtcdScenario` run.
 struct EtcdStage {
     let ledger: EtcdLedger
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
     private let group = GroupID(1)
     private let leader: NodeID
     private let followers: [NodeID]
@@ -22,7 +22,7 @@ struct EtcdStage {
         options.useEtcd()
         (options.faults, options.spareNodes) = ([], 0)
         options.nodes = scenario.rawValue.hasPrefix("recovery") ? 5 : scenario == .failover ? 4 : 3
-        let placed = try PlacedCluster(seed: seed, options) {
+        let placed = try ScriptedCluster(seed: seed, options) {
             ($0.shardCount, $0.sleepingGroupsMin, $0.placement.divide) = (2, 1, .never)
             if options.nodes == 3 { $0.placement.replicas = .all }
             if scenario == .upgrade, $0.node == NodeID(2) { $0.featureLevel = UInt32(FeatureLevel.etcd) - 1 }

@@ -9,7 +9,7 @@ import KVSimulation
 /// Each such window lasts about a millisecond, so randomly timed faults would almost never hit it.
 // SENDABLE: the simulator runs in one thread.
 final class PlacementFaults: @unchecked Sendable {
-    private unowned let placed: PlacedCluster
+    private unowned let placed: ScriptedCluster
     private let cluster: SimulatedCluster
     private let randomness: SeededRandomness
     /// The probability of injecting a fault at each critical point of a move.
@@ -22,7 +22,7 @@ final class PlacementFaults: @unchecked Sendable {
     /// The host that stays down after the faults have ended.
     private(set) var dead: NodeID?
 
-    init(_ placed: PlacedCluster) {
+    init(_ placed: ScriptedCluster) {
         self.placed = placed
         cluster = placed.cluster
         randomness = placed.world.randomness.split()

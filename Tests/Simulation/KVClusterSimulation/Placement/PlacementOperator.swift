@@ -11,7 +11,7 @@ import KVSimulation
 ///
 // SENDABLE: the simulator runs in one thread.
 final class PlacementOperator: @unchecked Sendable {
-    private unowned let placed: PlacedCluster
+    private unowned let placed: ScriptedCluster
     private let randomness: SeededRandomness
     private var isStopped = false
     /// For each group, the node from which a replica was most recently removed.
@@ -21,7 +21,7 @@ final class PlacementOperator: @unchecked Sendable {
     private var answers = OwedAnswers()
     private var orderCount: UInt64 = 0
 
-    init(_ placed: PlacedCluster, mayWipe: Bool) {
+    init(_ placed: ScriptedCluster, mayWipe: Bool) {
         self.placed = placed
         self.mayWipe = mayWipe
         randomness = placed.world.randomness.split()
@@ -115,11 +115,11 @@ final class PlacementOperator: @unchecked Sendable {
         let change: MemberChange
         switch (randomness.below(6), spare) {
         case (0..<3, let spare?):
-            change = .add(spare, peerAddress: PlacedCluster.address(spare), staysLearner: randomness.chance(0.2))
-        case (3, let spare?): change = .replace(member, by: spare, peerAddress: PlacedCluster.address(spare))
+            change = .add(spare, peerAddress: ScriptedCluster.address(spare), staysLearner: randomness.chance(0.2))
+        case (3, let spare?): change = .replace(member, by: spare, peerAddress: ScriptedCluster.address(spare))
         case (4, _) where mayWipe:
             mayWipe = false
-            change = .replace(member, by: member, peerAddress: PlacedCluster.address(member))
+            change = .replace(member, by: member, peerAddress: ScriptedCluster.address(member))
         default:
             let staying = state.nodes.values.count { $0.isVoter && !$0.isLeaving && $0.incarnation != nil }
             change = staying > 4 ? .remove(member) : .promote(member)

@@ -13,7 +13,7 @@ import KVSimulation
 /// 4. The disks must hold exactly the placed replicas, and the clients' history must be linearizable.
 struct PlacementRun {
     private static let keyCount = 24
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
     private let standardFaults: FaultDriver
     private let faults: PlacementFaults
     private let admin: PlacementOperator
@@ -40,7 +40,7 @@ struct PlacementRun {
         let divide: PlacementSettings.Divide = choice.chance(0.3) ? .never : spansSlots ? .auto : .ask
         let repairSeconds = UInt64(2 + choice.below(3))
         killsHost = choice.chance(0.4)
-        placed = try PlacedCluster(seed: seed, options) {
+        placed = try ScriptedCluster(seed: seed, options) {
             $0.shardCount = shardCount
             $0.placement.divide = divide
             // Larger clusters would get dozens of groups, which makes a seed slow.

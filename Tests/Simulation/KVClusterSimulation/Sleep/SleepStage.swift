@@ -9,14 +9,14 @@ import KVService
 ///
 /// A node without a replica of that group leads group 0.
 struct SleepStage {
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
     private let group = GroupID(1)
     private let key = "key"
     private let leader: NodeID
     private let followers: [NodeID]
 
     init(seed: UInt64, _ options: SimulationOptions) throws {
-        let placed = try PlacedCluster(seed: seed, nodes: 5, spares: 0, logsEvents: options.logsEvents) {
+        let placed = try ScriptedCluster(seed: seed, nodes: 5, spares: 0, logsEvents: options.logsEvents) {
             ($0.shardCount, $0.sleepingGroupsMin, $0.group.plantedBugs) = (1, 1, options.bugs)
         }
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }

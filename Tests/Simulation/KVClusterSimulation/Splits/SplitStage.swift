@@ -14,7 +14,7 @@ import KVTransport
 final class SplitStage: @unchecked Sendable {
     private static let keyCount = 24
 
-    let placed: PlacedCluster
+    let placed: ScriptedCluster
     private let (group, shard) = (GroupID(1), ShardID(0))
     private let leader: NodeID
     /// A node that leads nothing.
@@ -25,7 +25,7 @@ final class SplitStage: @unchecked Sendable {
     private var answers: [[Result<OwnedReply, ServiceError>]] = []
 
     init(seed: UInt64, _ options: SimulationOptions) throws {
-        placed = try PlacedCluster(seed: seed, nodes: 3, spares: 0, logsEvents: options.logsEvents) {
+        placed = try ScriptedCluster(seed: seed, nodes: 3, spares: 0, logsEvents: options.logsEvents) {
             ($0.shardCount, $0.group.plantedBugs) = (2, options.bugs)
         }
         let leaders = try [GroupID(1), .controller].map(placed.leader)

@@ -8,10 +8,10 @@ import KVTransport
 
 /// Races in which leaders change, shards move, or steps come late.
 struct CoordinatorRaces {
-    let stage: RaceCluster
+    let stage: TransactionStage
 
     private var clients: RaceClients { stage.clients }
-    private var placed: PlacedCluster { stage.placed }
+    private var placed: ScriptedCluster { stage.placed }
 
     /// A deposed coordinator decides after its locks were resolved.
     func deposedWriter() throws {

@@ -9,7 +9,7 @@ import KVTransport
 struct LockRaces {
     private static let hour: UInt64 = 3_600_000
 
-    let stage: RaceCluster
+    let stage: TransactionStage
 
     private var clients: RaceClients { stage.clients }
 

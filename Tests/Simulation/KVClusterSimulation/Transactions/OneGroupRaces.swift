@@ -9,7 +9,7 @@ struct OneGroupRaces {
         let elements = Mutex<[Int]?>(nil)
     }
 
-    let stage: RaceCluster
+    let stage: TransactionStage
 
     private var clients: RaceClients { stage.clients }
 

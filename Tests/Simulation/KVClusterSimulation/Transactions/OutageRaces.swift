@@ -7,10 +7,10 @@ import KVSimulation
 
 /// Races in which a whole group cannot take part in rounds.
 struct OutageRaces {
-    let stage: RaceCluster
+    let stage: TransactionStage
 
     private var clients: RaceClients { stage.clients }
-    private var placed: PlacedCluster { stage.placed }
+    private var placed: ScriptedCluster { stage.placed }
 
     /// A participant's disks fill up after a decision; it finishes that round, and refuses later ones that add data.
     func fullDisk() throws {

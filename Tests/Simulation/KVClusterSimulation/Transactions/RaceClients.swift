@@ -21,12 +21,12 @@ final class RaceClients: @unchecked Sendable {
 
     /// The node to which the clients are connected.
     var node: NodeID
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
     private var recorder = HistoryRecorder<[Step], [[Int]]>()
     private var recorded: [(steps: [Step], call: Call)] = []
     private var lastElement = 0
 
-    init(_ placed: PlacedCluster, at node: NodeID) { (self.placed, self.node) = (placed, node) }
+    init(_ placed: ScriptedCluster, at node: NodeID) { (self.placed, self.node) = (placed, node) }
 
     /// Steps that append a new element to each key.
     func appending(to keys: String...) -> [Step] {

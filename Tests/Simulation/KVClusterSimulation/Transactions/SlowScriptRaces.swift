@@ -3,7 +3,7 @@ import KVRequests
 
 /// Races between rounds and a slow script that uses only one group.
 struct SlowScriptRaces {
-    let stage: RaceCluster
+    let stage: TransactionStage
 
     private var clients: RaceClients { stage.clients }
 

@@ -40,7 +40,7 @@ package enum TransactionRace: String, CaseIterable, Sendable {
 
     func run(seed: UInt64, _ options: SimulationOptions) throws -> SimulationTotals {
         let separatesGroups = [.lostSecondLock, .fullDisk, .recoveredParticipant, .recoveredCoordinator].contains(self)
-        let stage = try RaceCluster(seed: seed, options, separatesGroups: separatesGroups) { settings in
+        let stage = try TransactionStage(seed: seed, options, separatesGroups: separatesGroups) { settings in
             if self == .rollingUpgrade { (settings.featureLevel, settings.usualFeatureLevel) = (7, 7) }
             if self == .longJob { settings.group.requestTimeoutNanoseconds = 1_000_000_000 }
             if self == .fullEntry { settings.group.entryBytesMax = 1 << 20 }
@@ -52,7 +52,7 @@ package enum TransactionRace: String, CaseIterable, Sendable {
         return totals
     }
 
-    private func play(on stage: RaceCluster) throws {
+    private func play(on stage: TransactionStage) throws {
         switch self {
         case .deposedWriter: try CoordinatorRaces(stage: stage).deposedWriter()
         case .deposedReader: try CoordinatorRaces(stage: stage).deposedReader()

@@ -99,7 +99,7 @@ struct MovingBackupSimulationTests {
     }
 }
 
-extension PlacedCluster {
+extension ScriptedCluster {
     fileprivate func isFrozen(_ shard: ShardID, in group: GroupID, on id: NodeID) -> Bool {
         (try? node(id))?.hostedReplica(of: group)?.tablet(of: shard)?.isFrozen == true
     }

@@ -14,7 +14,7 @@ import Testing
 struct OfflineSplitTests {
     private static let keyCount = 48
 
-    private func split(_ shards: [UInt32], in placed: PlacedCluster) throws {
+    private func split(_ shards: [UInt32], in placed: ScriptedCluster) throws {
         for shard in shards {
             // A shard cannot be split again until it is clean.
             try placed.run(for: .seconds(2))
@@ -24,14 +24,14 @@ struct OfflineSplitTests {
         try placed.run(for: .milliseconds(500))
     }
 
-    private func stop(_ placed: PlacedCluster) {
+    private func stop(_ placed: ScriptedCluster) {
         placed.permitDataLoss()
         for id in placed.running { placed.crash(id, .keepAll) }
     }
 
     @Test(arguments: [nil, GroupID.controller, GroupID(1)])
     func `a node recovers alone, whichever group has missed the splits`(deaf: GroupID?) throws {
-        let placed = try PlacedCluster(seed: 2, nodes: 3)
+        let placed = try ScriptedCluster(seed: 2, nodes: 3)
         try placed.write(keys: Self.keyCount)
         try placed.run(for: .milliseconds(500))
         let survivor = try placed.nodeWithoutLeaders()
@@ -49,7 +49,7 @@ struct OfflineSplitTests {
     }
 
     @Test func `a recovery is refused if group 0 has also missed a move of a half`() throws {
-        let placed = try PlacedCluster(seed: 2, nodes: 3)
+        let placed = try ScriptedCluster(seed: 2, nodes: 3)
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
         try placed.order { $0.changePlacement(.addGroup(like: GroupID(1)), isDryRun: false, completion: $1) }
         try placed.run(for: .seconds(3))
@@ -64,7 +64,7 @@ struct OfflineSplitTests {
     }
 
     @Test func `survivors follow a node that has added a split to group 0`() throws {
-        let placed = try PlacedCluster(seed: 5, nodes: 6) { $0.placement.replicas = .three }
+        let placed = try ScriptedCluster(seed: 5, nodes: 6) { $0.placement.replicas = .three }
         try placed.write(keys: Self.keyCount)
         try placed.waitForRest()
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
@@ -90,7 +90,7 @@ struct OfflineSplitTests {
     }
 
     @Test func `walreplay shows splits, and makes them in older tablets from a salvaged log`() throws {
-        let placed = try PlacedCluster(seed: 3, nodes: 3) { $0.group.retainedLogBytes = 16 << 20 }
+        let placed = try ScriptedCluster(seed: 3, nodes: 3) { $0.group.retainedLogBytes = 16 << 20 }
         try placed.write(keys: Self.keyCount / 2, valueBytes: 10)
         let older = placed.disk(of: NodeID(1)).copy()
         try split([3, 8], in: placed)

@@ -55,7 +55,7 @@ struct RestoreAudit {
         let calm = CalmCluster(seed: bank.random.next(), isStarted: false) { $0.nodes = nodes }
         defer { calm.end() }
         let members = calm.cluster.hosts.map {
-            ($0.id, RestorePlan.Member(peer: PlacedCluster.address($0.id), directory: "data"))
+            ($0.id, RestorePlan.Member(peer: ScriptedCluster.address($0.id), directory: "data"))
         }
         let plan = RestorePlan(
             cluster: ClusterID(high: 7, low: 8),

@@ -28,12 +28,12 @@ final class SimulatedArchive: @unchecked Sendable {
     var unreadable: Set<String> = []
     /// The virtual time of each call to the destination.
     private(set) var callTimes: [UInt64] = []
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
     private let random: SeededRandomness
     private let operatorTasks: SimulatedTasks
     private var services: [NodeID: ArchiveService] = [:]
 
-    init(_ placed: PlacedCluster, _ random: SeededRandomness) {
+    init(_ placed: ScriptedCluster, _ random: SeededRandomness) {
         let tasks = SimulatedTasks(placed.world, in: SimulatedDomain("operator"))
         (self.placed, self.random, operatorTasks) = (placed, random, tasks)
         store = MemoryStore(pageCountMax: 40) { try await tasks.sleep($0) }

@@ -24,7 +24,7 @@ struct SplitBackupSimulationTests {
 
     @Test(arguments: [BackupConsistency.current, .fenced, .stale])
     func `every snapshot during a split has each slot once, even with an old map`(kind: BackupConsistency) throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3)
+        let placed = try ScriptedCluster(seed: 1, nodes: 3)
         try placed.write(keys: 16)
         let source = kind == .fenced ? try placed.leader(of: GroupID(1)) : try placed.nodeWithoutLeaders()
         if kind != .fenced { placed.deafen(source, to: .controller, for: .seconds(5)) }
@@ -79,7 +79,7 @@ struct SplitBackupSimulationTests {
     }
 }
 
-extension PlacedCluster {
+extension ScriptedCluster {
     /// A node that leads neither group 0 nor group 1.
     func nodeWithoutLeaders() throws -> NodeID {
         let leaders = [try leader(of: .controller), try leader(of: GroupID(1))]

@@ -24,7 +24,7 @@ final class TransferBank: ReplySink, @unchecked Sendable {
 
     static let accounts = (0..<12).map { "account-\($0)" }
 
-    let placed: PlacedCluster
+    let placed: ScriptedCluster
     let random: SeededRandomness
     private(set) var history: [Operation] = []
     /// The longest pause between two requests.
@@ -40,7 +40,7 @@ final class TransferBank: ReplySink, @unchecked Sendable {
         configure: (inout NodeSettings) -> Void = { _ in }
     ) throws {
         (random, self.skewMaxMs) = (SeededRandomness(seed: seed), skewMaxMs)
-        placed = try PlacedCluster(seed: seed, nodes: 3, spares: groupCount == 1 ? 3 : 0) {
+        placed = try ScriptedCluster(seed: seed, nodes: 3, spares: groupCount == 1 ? 3 : 0) {
             $0.placement.divide = .never
             $0.group.retainedLogBytes = 16 << 20
             $0.tablet.memtableBytes = 64 << 10

@@ -9,7 +9,7 @@ import Testing
 final class CutOffWaitTests: Sendable {
     private let results = Mutex<[UInt64: Result<OwnedReply?, ServiceError>]>([:])
 
-    private func block(_ client: UInt64, on queue: JobQueue, at node: Node, _ placed: PlacedCluster) throws {
+    private func block(_ client: UInt64, on queue: JobQueue, at node: Node, _ placed: ScriptedCluster) throws {
         let claim = ClaimStamp(client: client, sequence: 0)
         node.block(BlockingRequest(claim: claim, sources: [queue.source()], timeoutMilliseconds: nil)) {
             [self] result in
@@ -22,13 +22,13 @@ final class CutOffWaitTests: Sendable {
         try results.withLock { $0[client] }?.get()?.elements
     }
 
-    private func follower(_ placed: PlacedCluster) throws -> NodeID {
+    private func follower(_ placed: ScriptedCluster) throws -> NodeID {
         NodeID(try placed.leader(of: GroupID(1)).rawValue % 3 + 1)
     }
 
     @Test(arguments: [true, false])
     func `only the client of the node that is cut off is told, and no job is lost`(cutsLeader: Bool) throws {
-        let (placed, queue) = (try PlacedCluster(seed: 1, nodes: 3, spares: 0), JobQueue("{q}"))
+        let (placed, queue) = (try ScriptedCluster(seed: 1, nodes: 3, spares: 0), JobQueue("{q}"))
         let ids = [try placed.leader(of: GroupID(1)), try follower(placed)]
         let (lost, kept) = cutsLeader ? (ids[0], ids[1]) : (ids[1], ids[0])
         try block(1, on: queue, at: placed.node(lost), placed)
@@ -50,7 +50,7 @@ final class CutOffWaitTests: Sendable {
 
     @Test(arguments: [ValueType.list, .sortedSet])
     func `an element on its way to a dismissed client goes back to its place`(type: ValueType) throws {
-        let (placed, queue) = (try PlacedCluster(seed: 2, nodes: 3, spares: 0), JobQueue("{q}", type))
+        let (placed, queue) = (try ScriptedCluster(seed: 2, nodes: 3, spares: 0), JobQueue("{q}", type))
         let (leader, id) = (try placed.leader(of: GroupID(1)), try follower(placed))
         let (node, denied) = (try placed.node(id), ServiceError(.permissionDenied, "revoked"))
         try block(1, on: queue, at: node, placed)

@@ -13,7 +13,7 @@ final class FullQueueTests: Sendable {
 
     @Test(arguments: Message.allCases)
     func `a blocked client is delayed only while the queue is full`(_ message: Message) throws {
-        let (placed, queue) = (try PlacedCluster(seed: 1, nodes: 3, spares: 0), JobQueue("{q}"))
+        let (placed, queue) = (try ScriptedCluster(seed: 1, nodes: 3, spares: 0), JobQueue("{q}"))
         let leader = try placed.leader(of: GroupID(1))
         let follower = NodeID(leader == NodeID(1) ? 2 : 1)
         let claim = ClaimStamp(client: 7, sequence: 0)

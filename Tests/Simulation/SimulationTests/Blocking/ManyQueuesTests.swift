@@ -12,11 +12,11 @@ import Testing
 
 /// A client waits for a hundred lists, which belong to two groups.
 @Suite struct ManyQueuesTests {
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
     private let queues = (0..<100).map { JobQueue("{queue-\($0)}") }
 
     init() throws {
-        let placed = try PlacedCluster(seed: 4, nodes: 3, spares: 0) { $0.placement.divide = .never }
+        let placed = try ScriptedCluster(seed: 4, nodes: 3, spares: 0) { $0.placement.divide = .never }
         self.placed = placed
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
         try placed.order { $0.changePlacement(.addGroup(like: GroupID(1)), isDryRun: false, completion: $1) }

@@ -11,7 +11,7 @@ final class WaitingOrderTests: Sendable {
     private static let clients = Array(0..<6)
     private let served = Mutex<[Int: [Int]]>([:])
 
-    private func block(_ placed: PlacedCluster, _ sources: (_ client: Int) -> [BlockingRequest.Source]) throws {
+    private func block(_ placed: ScriptedCluster, _ sources: (_ client: Int) -> [BlockingRequest.Source]) throws {
         for client in Self.clients {
             // Give later clients lower ids, so that the test fails if clients are served in id order.
             let claim = ClaimStamp(client: UInt64(100 - client), sequence: 0)
@@ -25,7 +25,7 @@ final class WaitingOrderTests: Sendable {
     }
 
     /// Pushes six elements in three batches, and checks that each batch wakes the clients that have waited longest.
-    private func expectOrder(_ placed: PlacedCluster, _ queue: JobQueue) throws {
+    private func expectOrder(_ placed: ScriptedCluster, _ queue: JobQueue) throws {
         for part in [0..<1, 1..<2, 2..<6] {
             _ = try placed.submit(queue.push(Array(part)), at: NodeID(2))[0].get()
             try placed.run(for: .milliseconds(50))
@@ -37,7 +37,7 @@ final class WaitingOrderTests: Sendable {
 
     @Test(arguments: [ValueType.list, .sortedSet, .stream])
     func `the client that has waited longest is served first`(type: ValueType) throws {
-        let (placed, queue) = (try PlacedCluster(seed: 1, nodes: 3, spares: 0), JobQueue("{q}", type))
+        let (placed, queue) = (try ScriptedCluster(seed: 1, nodes: 3, spares: 0), JobQueue("{q}", type))
         // This creates the stream's group.
         if type == .stream { _ = try placed.submit(queue.push([]), at: NodeID(1))[0].get() }
         try block(placed) { _ in [queue.source()] }
@@ -46,7 +46,7 @@ final class WaitingOrderTests: Sendable {
     }
 
     @Test func `clients that move, and clients with several keys, wait in the same queue`() throws {
-        let (placed, queue) = (try PlacedCluster(seed: 2, nodes: 3, spares: 0), JobQueue("{q}"))
+        let (placed, queue) = (try ScriptedCluster(seed: 2, nodes: 3, spares: 0), JobQueue("{q}"))
         try block(placed) {
             $0 % 2 == 0 ? [JobQueue("{other}").source(), queue.source()] : [queue.source(movingTo: JobQueue("{done}"))]
         }
@@ -54,7 +54,7 @@ final class WaitingOrderTests: Sendable {
     }
 
     @Test func `clients keep their order when the leader changes and when their waits are renewed`() throws {
-        let (placed, queue) = (try PlacedCluster(seed: 3, nodes: 3, spares: 0), JobQueue("{q}"))
+        let (placed, queue) = (try ScriptedCluster(seed: 3, nodes: 3, spares: 0), JobQueue("{q}"))
         try block(placed) { _ in [queue.source()] }
         _ = try placed.ask(placed.leader(of: GroupID(1))) {
             $0.transferLeadership(of: GroupID(1), to: nil, completion: $1)
@@ -65,7 +65,7 @@ final class WaitingOrderTests: Sendable {
     }
 
     @Test func `a push directly after a change of leader is divided in the clients' order`() throws {
-        let (placed, queue) = (try PlacedCluster(seed: 3, nodes: 3, spares: 0), JobQueue("{q}"))
+        let (placed, queue) = (try ScriptedCluster(seed: 3, nodes: 3, spares: 0), JobQueue("{q}"))
         try block(placed) { _ in [queue.source()] }
         _ = try placed.ask(placed.leader(of: GroupID(1))) {
             $0.transferLeadership(of: GroupID(1), to: nil, completion: $1)
@@ -77,7 +77,7 @@ final class WaitingOrderTests: Sendable {
     }
 
     @Test func `clients keep their order when their key moves to another group than their other key`() throws {
-        let placed = try PlacedCluster(seed: 4, nodes: 3, spares: 0) { $0.placement.divide = .never }
+        let placed = try ScriptedCluster(seed: 4, nodes: 3, spares: 0) { $0.placement.divide = .never }
         let map = try #require(placed.state.shardMap)
         func shard(_ queue: JobQueue) -> ShardID { map.shard(of: Slot(key: Array(queue.name.utf8))) }
         let queue = JobQueue("{q}")

@@ -8,7 +8,7 @@ import KVService
 import KVShard
 import Testing
 
-extension PlacedCluster {
+extension ScriptedCluster {
     @discardableResult
     fileprivate func keep(_ retention: ChangeRetention?, at id: NodeID) throws -> ChangeStatus {
         try ask(id) { $0.keepChanges(retention, completion: $1) }.get()
@@ -50,7 +50,7 @@ extension PlacedCluster {
 
 @Suite struct `the retention of a cluster` {
     @Test func `the history survives restarts, shard moves and a move to another node`() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 4) { $0.placement.divide = .never }
+        let placed = try ScriptedCluster(seed: 1, nodes: 4) { $0.placement.divide = .never }
         func change(_ change: ParsedPlacementChange) throws {
             try placed.order { $0.changePlacement(change, isDryRun: false, completion: $1) }
         }
@@ -85,7 +85,7 @@ extension PlacedCluster {
     }
 
     @Test func `leaders trim by time and by bytes, and turning it off removes the history`() throws {
-        let placed = try PlacedCluster(seed: 2, nodes: 3, spares: 0)
+        let placed = try ScriptedCluster(seed: 2, nodes: 3, spares: 0)
         let node = NodeID(2)
         try placed.keep(ChangeRetention(milliseconds: 8_000, bytes: 1 << 30), at: node)
         try placed.write(keys: 20)
@@ -109,7 +109,7 @@ extension PlacedCluster {
     }
 
     @Test func `an expiry is in the history within a second`() throws {
-        let placed = try PlacedCluster(seed: 3, nodes: 3, spares: 0)
+        let placed = try ScriptedCluster(seed: 3, nodes: 3, spares: 0)
         try placed.keep(.standard, at: NodeID(1))
         var batch = RequestBatch()
         for number in 0..<20 {
@@ -121,7 +121,7 @@ extension PlacedCluster {
     }
 
     @Test func `an older member keeps the stream off, and the feature level where it was`() throws {
-        let placed = try PlacedCluster(seed: 4, nodes: 3, spares: 0) { $0.featureLevel = 6 }
+        let placed = try ScriptedCluster(seed: 4, nodes: 3, spares: 0) { $0.featureLevel = 6 }
         let (old, node) = (NodeID(3), NodeID(1))
         func restart(supporting level: UInt32) throws {
             placed.crash(old)

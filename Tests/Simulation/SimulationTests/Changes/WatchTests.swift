@@ -20,7 +20,7 @@ private final class Watch: @unchecked Sendable {
 
 /// A cluster with a paused placement driver and the change stream on, and the nodes that hold the key `k`.
 private struct WatchedCluster {
-    let placed: PlacedCluster
+    let placed: ScriptedCluster
     let shard: ShardID
     let group: GroupID
     let leader: NodeID
@@ -33,7 +33,7 @@ private struct WatchedCluster {
         bugs: PlantedBugs = [],
         _ retention: ChangeRetention? = .standard
     ) throws {
-        placed = try PlacedCluster(seed: 1, nodes: nodes, spares: 0) { settings in
+        placed = try ScriptedCluster(seed: 1, nodes: nodes, spares: 0) { settings in
             settings.zone = ""
             settings.group.plantedBugs = bugs
             settings.placement.shardsPerGroup = shardsPerGroup

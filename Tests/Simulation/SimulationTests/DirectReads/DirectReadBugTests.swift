@@ -12,13 +12,13 @@ import Testing
 ///
 /// Node n leads group n, and key `c` is in group 1.
 @Suite struct `planted bugs of direct reads` {
-    private func makeStage(with bug: PlantedBug, if isPlanted: Bool) throws -> RaceCluster {
-        try RaceCluster(seed: 1, SimulationOptions(), separatesGroups: false) {
+    private func makeStage(with bug: PlantedBug, if isPlanted: Bool) throws -> TransactionStage {
+        try TransactionStage(seed: 1, SimulationOptions(), separatesGroups: false) {
             if isPlanted { $0.group.plantedBugs.insert(bug) }
         }
     }
 
-    private static func message(_ held: RaceCluster.Held, of group: GroupID, to node: UInt64) -> Message? {
+    private static func message(_ held: TransactionStage.Held, of group: GroupID, to node: UInt64) -> Message? {
         guard case .raft(group, let message) = held.message, held.to == NodeID(node) else { return nil }
         return message
     }
@@ -29,7 +29,9 @@ import Testing
         let clients = try TurnClients(stage.placed, at: NodeID(2))
         try stage.placed.put(stage.c, "old", at: NodeID(1))
         try stage.run(milliseconds: 100)
-        func kind(of held: RaceCluster.Held) -> MessageKind? { Self.message(held, of: GroupID(1), to: 2)?.payload.kind }
+        func kind(of held: TransactionStage.Held) -> MessageKind? {
+            Self.message(held, of: GroupID(1), to: 2)?.payload.kind
+        }
         stage.hold { kind(of: $0) == .append || kind(of: $0) == .readIndexResponse }
         _ = clients.send([.get(stage.c)])
         try stage.placed.wait("the leader answers", seconds: 1) {

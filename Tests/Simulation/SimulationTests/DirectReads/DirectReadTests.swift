@@ -8,12 +8,12 @@ import Testing
 
 @Suite struct `direct reads of one group` {
     private struct Stage {
-        let placed: PlacedCluster
+        let placed: ScriptedCluster
         let leader: NodeID
         let clients: TurnClients
 
         init(atFollower: Bool = false, _ configure: (inout NodeSettings) -> Void = { _ in }) throws {
-            let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0) {
+            let placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0) {
                 $0.shardCount = 2
                 configure(&$0)
             }
@@ -175,9 +175,9 @@ import Testing
 
 /// Node n leads group n; key `c` is in group 1, `a` in group 2, and `b` in group 3.
 @Suite struct `direct reads of several groups` {
-    private let stage: RaceCluster
+    private let stage: TransactionStage
 
-    init() throws { stage = try RaceCluster(seed: 1, SimulationOptions(), separatesGroups: false) { _ in } }
+    init() throws { stage = try TransactionStage(seed: 1, SimulationOptions(), separatesGroups: false) { _ in } }
 
     @Test(arguments: [0, 1_000])
     func `a group without a working leader delays only its own reads`(silentMilliseconds: Int) throws {

@@ -42,9 +42,9 @@ final class TurnClients: ConnectionLoop, @unchecked Sendable {
     var isCurrent = false
     let node: Node
     private(set) var jobs: [@Sendable () -> Void] = []
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
 
-    init(_ placed: PlacedCluster, at id: NodeID) throws { (self.placed, node) = (placed, try placed.node(id)) }
+    init(_ placed: ScriptedCluster, at id: NodeID) throws { (self.placed, node) = (placed, try placed.node(id)) }
 
     /// How many reads the node's loops have answered, and how many they have handed back.
     var counts: [UInt64] { [node.directReads.answered, node.directReads.returned] }
@@ -88,7 +88,7 @@ final class TurnClients: ConnectionLoop, @unchecked Sendable {
     func get(_ keys: String...) throws -> [String?] { try values(of: send(keys.map(KeyCommand.get))) }
 }
 
-extension PlacedCluster {
+extension ScriptedCluster {
     /// Stores a hash in pages, which no view can read.
     func putPagedHash(_ key: String, _ value: String, at id: NodeID) throws {
         let command = KeyCommand.collection(.hset, [key, "a", value, "b", value, "c", value])
@@ -96,7 +96,7 @@ extension PlacedCluster {
     }
 }
 
-extension RaceCluster {
+extension TransactionStage {
     /// Moves the shard of `b` from group 3 to group 2, and waits until node `id` has deleted group 3's rows.
     func moveShardOfB(seenBy id: NodeID) throws {
         let (cluster, shard) = (cluster, ShardID(2))

@@ -13,13 +13,13 @@ struct FailingDiskTests {
     /// A cluster whose keys are in tables, and in no cache.
     private struct Stage {
         static let keys = 24
-        let placed: PlacedCluster
+        let placed: ScriptedCluster
         let group: GroupID
         let leader: NodeID
         let followers: [NodeID]
 
         init(seed: UInt64 = 1, nodes: Int = 3, runsScripts: Bool = false) throws {
-            placed = try PlacedCluster(
+            placed = try ScriptedCluster(
                 seed: seed,
                 nodes: nodes,
                 spares: 0,
@@ -112,7 +112,7 @@ struct FailingDiskTests {
     func `a script that meets a broken disk runs at the next leader`(_ fault: TableDiskFault) throws {
         let stage = try Stage(runsScripts: true)
         stage.placed.setTableDiskFault(fault, at: stage.leader)
-        _ = try stage.placed.submit(PlacedCluster.script(reading: "data-0"), at: stage.leader)[0].get()
+        _ = try stage.placed.submit(ScriptedCluster.script(reading: "data-0"), at: stage.leader)[0].get()
         #expect(try stage.placed.leader(of: stage.group) != stage.leader)
     }
 

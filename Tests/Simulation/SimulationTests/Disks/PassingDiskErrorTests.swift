@@ -11,12 +11,12 @@ import Testing
 struct PassingDiskErrorTests {
     private static let group = GroupID(1)
     private static let keys = 24
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
     private let leader: NodeID
     private let followers: [NodeID]
 
     init() throws {
-        placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0, expectsDiskErrors: true)
+        placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0, expectsDiskErrors: true)
         try placed.write(keys: Self.keys)
         leader = try placed.leader(of: Self.group)
         followers = placed.running.filter { [leader] in $0 != leader }

@@ -20,7 +20,7 @@ struct CacheCluster {
     static let value = String(repeating: "x", count: 480)
     static let longLife = Expiry.after(milliseconds: 3_600_000)
 
-    let placed: PlacedCluster
+    let placed: ScriptedCluster
 
     init(
         nodes: Int = 3,
@@ -31,7 +31,7 @@ struct CacheCluster {
         var options = SimulationOptions()
         (options.faults, options.nodes, options.spareNodes) = (.placement, nodes, 0)
         (options.collections, options.diskBytes) = (runsScripts, diskBytes)
-        placed = try PlacedCluster(seed: 1, options, configure: configure)
+        placed = try ScriptedCluster(seed: 1, options, configure: configure)
         try placed.waitForRest()
         guard placed.state.placement != nil else { return }
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }

@@ -8,7 +8,7 @@ import Testing
 /// Tests whether a new cluster starts with placement enabled.
 struct FoundingTests {
     private func found(nodes: Int, _ configure: (inout NodeSettings) -> Void) throws -> ControllerState {
-        let placed = try PlacedCluster(seed: 1, nodes: nodes, waitsForRest: false, configure: configure)
+        let placed = try ScriptedCluster(seed: 1, nodes: nodes, waitsForRest: false, configure: configure)
         try placed.wait("the cluster is initialized") { placed.state.cluster != nil }
         return placed.state
     }

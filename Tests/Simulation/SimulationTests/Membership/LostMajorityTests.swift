@@ -11,14 +11,14 @@ import Testing
 private struct Disaster {
     static let key = "disputed"
 
-    let placed: PlacedCluster
+    let placed: ScriptedCluster
     let group: GroupID
     /// The nodes that will be lost, starting with the group's leader.
     let lost: [NodeID]
     let survivor: NodeID
 
     init(seed: UInt64) throws {
-        placed = try PlacedCluster(seed: seed, nodes: 6) { ($0.shardCount, $0.placement.shardsPerGroup) = (4, 2) }
+        placed = try ScriptedCluster(seed: seed, nodes: 6) { ($0.shardCount, $0.placement.shardsPerGroup) = (4, 2) }
         try placed.write(keys: 24)
         try placed.put(Self.key, "old", at: NodeID(1))
         try placed.run(for: .milliseconds(500))
@@ -52,7 +52,7 @@ private struct Disaster {
     }
 }
 
-extension PlacedCluster {
+extension ScriptedCluster {
     /// Recovers each group that had most of its replicas on the lost nodes.
     fileprivate func recoverGroups(lost: [NodeID]) throws {
         try run(for: .seconds(4))
@@ -229,7 +229,7 @@ extension PlacedCluster {
     }
 
     @Test func `one of three nodes recovers alone and grows again`() throws {
-        let placed = try PlacedCluster(seed: 6, nodes: 3)
+        let placed = try ScriptedCluster(seed: 6, nodes: 3)
         try placed.write(keys: 24)
         try placed.run(for: .milliseconds(500))
         placed.permitDataLoss()

@@ -11,8 +11,8 @@ struct PlacedMemberTests {
     private let group = GroupID(1)
 
     /// Creates a cluster with one data group and a paused placement driver, so that only the test moves replicas.
-    private func pausedCluster(seed: UInt64 = 1, nodes: Int) throws -> PlacedCluster {
-        let placed = try PlacedCluster(seed: seed, nodes: nodes) {
+    private func pausedCluster(seed: UInt64 = 1, nodes: Int) throws -> ScriptedCluster {
+        let placed = try ScriptedCluster(seed: seed, nodes: nodes) {
             $0.zone = ""
             $0.placement.divide = .never
         }
@@ -21,23 +21,25 @@ struct PlacedMemberTests {
         return placed
     }
 
-    private func others(in placed: PlacedCluster) -> [NodeID] {
+    private func others(in placed: ScriptedCluster) -> [NodeID] {
         placed.running.filter { !placed.state.nodes(of: group).contains($0) }
     }
 
-    private func move(from source: NodeID, to target: NodeID, in placed: PlacedCluster) throws {
+    private func move(from source: NodeID, to target: NodeID, in placed: ScriptedCluster) throws {
         try placed.order { $0.changePlacement(.move(group, from: source, to: target), isDryRun: false, completion: $1) }
         try placed.wait("the replica moves") { !placed.state.isChanging(group) }
     }
 
-    private func remove(_ id: NodeID, from placed: PlacedCluster) throws {
+    private func remove(_ id: NodeID, from placed: ScriptedCluster) throws {
         try placed.order { $0.change(.remove(id), completion: $1) }
         try placed.wait("node \(id) leaves") { placed.state.nodes[id] == nil }
         placed.crash(id)
     }
 
-    private func replace(_ old: NodeID, by new: NodeID, in placed: PlacedCluster) throws {
-        try placed.order { $0.change(.replace(old, by: new, peerAddress: PlacedCluster.address(new)), completion: $1) }
+    private func replace(_ old: NodeID, by new: NodeID, in placed: ScriptedCluster) throws {
+        try placed.order {
+            $0.change(.replace(old, by: new, peerAddress: ScriptedCluster.address(new)), completion: $1)
+        }
         placed.start(new)
         try placed.wait("node \(new) replaces node \(old)") { placed.state.nodes[new]?.replaces == nil }
         if old != new { placed.crash(old) }
@@ -87,7 +89,7 @@ struct PlacedMemberTests {
     }
 
     @Test func `a node catches up although all voters of group 0 joined while it was down`() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 5)
+        let placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 5)
         let (away, acquaintance) = (NodeID(4), NodeID(5))
         for id in [away, acquaintance] { try placed.add(id, staysLearner: true) }
         try placed.waitForRest()
@@ -112,7 +114,7 @@ struct PlacedMemberTests {
         let (holders, judge) = (placed.state.nodes(of: group), others(in: placed)[0])
         try placed.order { $0.transferLeadership(of: .controller, to: judge, completion: $1) }
         placed.pause(holders[0])
-        let lost = MemberChange.replace(holders[1], by: holders[1], peerAddress: PlacedCluster.address(holders[1]))
+        let lost = MemberChange.replace(holders[1], by: holders[1], peerAddress: ScriptedCluster.address(holders[1]))
         let refusal = #expect(throws: ServiceError.self) { try placed.order { $0.change(lost, completion: $1) } }
         #expect(refusal?.message.contains("group 1 has 3 voters") == true, "\(refusal?.message ?? "")")
         placed.crash(holders[1])
@@ -123,12 +125,12 @@ struct PlacedMemberTests {
     }
 
     @Test func `hosts join together, and dead, wiped and leading hosts are retired`() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 3)
+        let placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 3)
         try placed.write(keys: 20)
         let new = [NodeID(4), NodeID(5), NodeID(6)]
         for id in new {
             try placed.order {
-                $0.change(.add(id, peerAddress: PlacedCluster.address(id), staysLearner: false), completion: $1)
+                $0.change(.add(id, peerAddress: ScriptedCluster.address(id), staysLearner: false), completion: $1)
             }
         }
         for id in new { placed.start(id) }
@@ -143,7 +145,7 @@ struct PlacedMemberTests {
     }
 
     @Test func `a single node grows to three voters, one of them by promotion`() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 1)
+        let placed = try ScriptedCluster(seed: 1, nodes: 1)
         try placed.write(keys: 20)
         try placed.add(NodeID(2))
         try placed.add(NodeID(3), staysLearner: true)

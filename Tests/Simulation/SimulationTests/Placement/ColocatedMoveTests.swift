@@ -12,10 +12,10 @@ import Testing
 struct ColocatedMoveTests {
     private let source = GroupID(1)
     private let target = GroupID(2)
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
 
     init() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 6) { $0.placement.divide = .never }
+        let placed = try ScriptedCluster(seed: 1, nodes: 6) { $0.placement.divide = .never }
         self.placed = placed
         try change(.pause)
         let (leader, nodes) = (try placed.leader(of: .controller), placed.state.nodes(of: source))

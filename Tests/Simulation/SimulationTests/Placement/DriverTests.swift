@@ -12,12 +12,12 @@ import Testing
 
 /// The placement driver inside real nodes; KVPlacementTests covers its decisions.
 @Suite struct DriverTests {
-    private func status(_ cluster: PlacedCluster, at node: NodeID? = nil) throws -> ClusterPlacement {
+    private func status(_ cluster: ScriptedCluster, at node: NodeID? = nil) throws -> ClusterPlacement {
         try cluster.ask(node ?? cluster.running[0]) { $0.placement(completion: $1) }.get()
     }
 
     /// Asks for the status until it says that the driver is at rest.
-    private func rest(_ cluster: PlacedCluster, seconds: Int = 20) throws -> ClusterPlacement {
+    private func rest(_ cluster: ScriptedCluster, seconds: Int = 20) throws -> ClusterPlacement {
         for _ in 0..<(2 * seconds) where try !status(cluster).isAtRest { try cluster.run(for: .milliseconds(500)) }
         let last = try status(cluster)
         try #require(last.isAtRest, "\(last.steps.map(\.text) + last.waiting.map(\.text))")
@@ -26,19 +26,19 @@ import Testing
 
     @discardableResult
     private func change(
-        _ cluster: PlacedCluster,
+        _ cluster: ScriptedCluster,
         _ change: ParsedPlacementChange,
         isDryRun: Bool = false
     ) throws -> PlacementPlan {
         try cluster.order { $0.changePlacement(change, isDryRun: isDryRun, completion: $1) }
     }
 
-    private func measure(_ cluster: PlacedCluster, _ node: NodeID) throws -> NodeMeasurements {
+    private func measure(_ cluster: ScriptedCluster, _ node: NodeID) throws -> NodeMeasurements {
         try cluster.ask(node) { $0.measure(completion: $1) }
     }
 
     @Test func `24 groups on six nodes are even within seconds, and every node says so`() throws {
-        let cluster = try PlacedCluster(seed: 1, nodes: 6, waitsForRest: false) {
+        let cluster = try ScriptedCluster(seed: 1, nodes: 6, waitsForRest: false) {
             $0.shardCount = 48
             $0.placement.shardsPerGroup = 2
         }
@@ -52,7 +52,7 @@ import Testing
     }
 
     @Test func `turning placement on sends no data, and a dry run changes nothing`() throws {
-        let cluster = try PlacedCluster(seed: 2, nodes: 5) { $0.placement.replicas = .all }
+        let cluster = try ScriptedCluster(seed: 2, nodes: 5) { $0.placement.replicas = .all }
         try cluster.write(keys: 50)
         let plan = try change(cluster, .turnOn(replicas: 3), isDryRun: true)
         #expect([plan.lossesSurvivedBefore, plan.lossesSurvivedAfter] == [2, 1])
@@ -65,7 +65,7 @@ import Testing
     }
 
     @Test func `a pause outlives the driver's node, whose replicas are repaired after the pause`() throws {
-        let cluster = try PlacedCluster(seed: 3, nodes: 4) { $0.placement.shardsPerGroup = 4 }
+        let cluster = try ScriptedCluster(seed: 3, nodes: 4) { $0.placement.shardsPerGroup = 4 }
         try cluster.write(keys: 50)
         try change(cluster, .pause)
         let dead = try cluster.leader(of: .controller)
@@ -80,7 +80,7 @@ import Testing
     }
 
     @Test func `a slow move goes on, and is cancelled when its target dies`() throws {
-        let cluster = try PlacedCluster(seed: 4, nodes: 3) { $0.placement.divide = .never }
+        let cluster = try ScriptedCluster(seed: 4, nodes: 3) { $0.placement.divide = .never }
         try cluster.write(keys: 400, valueBytes: 1_000)
         let target = NodeID(4)
         try cluster.add(target)
@@ -95,7 +95,7 @@ import Testing
     }
 
     @Test func `a write over several slots keeps the group whole until the operator agrees`() throws {
-        let cluster = try PlacedCluster(seed: 5, nodes: 3) { $0.placement.divide = .ask }
+        let cluster = try ScriptedCluster(seed: 5, nodes: 3) { $0.placement.divide = .ask }
         var batch = RequestBatch()
         for key: UInt8 in [0, 1] {
             [key].withUnsafeBytes { batch.put($0, $0, tag: UInt64(key), joinsPrevious: key > 0) }
@@ -109,7 +109,7 @@ import Testing
     }
 
     @Test func `shards that are too few are split under load, until the nodes are even`() throws {
-        let cluster = try PlacedCluster(seed: 7, nodes: 3) {
+        let cluster = try ScriptedCluster(seed: 7, nodes: 3) {
             ($0.shardCount, $0.zone, $0.placement.splitBytes, $0.placement.divide) = (1, "", 8 << 30, .auto)
         }
         try cluster.write(keys: 50)
@@ -122,7 +122,7 @@ import Testing
     }
 
     @Test(.thorough) func `a default cluster grows to twelve even nodes within a minute`() throws {
-        let cluster = try PlacedCluster(seed: 8, nodes: 3, spares: 9) {
+        let cluster = try ScriptedCluster(seed: 8, nodes: 3, spares: 9) {
             ($0.shardCount, $0.zone, $0.placement.splitBytes) = (16, "", 8 << 30)
             $0.placement.restAfterMoveNanoseconds = PlacementSettings().restAfterMoveNanoseconds
         }
@@ -134,7 +134,7 @@ import Testing
 
     @Test(.thorough) func `two busy groups get different leaders`() throws {
         // Reads that followers serve put no load on a leader.
-        let cluster = try PlacedCluster(seed: 9, nodes: 3) {
+        let cluster = try ScriptedCluster(seed: 9, nodes: 3) {
             ($0.placement.shardsPerGroup, $0.group.followerReads) = (2, false)
         }
         let map = try #require(cluster.state.shardMap)
@@ -158,7 +158,7 @@ import Testing
     func `an operator's split needs room and finished cleaning at a follower`(
         replicas: PlacementSettings.Replicas
     ) throws {
-        let cluster = try PlacedCluster(seed: 10, nodes: 3) { ($0.shardCount, $0.placement.replicas) = (1, replicas) }
+        let cluster = try ScriptedCluster(seed: 10, nodes: 3) { ($0.shardCount, $0.placement.replicas) = (1, replicas) }
         func split() throws {
             try cluster.wait(for: cluster.order { $0.split(ShardID(0), isDryRun: false, completion: $1) })
         }
@@ -182,7 +182,7 @@ import Testing
     }
 
     @Test func `a leader that an operator chose stays`() throws {
-        let cluster = try PlacedCluster(seed: 6, nodes: 3) { $0.placement.shardsPerGroup = 2 }
+        let cluster = try ScriptedCluster(seed: 6, nodes: 3) { $0.placement.shardsPerGroup = 2 }
         _ = try cluster.ask(NodeID(1)) { $0.transferLeadership(of: nil, to: nil, completion: $1) }.get()
         try cluster.run(for: .seconds(7))
         #expect(try rest(cluster).nodes[0].leaders == 0)

@@ -15,13 +15,13 @@ struct ReplicaLifeTests {
     private static let directory = "data/groups/1"
     private static let keys = 40
 
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
     private let source: NodeID
     private let target: NodeID
     private var disk: SimulatedFileSystem { placed.disk(of: source) }
 
     init() throws {
-        placed = try PlacedCluster(seed: 1, nodes: 4, spares: 0) {
+        placed = try ScriptedCluster(seed: 1, nodes: 4, spares: 0) {
             $0.zone = ""
             $0.shardCount = 1
         }
@@ -152,7 +152,7 @@ struct ReplicaLifeTests {
 
 struct ReplicaResourceTests {
     @Test func `idle tablets do not use up the memory budget`() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0) {
+        let placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0) {
             $0.tablet.memtableBytes = 1 << 20
             $0.tablet.memoryBudgetBytes = 200_000
             $0.group.retainedLogBytes = 1 << 30
@@ -167,14 +167,16 @@ struct ReplicaResourceTests {
     }
 
     @Test func `a replacement receives its groups one at a time`() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3) {
+        let placed = try ScriptedCluster(seed: 1, nodes: 3) {
             $0.placement.shardsPerGroup = 2
             $0.tablet.isCompressed = false
         }
         try placed.write(keys: 200, valueBytes: 1_000)
         let (old, new) = (NodeID(1), NodeID(4))
         placed.slowTransfers(to: new, .milliseconds(10))
-        try placed.order { $0.change(.replace(old, by: new, peerAddress: PlacedCluster.address(new)), completion: $1) }
+        try placed.order {
+            $0.change(.replace(old, by: new, peerAddress: ScriptedCluster.address(new)), completion: $1)
+        }
         placed.start(new)
         var most = 0
         while placed.state.nodes[old] != nil {

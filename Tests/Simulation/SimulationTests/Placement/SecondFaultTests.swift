@@ -13,11 +13,11 @@ struct SecondFaultTests {
 
     private let group = GroupID(1)
 
-    private func retire(_ dead: NodeID, by remedy: Remedy, in placed: PlacedCluster) throws {
+    private func retire(_ dead: NodeID, by remedy: Remedy, in placed: ScriptedCluster) throws {
         let spare = NodeID(5)
         try placed.run(for: .seconds(4))
         let change: MemberChange =
-            remedy == .remove ? .remove(dead) : .replace(dead, by: spare, peerAddress: PlacedCluster.address(spare))
+            remedy == .remove ? .remove(dead) : .replace(dead, by: spare, peerAddress: ScriptedCluster.address(spare))
         try placed.order { $0.change(change, completion: $1) }
         if remedy == .replace { placed.start(spare) }
         try placed.wait("all departures finish") {
@@ -30,11 +30,13 @@ struct SecondFaultTests {
 
     @Test(arguments: Remedy.allCases)
     func `a replacement that dies after taking some groups can be retired`(remedy: Remedy) throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3) { $0.placement.shardsPerGroup = 4 }
+        let placed = try ScriptedCluster(seed: 1, nodes: 3) { $0.placement.shardsPerGroup = 4 }
         let (old, new) = (NodeID(3), NodeID(4))
         try placed.write(keys: 12)
         placed.deafen(new, to: GroupID(2), for: .seconds(60))
-        try placed.order { $0.change(.replace(old, by: new, peerAddress: PlacedCluster.address(new)), completion: $1) }
+        try placed.order {
+            $0.change(.replace(old, by: new, peerAddress: ScriptedCluster.address(new)), completion: $1)
+        }
         placed.start(new)
         try placed.wait("one group arrives") {
             placed.state.nodes(of: group).contains(new) && !placed.state.isChanging(group)
@@ -46,7 +48,7 @@ struct SecondFaultTests {
 
     @Test(arguments: Remedy.allCases)
     func `a node that dies while it takes the data of a leaving node can be retired`(remedy: Remedy) throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 4) { $0.zone = "" }
+        let placed = try ScriptedCluster(seed: 1, nodes: 4) { $0.zone = "" }
         try placed.write(keys: 12)
         try placed.order { $0.change(.remove(NodeID(4)), completion: $1) }
         placed.crash(NodeID(3))
@@ -54,17 +56,17 @@ struct SecondFaultTests {
     }
 
     @Test func `a replacement waits for the shard moves that the driver began`() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3) { $0.zone = "" }
+        let placed = try ScriptedCluster(seed: 1, nodes: 3) { $0.zone = "" }
         let (old, new) = (NodeID(3), NodeID(5))
         try placed.write(keys: 12)
         try placed.add(NodeID(4))
         try placed.wait("shards move") { placed.state.refusalWhileShardsMove(on: old) != nil }
-        let change = MemberChange.replace(old, by: new, peerAddress: PlacedCluster.address(new))
+        let change = MemberChange.replace(old, by: new, peerAddress: ScriptedCluster.address(new))
         #expect(try placed.ask(placed.leader(of: .controller)) { $0.change(change, completion: $1) }.get())
     }
 
     /// Blocks group 0's messages to the leader of `group`, after making sure that another node leads group 0.
-    private func cutOffLeader(of group: GroupID, in placed: PlacedCluster) throws -> NodeID {
+    private func cutOffLeader(of group: GroupID, in placed: ScriptedCluster) throws -> NodeID {
         let leader = try placed.leader(of: group)
         if try placed.leader(of: .controller) == leader {
             try placed.order { $0.transferLeadership(of: .controller, to: nil, completion: $1) }
@@ -74,13 +76,18 @@ struct SecondFaultTests {
     }
 
     @Test func `a follower refers the replacement of a wiped host to the leader without waiting`() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3)
+        let placed = try ScriptedCluster(seed: 1, nodes: 3)
         let leader = try placed.leader(of: .controller)
         let followers = placed.running.filter { $0 != leader }
         let lost = followers[0]
         placed.crash(lost)
         try placed.run(for: .seconds(3))
-        let change = MemberChange.replace(lost, by: lost, peerAddress: PlacedCluster.address(lost), isKnownLost: false)
+        let change = MemberChange.replace(
+            lost,
+            by: lost,
+            peerAddress: ScriptedCluster.address(lost),
+            isKnownLost: false
+        )
         let begun = placed.world.now
         let answer = try placed.ask(followers[1]) { $0.change(change, completion: $1) }
         #expect(throws: ServiceError.self) { try answer.get() }
@@ -88,7 +95,7 @@ struct SecondFaultTests {
     }
 
     @Test func `a leader without a view lease gives its group to a follower`() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 5) {
+        let placed = try ScriptedCluster(seed: 1, nodes: 5) {
             $0.placement.divide = .never
             $0.placement.repairAfterNanoseconds = 600_000_000_000
         }
@@ -100,7 +107,7 @@ struct SecondFaultTests {
     }
 
     @Test func `a shard arrives although the leader of its new group is cut off from group 0`() throws {
-        let (placed, target) = (try PlacedCluster(seed: 1, nodes: 3), GroupID(2))
+        let (placed, target) = (try ScriptedCluster(seed: 1, nodes: 3), GroupID(2))
         try placed.order { $0.changePlacement(.addGroup(like: group), isDryRun: false, completion: $1) }
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
         try placed.run(for: .seconds(2))

@@ -21,7 +21,7 @@ struct ApplicationSimulationTests {
     }
 
     @Test func `transactions stay whole and no element is lost while the driver divides the only group`() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 1, usesApplications: true) {
+        let placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 1, usesApplications: true) {
             $0.placement.divide = .auto
         }
         placed.startClients()

@@ -6,12 +6,12 @@ import Testing
 
 @Suite struct `messages between two followers` {
     private let channel = Subscription(.channel, Array("news".utf8))
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
     private let near: NodeID
     private let far: NodeID
 
     init() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0) { $0.keyspaceFlags = [.keyevent, .expired] }
+        let placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0) { $0.keyspaceFlags = [.keyevent, .expired] }
         let leader = try placed.leader(of: GroupID(1))
         let followers = placed.running.filter { $0 != leader }
         (self.placed, near, far) = (placed, followers[0], followers[1])

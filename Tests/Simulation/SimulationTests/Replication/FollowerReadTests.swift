@@ -10,13 +10,13 @@ import Testing
 
 @Suite struct `reads at a follower` {
     private struct Stage {
-        let placed: PlacedCluster
+        let placed: ScriptedCluster
         let leader: NodeID
         let follower: NodeID
         let group = GroupID(1)
 
         init(_ configure: (inout NodeSettings) -> Void = { _ in }) throws {
-            placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0, configure: configure)
+            placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0, configure: configure)
             let leader = try placed.leader(of: group)
             self.leader = leader
             follower = try #require(placed.running.first { $0 != leader })
@@ -49,7 +49,7 @@ import Testing
     func `a deposed leader and one of its four followers serve an old value only with the planted bug`(
         isPlanted: Bool
     ) throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 5, spares: 0) {
+        let placed = try ScriptedCluster(seed: 1, nodes: 5, spares: 0) {
             ($0.placement.replicas, $0.placement.divide) = (.all, .never)
             if isPlanted { $0.group.plantedBugs = [.answersFollowerWithoutQuorum] }
         }

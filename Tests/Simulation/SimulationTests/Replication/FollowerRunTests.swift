@@ -12,13 +12,13 @@ import Testing
     private struct Stage {
         static let writeCount = 40
 
-        let placed: PlacedCluster
+        let placed: ScriptedCluster
         let leader: NodeID
         let follower: NodeID
         let replica: GroupReplica
 
         init(appliesInRuns: Bool = true) throws {
-            let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0) {
+            let placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0) {
                 $0.group.followersApplyInRuns = appliesInRuns
             }
             let leader = try placed.leader(of: GroupID(1))

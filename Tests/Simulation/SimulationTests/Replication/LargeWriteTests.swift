@@ -18,8 +18,8 @@ import Testing
         return batch
     }
 
-    private func cluster(level: UInt32 = 7) throws -> PlacedCluster {
-        let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0) {
+    private func cluster(level: UInt32 = 7) throws -> ScriptedCluster {
+        let placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0) {
             ($0.featureLevel, $0.group.atomicLimits.entryBytesMax, $0.group.atomicLimits.partBytes) = (
                 level, 1_000, 100
             )
@@ -91,7 +91,7 @@ import Testing
     }
 
     @Test(.thorough) func `clients see one history if most rounds need parts`() throws {
-        let placed = try PlacedCluster(seed: 2, nodes: 3, spares: 0, usesApplications: true) {
+        let placed = try ScriptedCluster(seed: 2, nodes: 3, spares: 0, usesApplications: true) {
             ($0.group.atomicLimits.entryBytesMax, $0.group.atomicLimits.partBytes) = (60, 40)
         }
         placed.startClients()

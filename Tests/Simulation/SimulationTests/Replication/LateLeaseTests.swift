@@ -14,7 +14,7 @@ import Testing
         var options = SimulationOptions()
         (options.faults, options.leases, options.comparesClocks) = ([], true, false)
         if hasBug { options.bugs.insert(.leaseFromReceiveTime) }
-        let placed = try PlacedCluster(seed: 1, options) { _ in }
+        let placed = try ScriptedCluster(seed: 1, options) { _ in }
         try placed.run(for: .seconds(1))
         let former = try placed.leader(of: GroupID(1))
         let other = try #require(placed.running.first { $0 != former })

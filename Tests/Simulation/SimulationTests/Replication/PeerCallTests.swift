@@ -10,10 +10,10 @@ import Testing
 @Suite struct `calls between nodes` {
     private static let count = ShardQuery(scan: nil, consistency: .stale, shards: [ShardID(0), ShardID(999)]).encoded
 
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
     private let peer = NodeID(2)
 
-    init() throws { placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0) }
+    init() throws { placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0) }
 
     /// Makes a peer call from node 1 with a timeout of one second.
     ///

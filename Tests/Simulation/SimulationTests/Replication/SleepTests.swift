@@ -11,10 +11,10 @@ import Testing
 @Suite struct `sleeping groups` {
     enum Fault: CaseIterable { case crash, pause, isolation }
 
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
 
     init() throws {
-        placed = try PlacedCluster(seed: 3, nodes: 4, spares: 0) { settings in
+        placed = try ScriptedCluster(seed: 3, nodes: 4, spares: 0) { settings in
             (settings.shardCount, settings.placement.shardsPerGroup, settings.sleepingGroupsMin) = (4, 1, 4)
             settings.placement.repairAfterNanoseconds = 600_000_000_000
             settings.keyspaceFlags = [.keyevent, .expired]

@@ -40,7 +40,7 @@ import Testing
     }
 
     @Test func `keep their snapshot while a long answer is sent in parts`() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0)
+        let placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0)
         let leader = try placed.leader(of: GroupID(1))
         let follower = try #require(placed.running.first { $0 != leader })
         try placed.put("large", String(repeating: "x", count: 100_000), at: leader)
@@ -57,7 +57,7 @@ import Testing
     }
 
     @Test func `are read from several groups while a shard moves`() throws {
-        let placed = try PlacedCluster(seed: 2, nodes: 3, spares: 0) { $0.placement.shardsPerGroup = 4 }
+        let placed = try ScriptedCluster(seed: 2, nodes: 3, spares: 0) { $0.placement.shardsPerGroup = 4 }
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
         let keys = (0..<16).map { "key\($0)" }
         for key in keys { try placed.put(key, key, at: NodeID(1)) }

@@ -31,8 +31,8 @@ import Testing
     }
 
     /// Returns a cluster in which the slot of `a` stays locked until `release`; node 2 leads that slot's group.
-    private func lockedCluster() throws -> RaceCluster {
-        let stage = try RaceCluster(seed: 1, SimulationOptions(), separatesGroups: false) { _ in }
+    private func lockedCluster() throws -> TransactionStage {
+        let stage = try TransactionStage(seed: 1, SimulationOptions(), separatesGroups: false) { _ in }
         stage.holdOutcome()
         stage.clients.send(stage.clients.appending(to: stage.a, stage.b))
         try stage.heldStep()

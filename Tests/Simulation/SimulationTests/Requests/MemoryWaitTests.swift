@@ -15,8 +15,10 @@ import Testing
         }
     }
 
-    private func cluster() throws -> PlacedCluster {
-        try PlacedCluster(seed: 1, nodes: 3, spares: 0) { ($0.replyBytesMax, $0.touchedBytesMax) = (1 << 20, 1 << 20) }
+    private func cluster() throws -> ScriptedCluster {
+        try ScriptedCluster(seed: 1, nodes: 3, spares: 0) {
+            ($0.replyBytesMax, $0.touchedBytesMax) = (1 << 20, 1 << 20)
+        }
     }
 
     @Test(arguments: [false, true])

@@ -12,19 +12,19 @@ import Testing
 /// Checks how a cluster enables transactions across groups, and how operators see them.
 @Suite struct RoundOperationsTests {
     /// Locks the key `foo` for a round that has no coordinator, and returns the key's leader.
-    private func lock(_ cluster: PlacedCluster) throws -> NodeID {
+    private func lock(_ cluster: ScriptedCluster) throws -> NodeID {
         let (slot, leader) = (Slot(key: Array("foo".utf8)), try cluster.leader(of: GroupID(1)))
         let command = RoundCommand(RoundID(counter: 1), .lock([slot], RowQuery()))
         _ = try cluster.submit(command.batch(in: slot), at: leader)[0].get()
         return leader
     }
 
-    private func measure(_ cluster: PlacedCluster, _ node: NodeID) throws -> NodeMeasurements {
+    private func measure(_ cluster: ScriptedCluster, _ node: NodeID) throws -> NodeMeasurements {
         try cluster.ask(node) { $0.measure(completion: $1) }
     }
 
     @Test(arguments: [true, false]) func `a slow request names its lock wait`(isWrite: Bool) throws {
-        let cluster = try PlacedCluster(seed: 1, nodes: 3, spares: 0) { $0.slowRequestNanoseconds = 20_000_000 }
+        let cluster = try ScriptedCluster(seed: 1, nodes: 3, spares: 0) { $0.slowRequestNanoseconds = 20_000_000 }
         let leader = try lock(cluster)
         if isWrite { try cluster.put("foo", "1", at: leader) } else { _ = try cluster.get("foo", at: leader) }
         try cluster.run(for: .milliseconds(100))
@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test func `a lock raises the alarm only if it outlasts any job, and until it ends`() throws {
-        let cluster = try PlacedCluster(seed: 2, nodes: 3, spares: 0) {
+        let cluster = try ScriptedCluster(seed: 2, nodes: 3, spares: 0) {
             ($0.group.plantedBugs, $0.group.requestTimeoutNanoseconds) = ([.neverResolves], 2_000_000_000)
         }
         let leader = try lock(cluster)
@@ -53,8 +53,8 @@ import Testing
     }
 
     /// A cluster that was founded at level 7, and whose first `count` nodes were then upgraded.
-    private func upgraded(_ count: Int) throws -> PlacedCluster {
-        let cluster = try PlacedCluster(seed: 3, nodes: 3) { $0.featureLevel = $0.node.rawValue > 3 ? 8 : 7 }
+    private func upgraded(_ count: Int) throws -> ScriptedCluster {
+        let cluster = try ScriptedCluster(seed: 3, nodes: 3) { $0.featureLevel = $0.node.rawValue > 3 ? 8 : 7 }
         for id in cluster.running.prefix(count) {
             cluster.crash(id)
             cluster.configure(id) { $0.featureLevel = 8 }

@@ -12,7 +12,7 @@ import Testing
     ///
     /// The fields say which shard, group and nodes hold the key `k`.
     private struct Layout {
-        let placed: PlacedCluster
+        let placed: ScriptedCluster
         let shard: ShardID
         let group: GroupID
         let leader: NodeID
@@ -20,7 +20,7 @@ import Testing
         let outsiders: [NodeID]
 
         init(seed: UInt64) throws {
-            placed = try PlacedCluster(seed: seed, nodes: 6, spares: 0) { settings in
+            placed = try ScriptedCluster(seed: seed, nodes: 6, spares: 0) { settings in
                 settings.zone = ""
                 settings.placement.shardsPerGroup = 4
             }
@@ -62,7 +62,7 @@ import Testing
     }
 
     @Test func `clients notice nothing while the driver divides the only group for a new node`() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 1)
+        let placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 1)
         let traffic = try SteadyTraffic(placed, at: placed.running, tag: "k")
         try placed.add(NodeID(4))
         try traffic.run(every: .milliseconds(5)) {
@@ -73,7 +73,7 @@ import Testing
     }
 
     @Test func `a waiting transaction over several shards is refused whole if a second group appears`() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0) { $0.leaderWaitNanoseconds = 4_000_000_000 }
+        let placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0) { $0.leaderWaitNanoseconds = 4_000_000_000 }
         for id in placed.running { placed.deafen(id, to: GroupID(1), for: .seconds(4)) }
         try placed.run(for: .seconds(3))
         var batch = RequestBatch()

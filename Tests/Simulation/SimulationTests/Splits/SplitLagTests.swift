@@ -17,7 +17,7 @@ import Testing
     private let shard = ShardID(0)
 
     @Test func `a deposed leader that hears of the split keeps an MSET whole`() throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0) { $0.shardCount = 2 }
+        let placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0) { $0.shardCount = 2 }
         let former = try placed.leader(of: group)
         let node = try placed.node(former)
         placed.pause(former)
@@ -44,7 +44,7 @@ import Testing
         var options = SimulationOptions()
         (options.faults, options.nodes) = ([], 3)
         let world = SimulatedWorld(seed: 2)
-        let watch = PlacementWatch(world, options)
+        let watch = ClusterWatch(world, options)
         let cluster = watch.cluster
         defer { watch.cluster.end() }
         let late = cluster.host(NodeID(3))
@@ -68,7 +68,7 @@ import Testing
 
     @Test(arguments: [false, true])
     func `a lone survivor's stale backup has each slot once`(missesSplit: Bool) throws {
-        let placed = try PlacedCluster(seed: 3, nodes: 3, spares: 0) { $0.shardCount = 1 }
+        let placed = try ScriptedCluster(seed: 3, nodes: 3, spares: 0) { $0.shardCount = 1 }
         try placed.write(keys: 24)
         let survivor = try placed.nodeWithoutLeaders()
         let node = try placed.node(survivor)

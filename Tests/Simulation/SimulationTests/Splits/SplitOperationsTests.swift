@@ -12,14 +12,14 @@ import Testing
 @Suite struct `splits in a cluster with trouble` {
     private let shard = ShardID(0)
 
-    private func refusal(of shard: ShardID, in placed: PlacedCluster) -> String {
+    private func refusal(of shard: ShardID, in placed: ScriptedCluster) -> String {
         #expect(throws: ServiceError.self) { try placed.order { $0.split(shard, isDryRun: false, completion: $1) } }?
             .message ?? ""
     }
 
     @Test(arguments: [4, 600])
     func `a node that was down during three splits catches up, by its log or by a snapshot`(keys: Int) throws {
-        let placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0) { $0.shardCount = 1 }
+        let placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0) { $0.shardCount = 1 }
         try placed.write(keys: 24)
         placed.crash(NodeID(3))
         try placed.run(for: .seconds(2))
@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test func `a node joins a cluster that has split`() throws {
-        let placed = try PlacedCluster(seed: 2, nodes: 3) { $0.shardCount = 2 }
+        let placed = try ScriptedCluster(seed: 2, nodes: 3) { $0.shardCount = 2 }
         try placed.write(keys: 24)
         try placed.splitNow(shard)
         try placed.add(NodeID(4))
@@ -42,14 +42,14 @@ import Testing
     }
 
     @Test func `a shard of one slot, and an unknown shard, are refused`() throws {
-        let placed = try PlacedCluster(seed: 3, nodes: 3, spares: 0)
+        let placed = try ScriptedCluster(seed: 3, nodes: 3, spares: 0)
         for _ in 0..<11 { try placed.splitNow(shard) }
         #expect(refusal(of: shard, in: placed).contains("only one slot"))
         #expect(refusal(of: ShardID(19), in: placed).contains("shards are 0 to 18"))
     }
 
     @Test func `a member of an earlier release must be upgraded first`() throws {
-        let placed = try PlacedCluster(seed: 4, nodes: 3, spares: 0) {
+        let placed = try ScriptedCluster(seed: 4, nodes: 3, spares: 0) {
             if $0.node == NodeID(2) { $0.featureLevel = 10 }
         }
         try placed.write(keys: 24)
@@ -63,7 +63,7 @@ import Testing
     }
 
     @Test func `both halves serve while group 0 has not recorded the split`() throws {
-        let placed = try PlacedCluster(seed: 5, nodes: 3, spares: 0) { $0.shardCount = 1 }
+        let placed = try ScriptedCluster(seed: 5, nodes: 3, spares: 0) { $0.shardCount = 1 }
         let split = try placed.planSplit(of: shard)
         let leader = try placed.node(placed.leader(of: GroupID(1)))
         try placed.wait("the leader knows the plan") { leader.controllerState.plannedSplit != nil }
@@ -76,7 +76,7 @@ import Testing
     }
 
     @Test func `a moving half is refused, and cluster clients then get its slots under the new group`() throws {
-        let placed = try PlacedCluster(seed: 6, nodes: 3, spares: 0) { $0.shardCount = 2 }
+        let placed = try ScriptedCluster(seed: 6, nodes: 3, spares: 0) { $0.shardCount = 2 }
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
         try placed.order { $0.changePlacement(.addGroup(like: GroupID(1)), isDryRun: false, completion: $1) }
         try placed.write(keys: 24)

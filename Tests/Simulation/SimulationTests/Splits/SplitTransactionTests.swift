@@ -10,14 +10,14 @@ import Testing
 
 /// Node 1 coordinates, node 2 leads the group of shard 1, and node 3 leads group 0.
 @Suite struct `splits and transactions across groups` {
-    private let stage: RaceCluster
+    private let stage: TransactionStage
     private let shard = ShardID(1)
     private let lower = SplitStage.key(in: 4_096..<6_144)
     private let upper = SplitStage.key(in: 6_144..<8_192)
-    private var placed: PlacedCluster { stage.placed }
+    private var placed: ScriptedCluster { stage.placed }
     private var clients: RaceClients { stage.clients }
 
-    init() throws { stage = try RaceCluster(seed: 1, SimulationOptions(), separatesGroups: false) { _ in } }
+    init() throws { stage = try TransactionStage(seed: 1, SimulationOptions(), separatesGroups: false) { _ in } }
 
     private func orderSplit() throws -> ShardSplit {
         try placed.order { [shard] in $0.split(shard, isDryRun: false, completion: $1) }

@@ -19,7 +19,7 @@ final class SteadyTraffic: @unchecked Sendable {
 
     private static let keyCount = 24
 
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
     private let nodes: [NodeID]
     private let tag: String
     private var writers: [NodeID: Client] = [:]
@@ -28,7 +28,7 @@ final class SteadyTraffic: @unchecked Sendable {
     private var problems: [String] = []
 
     /// All counter keys use `tag` as their hash tag, so they share one slot.
-    init(_ placed: PlacedCluster, at nodes: [NodeID], tag: String) throws {
+    init(_ placed: ScriptedCluster, at nodes: [NodeID], tag: String) throws {
         self.placed = placed
         self.nodes = nodes
         self.tag = tag

@@ -10,10 +10,10 @@ import Testing
     private static let keys = (100..<160).map { "lease-\($0)" }
     private static let channel = Subscription(.channel, Array("__keyevent@0__:expired".utf8))
 
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
 
     init() throws {
-        placed = try PlacedCluster(seed: 5, nodes: 3, spares: 0) { settings in
+        placed = try ScriptedCluster(seed: 5, nodes: 3, spares: 0) { settings in
             settings.keyspaceFlags = [.keyevent, .expired]
         }
     }

@@ -8,7 +8,7 @@ import Testing
 @Suite struct `expiry in a cluster` {
     @Test(arguments: [false, true])
     func `keys are removed within a second after a failover or a restart`(restartsAll: Bool) throws {
-        let placed = try PlacedCluster(seed: 5, nodes: 3, spares: 0)
+        let placed = try ScriptedCluster(seed: 5, nodes: 3, spares: 0)
         var batch = RequestBatch()
         for number in 0..<UInt64(300) {
             // Half of the keys expire while there is no leader.

@@ -11,9 +11,9 @@ import Testing
 /// Tests that a group's logged time survives even if no tablet stores it, so that expired keys stay expired.
 struct LoggedTimeTests {
     private static let group = GroupID(1)
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
 
-    init() throws { placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0) }
+    init() throws { placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0) }
 
     private func replica(_ id: NodeID) throws -> GroupReplica {
         try #require(try placed.node(id).hostedReplica(of: Self.group))

@@ -11,11 +11,11 @@ import Testing
     private struct Stage {
         static let life = Duration.seconds(8)
 
-        let placed: PlacedCluster
+        let placed: ScriptedCluster
         private var sequence: UInt64 = 0
 
         init(seed: UInt64) throws {
-            placed = try PlacedCluster(seed: seed, nodes: 6, spares: 0) { $0.placement.shardsPerGroup = 2 }
+            placed = try ScriptedCluster(seed: seed, nodes: 6, spares: 0) { $0.placement.shardsPerGroup = 2 }
             try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
             _ = try placed.ask(NodeID(1)) { $0.submit(.openSession(7, lifeMilliseconds: 8_000), completion: $1) }.get()
         }

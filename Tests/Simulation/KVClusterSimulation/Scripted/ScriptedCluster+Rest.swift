@@ -8,7 +8,7 @@ import KVSimulation
 
 // Waits for the cluster to settle, and checks it afterwards.
 
-extension PlacedCluster {
+extension ScriptedCluster {
     /// Waits until nothing moves, no data group has a voter on a node that is down, and the driver is idle.
     package func waitForRest(seconds: UInt64 = 90) throws {
         let deadline = world.now + seconds * 1_000_000_000

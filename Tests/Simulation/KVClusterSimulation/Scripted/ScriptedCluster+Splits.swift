@@ -3,7 +3,7 @@ import KVController
 import KVNode
 import KVReplication
 
-extension PlacedCluster {
+extension ScriptedCluster {
     /// Plans the split of a shard at its middle slot, without the checks of an operator's order.
     @discardableResult
     package func planSplit(of shard: ShardID) throws -> ShardSplit {

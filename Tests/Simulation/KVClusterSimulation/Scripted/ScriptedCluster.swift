@@ -11,18 +11,18 @@ package import KVSimulation
 ///
 /// The invariants are checked whenever time passes, and every method throws `SimulationViolation` if one breaks.
 ///
-///     let placed = try PlacedCluster(seed: 1, nodes: 6)
+///     let placed = try ScriptedCluster(seed: 1, nodes: 6)
 ///     try placed.write(keys: 50)
 ///     placed.crash(NodeID(2))
 ///     try placed.waitForRest()
 ///     try placed.verify(keys: 50)
 ///
 // SENDABLE: the simulator runs in one thread.
-package final class PlacedCluster: @unchecked Sendable {
+package final class ScriptedCluster: @unchecked Sendable {
     /// The event queue that runs the cluster in virtual time.
     package let world: SimulatedWorld
     let cluster: SimulatedCluster
-    let watch: PlacementWatch
+    let watch: ClusterWatch
     var workload = Workload()
 
     /// Creates a cluster with three replicas and eight shards, and waits until the placement driver is idle.
@@ -52,7 +52,7 @@ package final class PlacedCluster: @unchecked Sendable {
 
     init(seed: UInt64, _ options: SimulationOptions, configure: (inout NodeSettings) -> Void) throws {
         world = SimulatedWorld(seed: seed)
-        watch = PlacementWatch(world, options)
+        watch = ClusterWatch(world, options)
         cluster = watch.cluster
         for host in cluster.hosts {
             cluster.configure(host) { settings in

@@ -2,7 +2,7 @@ package import KVBase
 package import KVOperations
 import Synchronization
 
-extension PlacedCluster {
+extension ScriptedCluster {
     /// Runs `kvctl recover` on a node that is down.
     @discardableResult
     package func recover(_ id: NodeID, following ticket: RecoveryTicket? = nil) throws -> RecoveryTicket? {

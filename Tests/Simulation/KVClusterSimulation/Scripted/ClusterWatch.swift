@@ -6,7 +6,7 @@ import KVReplication
 import KVSimulation
 
 /// Observes a cluster with placement on, and passes its events to the invariant checks and the fault injectors.
-final class PlacementWatch {
+final class ClusterWatch {
     let cluster: SimulatedCluster
     var invariants = Invariants()
     private var replicas: ReplicaInvariants

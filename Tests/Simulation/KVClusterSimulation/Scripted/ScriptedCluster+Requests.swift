@@ -5,7 +5,7 @@ import KVService
 
 // Requests from clients and operators. Each method advances simulated time until the answer arrives.
 
-extension PlacedCluster {
+extension ScriptedCluster {
     // SENDABLE: the simulator runs in one thread.
     private final class Answer<Value>: @unchecked Sendable { var value: Value? }
 

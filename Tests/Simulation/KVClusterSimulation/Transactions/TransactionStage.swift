@@ -10,10 +10,10 @@ import KVTransport
 ///
 /// Usually it has three nodes, and node n leads group n. Node 1 coordinates, key `a` is in group 2, and key `b` is in
 /// group 3. With `separatesGroups`, six nodes hold two groups, and `b` is in the coordinator's group.
-final class RaceCluster {
+final class TransactionStage {
     typealias Held = (message: PeerMessage, from: NodeID, to: NodeID)
 
-    let placed: PlacedCluster
+    let placed: ScriptedCluster
     let clients: RaceClients
     let a: String
     /// A key in another slot of the shard of `a`.
@@ -39,7 +39,7 @@ final class RaceCluster {
         options.useTransactions()
         (options.faults, options.nodes, options.comparesClocks) = ([], separatesGroups ? 6 : 3, false)
         (options.race, options.bugs, options.logsEvents) = (given.race, given.bugs, given.logsEvents)
-        let placed = try PlacedCluster(seed: seed, options) {
+        let placed = try ScriptedCluster(seed: seed, options) {
             ($0.shardCount, $0.placement.shardsPerGroup) = (4, 2)
             $0.placement.replicas = separatesGroups ? .three : .all
             $0.placement.repairAfterNanoseconds = 600_000_000_000
