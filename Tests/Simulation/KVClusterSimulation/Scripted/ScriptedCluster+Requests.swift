@@ -44,6 +44,16 @@ extension ScriptedCluster {
         try wait("node \(id) joins") { cluster.host(id).node?.isReady == true }
     }
 
+    /// Transfers the leadership of a group to a node, and repeats the order until that node leads.
+    func lead(_ group: GroupID, at node: NodeID) throws {
+        let cluster = cluster
+        try cluster.insist("node \(node) leads group \(group)", wait) {
+            cluster.leader(of: group)?.id == node
+        } order: {
+            cluster.leader(of: group)?.node?.transferLeadership(of: group, to: node) { _ in }
+        }
+    }
+
     // MARK: Keys
 
     /// Submits a batch whose tags are 0, 1, 2, …, and returns the replies in that order.

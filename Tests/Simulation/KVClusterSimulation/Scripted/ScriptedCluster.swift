@@ -3,8 +3,6 @@ package import KVController
 package import KVNode
 package import KVNodeCore
 import KVReplication
-package import KVRequests
-import KVService
 package import KVSimulation
 
 /// A simulated cluster with placement on, in which only the caller's faults happen.
@@ -24,6 +22,8 @@ package final class ScriptedCluster: @unchecked Sendable {
     let cluster: SimulatedCluster
     let watch: ClusterWatch
     var workload = Workload()
+    /// The messages that `hold` has taken off the network.
+    var held: [Held] = []
 
     /// Creates a cluster with three replicas and eight shards, and waits until the placement driver is idle.
     ///
@@ -122,93 +122,4 @@ package final class ScriptedCluster: @unchecked Sendable {
         }
         return true
     }
-
-    // MARK: Faults
-
-    /// Cuts a node's power.
-    package func crash(_ id: NodeID, _ survival: CrashSurvival = .random) { cluster.crash(cluster.host(id), survival) }
-
-    /// Starts a node that is down; if the node is a spare host, it then asks to join the cluster.
-    package func start(_ id: NodeID) {
-        cluster.host(id).isWanted = true
-        cluster.start(cluster.host(id))
-    }
-
-    /// Stops a node and empties its disk, so that it asks to join at its next start.
-    package func wipe(_ id: NodeID) {
-        // A planned power failure would interrupt the erasing and leave the old data behind.
-        cluster.host(id).disk.faults.crashAt = nil
-        cluster.wipe(cluster.host(id))
-        cluster.host(id).isFounder = false
-        cluster.host(id).refusal = nil
-    }
-
-    /// Changes a node's settings; takes effect at its next start.
-    package func configure(_ id: NodeID, _ change: (inout NodeSettings) -> Void) {
-        cluster.configure(cluster.host(id), change)
-    }
-
-    /// Freezes a node's process, with its connections open.
-    package func pause(_ id: NodeID) { cluster.host(id).domain?.pause() }
-
-    /// Resumes a frozen process.
-    package func resume(_ id: NodeID) { cluster.host(id).domain?.resume() }
-
-    /// Breaks the disk that holds a node's tables, while its log keeps working; nil repairs the disk.
-    package func setTableDiskFault(_ fault: TableDiskFault?, at id: NodeID) { cluster.host(id).tableDisk?.set(fault) }
-
-    /// Makes a node's next write of the log take this long.
-    package func stallLog(of id: NodeID, for duration: Duration) {
-        cluster.host(id).logThread?.delayNextJob(byNanoseconds: UInt64(duration / .nanoseconds(1)))
-    }
-
-    /// Sends a script to a leader, where it computes for this long.
-    package func startScript(reading key: String, at id: NodeID, for duration: Duration) throws {
-        let host = cluster.host(id)
-        host.slowReadNanoseconds = UInt64(duration / .nanoseconds(1))
-        try node(id).submit(Self.script(reading: key), to: GatheringSink(count: 1) { _ in })
-        try wait("the script begins", seconds: 1) { host.slowReadNanoseconds == nil }
-    }
-
-    /// A script that reads one key; it needs `usesApplications`.
-    package static func script(reading key: String) -> RequestBatch {
-        RequestBatch([.get(key)]).asProgram(isCommitted: true)
-    }
-
-    /// Cuts the links between these nodes and all others.
-    package func isolate(_ ids: [NodeID]) {
-        for id in ids {
-            for other in cluster.hosts where !ids.contains(other.id) {
-                cluster.network.cut(id, other.id)
-                cluster.network.cut(other.id, id)
-            }
-        }
-    }
-
-    /// Cuts only the link between two nodes.
-    package func cut(_ one: NodeID, _ other: NodeID) {
-        cluster.network.cut(one, other)
-        cluster.network.cut(other, one)
-    }
-
-    /// Repairs all links.
-    package func heal() { cluster.network.heal() }
-
-    /// Makes the queues toward a node refuse all messages for a while.
-    package func fillQueues(to id: NodeID, for duration: Duration) {
-        cluster.network.fullUntil[id] = world.now + UInt64(duration / .nanoseconds(1))
-    }
-
-    /// Drops the Raft messages of one group to one node for a while.
-    package func deafen(_ id: NodeID, to group: GroupID, for duration: Duration) {
-        cluster.network.deafUntil[id, default: [:]][group] = world.now + UInt64(duration / .nanoseconds(1))
-    }
-
-    /// Sets how long each 1 KiB snapshot chunk takes to reach a node; nil restores full speed.
-    package func slowTransfers(to id: NodeID, _ duration: Duration?) {
-        cluster.network.pieceNanoseconds[id] = duration.map { UInt64($0 / .nanoseconds(1)) }
-    }
-
-    /// Stops checking the invariants, for a test that gives up committed entries on purpose.
-    package func permitDataLoss() { watch.isEnabled = false }
 }

@@ -12,6 +12,7 @@ struct LockRaces {
     let stage: TransactionStage
 
     private var clients: RaceClients { stage.clients }
+    private var placed: ScriptedCluster { stage.placed }
 
     /// A client reads a key of a finished shard, and then a key of a shard that has not finished.
     func readBetweenFinishes() throws {
@@ -34,11 +35,11 @@ struct LockRaces {
     private func readBeforeFinish(_ key: String) throws {
         stage.holdOutcome()
         try stage.heldStep()
-        try stage.run(milliseconds: 10)
+        try placed.run(for: .milliseconds(10))
         try RoundInvariant.coverage.require(clients.ask([.read(stage.b)]).outcome == .found, "no shard has finished")
         let read = clients.send([.read(key)])
-        try stage.run(milliseconds: 20)
-        stage.release()
+        try placed.run(for: .milliseconds(20))
+        placed.release()
         try clients.reply(to: read)
     }
 
@@ -54,12 +55,12 @@ struct LockRaces {
         let job = { clients.appending(to: stage.a, stage.b) }
         try clients.ask(job())
         let calls = try clients.keepSending([job, job, job, { [.read(stage.a)] }, { clients.appending(to: stage.a) }]) {
-            try stage.run(milliseconds: 20)
+            try placed.run(for: .milliseconds(20))
             for _ in 0..<10 {
                 let script = RequestBatch([.get(stage.nearA), .get(stage.a)]).asProgram(isCommitted: true)
                 try requirePrompt([clients.send(script, as: [.read(stage.nearA), .read(stage.a)])])
             }
-            try stage.run(milliseconds: 100)
+            try placed.run(for: .milliseconds(100))
         }
         try requirePrompt(calls.joined())
     }
@@ -118,22 +119,22 @@ struct LockRaces {
     /// A read arrives before a lock, and is served after the key's original expiry, which the round extends.
     func expiryUnderLock() throws {
         try putExpiring(stage.a, milliseconds: 40)
-        stage.hold { [group = stage.participant] held in
+        placed.hold { [group = stage.participant] held in
             guard case .raft(group, let message) = held.message else { return false }
             return message.payload.kind == .heartbeat || message.payload.kind == .readIndexResponse
         }
         let read = clients.send(RequestBatch([.get(stage.a)]))
-        try stage.run(milliseconds: 2)
+        try placed.run(for: .milliseconds(2))
         let job = clients.send(.job([.expire(stage.a, milliseconds: Self.hour), .get(stage.b)]))
         try stage.stallPass(milliseconds: 100)
-        try stage.run(milliseconds: 50)
+        try placed.run(for: .milliseconds(50))
         // This write advances the shard's logged time, and the followers learn of its commit at the next tick.
         try clients.ask(.put(stage.nearA))
-        try stage.run(milliseconds: 20)
+        try placed.run(for: .milliseconds(20))
         try RoundInvariant.coverage.require(read.result == nil, "the read was served early")
-        stage.release()
+        placed.release()
         try clients.reply(to: job)
-        try stage.run(milliseconds: 20)
+        try placed.run(for: .milliseconds(20))
         try requireNoReturn(of: stage.a, after: clients.reply(to: read))
     }
 
@@ -144,7 +145,7 @@ struct LockRaces {
             .job([.get(stage.a), .get(stage.b), .expire(stage.nearA, milliseconds: Self.hour)], declaring: 2)
         )
         try stage.stallPass(milliseconds: 15)
-        try stage.run(milliseconds: 10)
+        try placed.run(for: .milliseconds(10))
         let read = try clients.ask(.get(stage.nearA))
         try clients.reply(to: job)
         try requireNoReturn(of: stage.nearA, after: read)
@@ -171,10 +172,10 @@ struct LockRaces {
 
     private func setCoordinatorAhead() throws {
         // Restart the node, because a running node would ignore the clock's jump.
-        let host = stage.cluster.host(NodeID(1))
+        let host = placed.cluster.host(NodeID(1))
         host.clock.wallOffsetMilliseconds += 9_000
-        stage.cluster.restart(host)
-        try stage.lead(stage.coordinatorGroup, at: host.id)
+        placed.cluster.restart(host)
+        try placed.lead(stage.coordinatorGroup, at: host.id)
     }
 
     private func putExpiring(_ key: String, milliseconds: UInt64) throws {

@@ -12,6 +12,7 @@ struct OneGroupRaces {
     let stage: TransactionStage
 
     private var clients: RaceClients { stage.clients }
+    private var placed: ScriptedCluster { stage.placed }
 
     /// The passes of a forwarded job take two request timeouts, and those of the next job more than twelve.
     func longJob() throws {
@@ -21,7 +22,7 @@ struct OneGroupRaces {
         try clients.reply(to: job)
         let endless = clients.send(clients.appending(to: stage.a, stage.b, stage.nearA), declaring: 2)
         try stage.stallPass(milliseconds: 12_100)
-        try stage.run(milliseconds: 12_000)
+        try placed.run(for: .milliseconds(12_000))
         try clients.requireRefusal(of: endless) { $0.code == .tooLarge }
     }
 
@@ -29,7 +30,7 @@ struct OneGroupRaces {
     func keyOrder() throws {
         let (a, nearA, b, c) = (stage.a, stage.nearA, stage.b, stage.c)
         try clients.ask(clients.appending(to: a, b))
-        try stage.run(milliseconds: 300)
+        try placed.run(for: .milliseconds(300))
         var client: UInt64 = 0
         for tags in [
             [a, b], [b, a], [a, b, c], [c, b, a], [a, b, nearA], [b, nearA, a], [a, nearA], [nearA, a],
@@ -42,13 +43,13 @@ struct OneGroupRaces {
                     sources: keys.map { JobQueue($0).source() },
                     timeoutMilliseconds: nil
                 )
-                try stage.placed.node(clients.node).block(request) { result in
+                try placed.node(clients.node).block(request) { result in
                     popped.elements.withLock { $0 = (try? result.get())?.elements ?? [] }
                 }
-                try stage.run(milliseconds: milliseconds)
+                try placed.run(for: .milliseconds(milliseconds))
                 let filled = (firstFilled..<keys.count).reversed()
                 try clients.reply(to: clients.send(.job(filled.map { .collection(.rpush, [keys[$0], $0.element]) })))
-                let found = try stage.placed.waitFor("a pop", seconds: 3) { popped.elements.withLock { $0 } }
+                let found = try placed.waitFor("a pop", seconds: 3) { popped.elements.withLock { $0 } }
                 try RoundInvariant.keyOrder.require(found == [firstFilled], "\(keys) gave the element \(found)")
             }
         }

@@ -20,15 +20,15 @@ struct OutageRaces {
         let disks = placed.state.nodes(of: stage.participant).map(placed.disk)
         for disk in disks { disk.faults.capacityBytes = disk.usedBytes }
         try writeUntilFull()
-        stage.release()
+        placed.release()
         try clients.reply(to: decided)
-        try stage.cluster.requireUnlocked(placed.wait)
+        try placed.cluster.requireUnlocked(placed.wait)
         try requireOnlyParticipantFails { $0.code == .diskFull }
-        try stage.cluster.requireUnlocked(placed.wait)
+        try placed.cluster.requireUnlocked(placed.wait)
         try clients.ask([.read(stage.a)])
         try clients.ask([.read(stage.a), .read(stage.b)])
         for disk in disks { disk.faults.capacityBytes = nil }
-        try stage.run(milliseconds: 3_000)
+        try placed.run(for: .milliseconds(3_000))
     }
 
     private func writeUntilFull() throws {
@@ -49,7 +49,7 @@ struct OutageRaces {
         placed.setTableDiskFault(.readsHang, at: coordinator)
         try clients.ask(clients.appending(to: stage.a, stage.b))
         placed.setTableDiskFault(nil, at: coordinator)
-        try stage.run(milliseconds: 1_000)
+        try placed.run(for: .milliseconds(1_000))
     }
 
     /// A participant loses its majority after a decision, and gets it back later.
@@ -58,10 +58,10 @@ struct OutageRaces {
         let decided = clients.send(clients.appending(to: stage.a, stage.b))
         try stage.heldStep()
         for node in placed.running { placed.deafen(node, to: stage.participant, for: .seconds(60)) }
-        stage.release { _ in false }
+        placed.release { _ in false }
         try requireOnlyParticipantFails { $0.code == .noLeader && $0.message.contains("group \(stage.participant)") }
         try clients.reply(to: decided)
-        stage.cluster.network.deafUntil = [:]
+        placed.cluster.network.deafUntil = [:]
         _ = try placed.leader(of: stage.participant)
     }
 
@@ -72,7 +72,7 @@ struct OutageRaces {
             let other = clients.send(clients.appending(to: stage.b, stage.c))
             try clients.reply(to: other)
             try RoundInvariant.shortWaits.require(other.duration < .seconds(1), "another job took \(other.duration)")
-            try stage.run(milliseconds: 100)
+            try placed.run(for: .milliseconds(100))
         }
         try clients.requireRefusal(of: refused, fits)
     }
@@ -92,12 +92,12 @@ struct OutageRaces {
             if node == NodeID(3) {
                 // The upgraded nodes must not raise the level while the old node is merely down.
                 clients.node = NodeID(1)
-                try stage.run(milliseconds: 500)
+                try placed.run(for: .milliseconds(500))
                 try clients.requireRefusal(of: sendToLeader()) { $0.code != .unknownOutcome }
             }
             placed.configure(node) { $0.featureLevel = 8 }
             placed.start(node)
-            try stage.run(milliseconds: 700)
+            try placed.run(for: .milliseconds(700))
         }
         try RoundInvariant.coverage.require(placed.state.featureLevel == 7, "the level has risen without a job")
         try clients.reply(to: sendToLeader())
@@ -112,14 +112,14 @@ struct OutageRaces {
         stage.holdOutcome()
         clients.send(clients.appending(to: stage.a, stage.b, stage.nearA), declaring: 2)
         try stage.stallPass(milliseconds: 10)
-        try stage.run(milliseconds: 5)
+        try placed.run(for: .milliseconds(5))
         placed.deafen(survivor, to: stage.participant, for: .seconds(1))
         try stage.heldStep()
         try recover(stage.participant, from: survivor)
-        try RoundInvariant.coverage.require(!stage.cluster.lockedShards.isEmpty, "the survivor lacks the first lock")
+        try RoundInvariant.coverage.require(!placed.cluster.lockedShards.isEmpty, "the survivor lacks the first lock")
         try clients.ask(.set(stage.nearA, to: 100.element))
-        stage.release()
-        try stage.cluster.requireUnlocked(placed.wait)
+        placed.release()
+        try placed.cluster.requireUnlocked(placed.wait)
         let found = try clients.ask(.get(stage.nearA)).elements
         try RoundInvariant.ownLocks.require(found == [100], "the unlocked key has \(found)")
     }
@@ -135,12 +135,12 @@ struct OutageRaces {
         clients.node = survivor
         let job = { clients.appending(to: stage.a, stage.b) }
         try clients.keepSending([job, job, job]) {
-            try stage.run(milliseconds: 5 + random.below(20))
+            try placed.run(for: .milliseconds(5 + random.below(20)))
             placed.deafen(survivor, to: group, for: .seconds(1))
-            try stage.run(milliseconds: random.below(10))
+            try placed.run(for: .milliseconds(random.below(10)))
         }
         try recover(group, from: survivor)
-        try stage.cluster.requireUnlocked(placed.wait)
+        try placed.cluster.requireUnlocked(placed.wait)
         for key in [stage.a, stage.b] {
             let found = try clients.ask(.get(key)).elements
             try RoundInvariant.storedOnce.require(Set(found).count == found.count, "\(key) has \(found)")
@@ -160,9 +160,9 @@ struct OutageRaces {
 
     private func recover(_ group: GroupID, from survivor: NodeID) throws {
         placed.permitDataLoss()
-        stage.cluster.rounds?.isEnabled = false
+        placed.cluster.rounds?.isEnabled = false
         for node in placed.state.nodes(of: group) where node != survivor { placed.crash(node) }
-        try stage.run(milliseconds: 4_000)
+        try placed.run(for: .milliseconds(4_000))
         try placed.order { $0.recoverGroup(group, isDryRun: false, completion: $1) }
         try placed.wait("the survivor leads") { placed.state.recoveringReplica(of: group) == nil }
         try clients.awaitAnswers()

@@ -6,6 +6,7 @@ struct SlowScriptRaces {
     let stage: TransactionStage
 
     private var clients: RaceClients { stage.clients }
+    private var placed: ScriptedCluster { stage.placed }
 
     /// A script pops random members in shard 0, while rounds of the other two groups need their decisions.
     func slowScriptAtCoordinator() throws {
@@ -15,7 +16,7 @@ struct SlowScriptRaces {
         let script = try startScript(.collection(.spop, [set, "20"]), at: NodeID(1), milliseconds: 1_000)
         for _ in 0..<3 {
             let job = clients.send(clients.appending(to: stage.a, stage.b))
-            try stage.run(milliseconds: 5)
+            try placed.run(for: .milliseconds(5))
             try requirePrompt(clients.send([.read(stage.a)]), job)
         }
         try RoundInvariant.coverage.require(script.result == nil, "the script has ended early")
@@ -35,7 +36,7 @@ struct SlowScriptRaces {
             }
             let script = try startScript(.get(otherKeyNearA), at: NodeID(2), milliseconds: 1_000)
             jobs.append(clients.send(clients.appending(to: stage.a, stage.b)))
-            try stage.run(milliseconds: 5)
+            try placed.run(for: .milliseconds(5))
             try requirePrompt(clients.send([.read(stage.b)]), clients.send(clients.appending(to: stage.b, stage.c)))
             try RoundInvariant.coverage.require(script.result == nil, "the script has ended early")
             for call in jobs + [script] { try clients.reply(to: call) }
@@ -45,13 +46,13 @@ struct SlowScriptRaces {
     /// One slow script follows another, and a job needs their group.
     func slowScriptsInTurn() throws {
         try clients.ask(clients.appending(to: stage.a, stage.b))
-        let host = stage.cluster.host(NodeID(2))
+        let host = placed.cluster.host(NodeID(2))
         var job: RaceClients.Call?
         for _ in 0..<40 where job?.result == nil {
             // The next script is already waiting when a script ends.
             host.slowReadNanoseconds = 100_000_000
             clients.send(RequestBatch([.get(otherKeyNearA)]).asProgram(isCommitted: true))
-            try stage.run(milliseconds: 50)
+            try placed.run(for: .milliseconds(50))
             job = job ?? clients.send(clients.appending(to: stage.a, stage.b, stage.nearA), declaring: 2)
         }
         host.slowReadNanoseconds = nil
@@ -60,7 +61,7 @@ struct SlowScriptRaces {
 
     /// A key in the group of `a` that no job locks.
     private var otherKeyNearA: String {
-        let map = stage.placed.state.shardMap
+        let map = placed.state.shardMap
         let slots = [stage.a, stage.nearA].map { Slot(key: Array($0.utf8)) }
         return (0..<64).map { "{other-\($0)}" }.first { key in
             let slot = Slot(key: Array(key.utf8))
@@ -70,10 +71,10 @@ struct SlowScriptRaces {
 
     private func startScript(_ command: KeyCommand, at leader: NodeID, milliseconds: UInt64) throws -> RaceClients.Call
     {
-        let host = stage.cluster.host(leader)
+        let host = placed.cluster.host(leader)
         host.slowReadNanoseconds = milliseconds * 1_000_000
         let script = clients.send(RequestBatch([command]).asProgram(isCommitted: true))
-        try stage.placed.wait("the script begins", seconds: 1) { host.slowReadNanoseconds == nil }
+        try placed.wait("the script begins", seconds: 1) { host.slowReadNanoseconds == nil }
         return script
     }
 

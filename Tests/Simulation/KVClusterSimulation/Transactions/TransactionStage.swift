@@ -6,13 +6,11 @@ import KVShard
 import KVSimulation
 import KVTransport
 
-/// A cluster of several groups in which a race can hold a round at any step.
+/// The keys and clients with which a race can hold a round at any step, in a cluster of several groups.
 ///
 /// Usually it has three nodes, and node n leads group n. Node 1 coordinates, key `a` is in group 2, and key `b` is in
 /// group 3. With `separatesGroups`, six nodes hold two groups, and `b` is in the coordinator's group.
-final class TransactionStage {
-    typealias Held = (message: PeerMessage, from: NodeID, to: NodeID)
-
+struct TransactionStage {
     let placed: ScriptedCluster
     let clients: RaceClients
     let a: String
@@ -25,9 +23,6 @@ final class TransactionStage {
     let participant: GroupID
     /// The group of shard 0 at the start.
     let coordinatorGroup: GroupID
-    private(set) var held: [Held] = []
-
-    var cluster: SimulatedCluster { placed.cluster }
 
     init(
         seed: UInt64,
@@ -60,48 +55,28 @@ final class TransactionStage {
             let nodes = Set(placed.state.nodes(of: participant) + placed.state.nodes(of: coordinatorGroup))
             try RoundInvariant.coverage.require(nodes.count == 6, "the groups share nodes\n\(placed.watch.summary)")
         } else {
-            for number in 1...3 { try lead(GroupID(UInt32(number)), at: NodeID(UInt64(number))) }
-            try lead(.controller, at: NodeID(3))
+            for number in 1...3 { try placed.lead(GroupID(UInt32(number)), at: NodeID(UInt64(number))) }
+            try placed.lead(.controller, at: NodeID(3))
         }
-        try run(milliseconds: 20)
-    }
-
-    func run(milliseconds: Int) throws { try placed.run(for: .milliseconds(milliseconds)) }
-
-    func lead(_ group: GroupID, at node: NodeID) throws {
-        let cluster = cluster
-        try cluster.insist("node \(node) leads group \(group)", placed.wait) {
-            cluster.leader(of: group)?.id == node
-        } order: {
-            cluster.leader(of: group)?.node?.transferLeadership(of: group, to: node) { _ in }
-        }
+        try placed.run(for: .milliseconds(20))
     }
 
     /// Waits for the next pass of a job, and lets that pass take a while; the round holds its locks meanwhile.
     func stallPass(milliseconds: UInt64) throws {
         var hasBegun = false
-        cluster.onProgram = { host in
+        placed.cluster.onProgram = { host in
             // The home scheduler's next job is the worker's completion callback.
             if !exchange(&hasBegun, with: true) { host.home?.delayNextJob(byNanoseconds: milliseconds * 1_000_000) }
         }
         try placed.wait("a pass begins", seconds: 3) { hasBegun }
-        try RoundInvariant.coverage.require(!cluster.lockedShards.isEmpty, "no shard is locked")
+        try RoundInvariant.coverage.require(!placed.cluster.lockedShards.isEmpty, "no shard is locked")
     }
 
     // MARK: Holding messages
 
-    /// Holds back the matching messages until `release` is called.
-    func hold(where matches: @escaping (Held) -> Bool) {
-        cluster.network.intercepts = { [unowned self] message, from, to in
-            guard matches((message, from, to)) else { return false }
-            held.append((message, from, to))
-            return true
-        }
-    }
-
     /// Keeps the participant from learning how its round has ended.
     func holdOutcome() {
-        hold { [participant] held in
+        placed.hold { [participant] held in
             guard case .requests(let requests) = held.message else { return false }
             return switch held.message.steps.first?.step {
             case .finish: requests.group == participant
@@ -113,27 +88,19 @@ final class TransactionStage {
 
     /// Waits until a step is held.
     @discardableResult
-    func heldStep() throws -> Held {
-        try placed.waitFor("a step is held", seconds: 3) { held.first { !$0.message.steps.isEmpty } }
-    }
-
-    /// Stops holding messages, sends the held ones that match, and drops the rest.
-    func release(where matches: (Held) -> Bool = { _ in true }) {
-        hold { _ in false }
-        for held in exchange(&held, with: []) where matches(held) {
-            cluster.network.resend(held.message, from: held.from, to: held.to)
-        }
+    func heldStep() throws -> ScriptedCluster.Held {
+        try placed.waitFor("a step is held", seconds: 3) { placed.held.first { !$0.message.steps.isEmpty } }
     }
 
     // MARK: Checking
 
     /// Checks what the clients have seen, and only then the logs, so that a failure names the visible harm.
     func audit() throws {
-        release()
+        placed.release()
         try clients.awaitAnswers()
-        try cluster.requireUnlocked(placed.wait)
+        try placed.cluster.requireUnlocked(placed.wait)
         try clients.ask(clients.appending(to: a + "last", b + "last", c + "last"))
         try clients.audit()
-        if let violation = cluster.rounds?.violation { throw violation }
+        if let violation = placed.cluster.rounds?.violation { throw violation }
     }
 }

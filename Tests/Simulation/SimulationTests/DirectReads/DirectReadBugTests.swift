@@ -18,7 +18,7 @@ import Testing
         }
     }
 
-    private static func message(_ held: TransactionStage.Held, of group: GroupID, to node: UInt64) -> Message? {
+    private static func message(_ held: ScriptedCluster.Held, of group: GroupID, to node: UInt64) -> Message? {
         guard case .raft(group, let message) = held.message, held.to == NodeID(node) else { return nil }
         return message
     }
@@ -28,19 +28,19 @@ import Testing
         let stage = try makeStage(with: .viewJoinsRunningRound, if: isPlanted)
         let clients = try TurnClients(stage.placed, at: NodeID(2))
         try stage.placed.put(stage.c, "old", at: NodeID(1))
-        try stage.run(milliseconds: 100)
-        func kind(of held: TransactionStage.Held) -> MessageKind? {
+        try stage.placed.run(for: .milliseconds(100))
+        func kind(of held: ScriptedCluster.Held) -> MessageKind? {
             Self.message(held, of: GroupID(1), to: 2)?.payload.kind
         }
-        stage.hold { kind(of: $0) == .append || kind(of: $0) == .readIndexResponse }
+        stage.placed.hold { kind(of: $0) == .append || kind(of: $0) == .readIndexResponse }
         _ = clients.send([.get(stage.c)])
         try stage.placed.wait("the leader answers", seconds: 1) {
-            stage.held.contains { kind(of: $0) == .readIndexResponse }
+            stage.placed.held.contains { kind(of: $0) == .readIndexResponse }
         }
         try stage.placed.put(stage.c, "new", at: NodeID(1))
         let late = clients.send([.get(stage.c)])
-        try stage.run(milliseconds: 2)
-        stage.release { kind(of: $0) == .readIndexResponse }
+        try stage.placed.run(for: .milliseconds(2))
+        stage.placed.release { kind(of: $0) == .readIndexResponse }
         #expect(try clients.values(of: late) == [isPlanted ? "old" : "new"])
     }
 
@@ -50,13 +50,15 @@ import Testing
         let clients = try TurnClients(stage.placed, at: NodeID(1))
         let replica = try #require(clients.node.hostedReplica(of: GroupID(1)))
         try stage.placed.put(stage.c, "old", at: NodeID(1))
-        stage.hold { [term = replica.term] in Self.message($0, of: GroupID(1), to: 1).map { $0.term > term } == true }
-        try stage.lead(GroupID(1), at: NodeID(2))
+        stage.placed.hold { [term = replica.term] in
+            Self.message($0, of: GroupID(1), to: 1).map { $0.term > term } == true
+        }
+        try stage.placed.lead(GroupID(1), at: NodeID(2))
         try stage.placed.put(stage.c, "new", at: NodeID(2))
         let reader = clients.send([.get(stage.c)])
         try clients.run(milliseconds: 5)
         try #require(replica.isLeader && reader.replies.isEmpty)
-        stage.release { _ in false }
+        stage.placed.release { _ in false }
         #expect(try clients.values(of: reader) == [isPlanted ? "old" : "new"])
     }
 
@@ -65,11 +67,11 @@ import Testing
         let stage = try makeStage(with: .publishesMovedShard, if: isPlanted)
         let clients = try TurnClients(stage.placed, at: NodeID(1))
         try stage.placed.put(stage.b, "kept", at: NodeID(3))
-        stage.hold { Self.message($0, of: .controller, to: 1)?.payload.kind == .append }
+        stage.placed.hold { Self.message($0, of: .controller, to: 1)?.payload.kind == .append }
         try stage.moveShardOfB(seenBy: NodeID(1))
         let reader = clients.send([.get(stage.b)])
         try clients.run(milliseconds: 10)
-        stage.release()
+        stage.placed.release()
         #expect(try clients.values(of: reader) == [isPlanted ? nil : "kept"])
         #expect(clients.counts == (isPlanted ? [1, 0] : [0, 1]))
     }
@@ -81,7 +83,7 @@ import Testing
         try stage.commitLeavingALocked()
         let reader = clients.send([.get(stage.a)])
         try clients.run(milliseconds: 20)
-        stage.release()
+        stage.placed.release()
         let isAbsent = try clients.values(of: reader) == [nil]
         #expect(isAbsent == isPlanted)
         #expect(clients.counts == (isPlanted ? [1, 0] : [0, 1]))

@@ -183,8 +183,8 @@ import Testing
     func `a group without a working leader delays only its own reads`(silentMilliseconds: Int) throws {
         let clients = try TurnClients(stage.placed, at: NodeID(1))
         for key in [stage.a, stage.c] { try stage.placed.put(key, key, at: NodeID(1)) }
-        stage.hold { if case .raft(GroupID(2), _) = $0.message { true } else { false } }
-        try stage.run(milliseconds: silentMilliseconds)
+        stage.placed.hold { if case .raft(GroupID(2), _) = $0.message { true } else { false } }
+        try stage.placed.run(for: .milliseconds(silentMilliseconds))
         let (both, other) = (TurnClients.Connection(), TurnClients.Connection())
         var turn = TurnBatch()
         both.add([.get(stage.a), .get(stage.c)], to: &turn)
@@ -192,7 +192,7 @@ import Testing
         clients.node.submit(turn, from: clients)
         try clients.run(milliseconds: 10)
         #expect(Array(both.replies.keys) == [1] && other.replies.count == 1)
-        stage.release()
+        stage.placed.release()
         #expect(try clients.values(of: both) == [stage.a, stage.c])
     }
 
@@ -215,7 +215,7 @@ import Testing
         try clients.run(milliseconds: 20)
         #expect(joined.replies.isEmpty && single.replies.count == 1)
         #expect(clients.counts == [1, 2])
-        stage.release()
+        stage.placed.release()
         #expect(try clients.values(of: joined).map { $0 != nil } == [false, true])
     }
 }

@@ -99,7 +99,7 @@ extension ScriptedCluster {
 extension TransactionStage {
     /// Moves the shard of `b` from group 3 to group 2, and waits until node `id` has deleted group 3's rows.
     func moveShardOfB(seenBy id: NodeID) throws {
-        let (cluster, shard) = (cluster, ShardID(2))
+        let (cluster, shard) = (placed.cluster, ShardID(2))
         try cluster.insist("the shard moves", placed.wait) {
             cluster.shardMap?.owner(of: shard).group == GroupID(2)
         } order: {
@@ -115,7 +115,7 @@ extension TransactionStage {
         holdOutcome()
         clients.send(clients.appending(to: a, b))
         try heldStep()
-        try run(milliseconds: 10)
+        try placed.run(for: .milliseconds(10))
         try #require(try clients.ask(KeyCommand.get(b)).outcome == .found)
     }
 }

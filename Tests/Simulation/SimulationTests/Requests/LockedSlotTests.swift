@@ -36,7 +36,7 @@ import Testing
         stage.holdOutcome()
         stage.clients.send(stage.clients.appending(to: stage.a, stage.b))
         try stage.heldStep()
-        try stage.run(milliseconds: 10)
+        try stage.placed.run(for: .milliseconds(10))
         return stage
     }
 
@@ -50,15 +50,15 @@ import Testing
         let (first, second) = (Connection(1), Connection(2))
         first.write([stage.a, unlocked[0]], at: node)
         second.write([unlocked[1]], at: node)
-        try stage.run(milliseconds: 50)
+        try stage.placed.run(for: .milliseconds(50))
         #expect(first.written.isEmpty)
         #expect(second.written == [0])
 
         // The order must also hold across batches.
         first.write([unlocked[2]], at: node)
-        try stage.run(milliseconds: 50)
+        try stage.placed.run(for: .milliseconds(50))
         #expect(first.written.isEmpty)
-        stage.release()
+        stage.placed.release()
         try stage.placed.wait("the writes succeed", seconds: 3) { first.written.count == 3 }
     }
 
@@ -70,7 +70,7 @@ import Testing
         let error = #expect(throws: ServiceError.self) { try result.get() }
         #expect(error?.code == .unknownOutcome)
         #expect(error?.message.contains("only some of the keys") == true)
-        stage.release()
+        stage.placed.release()
         let kept = try stage.clients.ask(KeyCommand.get(stage.a))
         let deleted = try stage.clients.ask(KeyCommand.get(stage.b))
         #expect(kept.outcome == .found)

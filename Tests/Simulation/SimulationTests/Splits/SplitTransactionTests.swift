@@ -29,12 +29,12 @@ import Testing
         let job = clients.send(clients.appending(to: lower, upper, stage.b))
         try stage.heldStep()
         let split = try orderSplit()
-        if changesLeader { try stage.lead(stage.participant, at: NodeID(3)) }
-        try stage.run(milliseconds: 300)
+        if changesLeader { try placed.lead(stage.participant, at: NodeID(3)) }
+        try placed.run(for: .milliseconds(300))
         let write = clients.send(clients.appending(to: upper))
-        try stage.run(milliseconds: 50)
+        try placed.run(for: .milliseconds(50))
         #expect(placed.state.plannedSplit == split && write.result == nil)
-        stage.release()
+        placed.release()
         try placed.wait(for: split)
         for call in [job, write] { try clients.reply(to: call) }
         try stage.audit()
@@ -50,13 +50,13 @@ import Testing
 
     /// Locks `upper` after a split, and then hands the group to node 2, which has not heard of that split.
     private func leadLockedHalfWithOldMap() throws {
-        try stage.lead(stage.participant, at: NodeID(3))
+        try placed.lead(stage.participant, at: NodeID(3))
         placed.deafen(NodeID(2), to: .controller, for: .seconds(3))
         try placed.wait(for: orderSplit())
         stage.holdOutcome()
         clients.send(clients.appending(to: upper, stage.b))
         try stage.heldStep()
-        try stage.lead(stage.participant, at: NodeID(2))
+        try placed.lead(stage.participant, at: NodeID(2))
         try #require(placed.node(NodeID(2)).controllerState.shardMap?.shardCount == 4)
     }
 
@@ -64,20 +64,20 @@ import Testing
         try leadLockedHalfWithOldMap()
         clients.node = NodeID(2)
         let write = clients.send(RequestBatch([.set(upper + "x", to: "1")]))
-        try stage.run(milliseconds: 10)
+        try placed.run(for: .milliseconds(10))
         placed.deafen(NodeID(2), to: .controller, for: .zero)
-        try stage.run(milliseconds: 300)
+        try placed.run(for: .milliseconds(300))
         try #require(placed.node(NodeID(2)).controllerState.shardMap?.shardCount == 5)
         #expect(write.result == nil)
-        stage.release()
+        placed.release()
         try clients.reply(to: write)
         try stage.audit()
     }
 
     @Test func `a new leader frees a locked half that its map lacks`() throws {
         try leadLockedHalfWithOldMap()
-        stage.release { _ in false }
-        try stage.run(milliseconds: 3_000)
+        placed.release { _ in false }
+        try placed.run(for: .milliseconds(3_000))
         try stage.audit()
     }
 }
