@@ -21,31 +21,32 @@ package final class AtomicityRun: @unchecked Sendable {
 
     private typealias Replies = [Result<OwnedReply, ServiceError>]
 
-    private let calm: CalmCluster
+    private let plain: ScriptedCluster
     private let scenario: Scenario
     private var replies: [Replies?] = []
 
-    init(seed: UInt64, _ options: SimulationOptions) {
+    init(seed: UInt64, _ options: SimulationOptions) throws {
         let scenario = Scenario.allCases[Int(seed % UInt64(Scenario.allCases.count))]
         self.scenario = scenario
-        calm = CalmCluster(seed: seed, isStarted: false) {
+        plain = try ScriptedCluster.plain(seed: seed, isStarted: false) {
             ($0.bugs, $0.logsEvents, $0.usesLoops) = (options.bugs, options.logsEvents, options.usesLoops)
             // Use one node to save time, since each replica would hash and flush 16 MiB.
             if scenario == .fullEntry { $0.nodes = 1 }
         }
-        for host in calm.cluster.hosts {
-            calm.cluster.configure(host) {
+        for id in plain.founders {
+            plain.configure(id) {
                 ($0.group.entryBytesMax, $0.group.readBytesMax, $0.blockCacheBytes) = (1 << 20, 1_024, 0)
             }
-            calm.cluster.start(host)
+            plain.start(id)
         }
     }
 
     func run() throws -> SimulationTotals {
-        defer { calm.end() }
-        calm.world.run(for: .seconds(3))
-        let leader = try calm.leader(of: GroupID(1)).host
-        let other = calm.cluster.live.first { $0 !== leader } ?? leader
+        // Unanswered requests refer to this run, and so would keep its cluster alive.
+        defer { plain.cluster.end() }
+        try plain.run(for: .seconds(3))
+        let leader = plain.cluster.host(try plain.leader(of: GroupID(1)))
+        let other = plain.cluster.live.first { $0 !== leader } ?? leader
         switch scenario {
         case .longReplies: try transferWithLongReplies(at: other)
         case .fullEntry: try writeBehindLargeWrites(at: leader)
@@ -82,25 +83,22 @@ package final class AtomicityRun: @unchecked Sendable {
     }
 
     private func writeUntilLeaderAppears(at host: SimulatedCluster.Host) throws {
-        for other in calm.cluster.hosts where other !== host {
-            calm.cluster.network.cut(host.id, other.id)
-            calm.cluster.network.cut(other.id, host.id)
-        }
-        calm.world.run(for: .seconds(3))
+        plain.isolate([host.id])
+        try plain.run(for: .seconds(3))
         let rounds = (0..<30).map { round in (0..<20).map { "\(round):\($0)" } }
         for (round, keys) in rounds.enumerated() {
-            if round == 10 { calm.cluster.network.heal() }
+            if round == 10 { plain.heal() }
             // Each clock reading advances the node's time by 20 ms, so deadlines tend to fall between two parts of a
             // write.
             send(host, nanosecondsPerReading: 20_000_000) { $0.setAll(keys, to: [1]) }
-            calm.world.run(for: .milliseconds(20))
+            try plain.run(for: .milliseconds(20))
         }
-        calm.world.run(for: .seconds(3))
+        try plain.run(for: .seconds(3))
         for keys in rounds { try requireAlike(keys, at: host) }
     }
 
     private func readWhileWriting() throws {
-        let (keys, random, hosts) = ((0..<12).map { "key\($0)" }, calm.world.randomness.split(), calm.cluster.live)
+        let (keys, random, hosts) = ((0..<12).map { "key\($0)" }, plain.world.randomness.split(), plain.cluster.live)
         var reads: [Int] = []
         for round in UInt8(0)..<80 {
             send(hosts[random.below(hosts.count)]) { batch in
@@ -110,7 +108,8 @@ package final class AtomicityRun: @unchecked Sendable {
             }
             for host in hosts {
                 reads.append(send(host) { $0.getAll(keys, random.chance(0.3) ? .stale : .linearizable) })
-                calm.world.run(for: .microseconds(random.below(1_500)))
+                // Unlike the cluster, the world runs the jobs that are due even if no time passes.
+                plain.world.run(for: .microseconds(random.below(1_500)))
             }
         }
         for read in reads { try requireAlike(try answer(to: read), "a read of several keys sees one state") }
@@ -144,7 +143,7 @@ package final class AtomicityRun: @unchecked Sendable {
     private func answer(to number: Int) throws -> Replies {
         for _ in 0..<10_000 {
             if let answer = replies[number] { return answer }
-            calm.world.run(for: .milliseconds(1))
+            try plain.run(for: .milliseconds(1))
         }
         throw SimulationViolation("liveness", "request \(number) has no answer")
     }

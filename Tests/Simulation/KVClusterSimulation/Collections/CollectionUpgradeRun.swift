@@ -15,45 +15,45 @@ import KVSimulation
 /// SENDABLE: the simulator runs in one thread.
 final class CollectionUpgradeRun: @unchecked Sendable {
     private static let hash = "upgraded"
-    private let calm: CalmCluster
+    private let plain: ScriptedCluster
     private let old: SimulatedCluster.Host
     private var isUpgraded = false
-    private var invariants = Invariants()
     private var workload = Workload()
     private var answer: Result<OwnedReply, ServiceError>?
 
-    private var cluster: SimulatedCluster { calm.cluster }
+    private var cluster: SimulatedCluster { plain.cluster }
 
-    init(seed: UInt64, _ given: SimulationOptions) {
-        calm = CalmCluster(seed: seed, isStarted: false) { options in
+    init(seed: UInt64, _ given: SimulationOptions) throws {
+        plain = try ScriptedCluster.plain(seed: seed, isStarted: false) { options in
             (options.nodes, options.bugs, options.logsEvents) = (given.nodes, given.bugs, given.logsEvents)
             options.collections = true
         }
-        old = calm.cluster.hosts[Int(seed % UInt64(given.nodes))]
+        old = plain.cluster.hosts[Int(seed % UInt64(given.nodes))]
     }
 
     func run() throws -> SimulationTotals {
-        defer { calm.end() }
+        // Unanswered requests refer to this run, and so would keep its cluster alive.
+        defer { cluster.end() }
         cluster.network.onSend = { [unowned self] in inspect($2, of: $1, from: $0) }
         cluster.configure(old) { $0.featureLevel = UInt32(FeatureLevel.collections) - 1 }
         for host in cluster.hosts { cluster.start(host) }
-        try pass(.seconds(3))
-        try calm.requireReady()
-        workload.begin(cluster) { [unowned self] in invariants.report($0, $1) }
+        try plain.run(for: .seconds(3))
+        try plain.requireReady()
+        workload.begin(cluster) { [unowned self] in plain.watch.invariants.report($0, $1) }
         for host in cluster.hosts { try expectOnlyStrings(at: host) }
 
         isUpgraded = true
         cluster.configure(old) { $0.featureLevel = UInt32(FeatureLevel.applications) }
         cluster.restart(old)
-        try pass(.seconds(2))
+        try plain.run(for: .seconds(2))
         for (index, host) in cluster.hosts.enumerated() { try expectCollections(at: host, sum: index + 1) }
 
         workload.end()
-        try pass(.seconds(1))
+        try plain.run(for: .seconds(1))
         try workload.checkHistory()
         var totals = workload.totals
         totals.runs = 1
-        totals.add(try CollectionAudit.run(on: { cluster.hosts }, passSecond: { try pass(.seconds(1)) }))
+        totals.add(try CollectionAudit.run(on: { cluster.hosts }, passSecond: { try plain.run(for: .seconds(1)) }))
         return totals
     }
 
@@ -80,7 +80,7 @@ final class CollectionUpgradeRun: @unchecked Sendable {
     private func inspect(_ message: Message, of group: GroupID, from node: NodeID) {
         guard !isUpgraded, group != .controller, case .append(let append) = message.payload else { return }
         for entry in append.entries where entry.kind == .commands && Self.usesCollections(entry) {
-            invariants.report(
+            plain.watch.invariants.report(
                 "no collection is logged before all members support them",
                 "node \(node) sends entry \(entry.index) of group \(group) while node \(old.id) is too old"
             )
@@ -108,18 +108,11 @@ final class CollectionUpgradeRun: @unchecked Sendable {
         var batch = RequestBatch()
         command.append(to: &batch)
         answer = nil
-        host.home?.execute { [self, batch] in
-            host.node?.submit(batch, to: GatheringSink(count: 1) { [self] in answer = $0[0] })
-        }
+        plain.send(batch, at: host.id, to: GatheringSink(count: 1) { [self] in answer = $0[0] })
         for _ in 0..<1_000 {
-            try pass(.milliseconds(10))
+            try plain.run(for: .milliseconds(10))
             if let answer { return answer }
         }
         throw SimulationViolation("liveness", "node \(host.id) does not answer \(command) within 10 s")
-    }
-
-    private func pass(_ duration: Duration) throws {
-        calm.world.run(for: duration)
-        if let violation = invariants.violation ?? calm.invariants.violation { throw violation }
     }
 }

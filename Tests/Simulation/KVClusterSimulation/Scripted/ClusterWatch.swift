@@ -5,11 +5,13 @@ import KVRaft
 import KVReplication
 import KVSimulation
 
-/// Observes a cluster with placement on, and passes its events to the invariant checks and the fault injectors.
+/// Observes a scripted cluster, and passes its events to the invariant checks and the fault injectors.
 final class ClusterWatch {
     let cluster: SimulatedCluster
     var invariants = Invariants()
     private var replicas: ReplicaInvariants
+    /// Whether all invariants are checked, or only those of applied entries.
+    private let isStrict: Bool
     var isEnabled = true
     var counts: [PlacementCount: Int] = [:]
     /// Called at the virtual time of the event, but outside of the node's job.
@@ -20,11 +22,13 @@ final class ClusterWatch {
     private(set) var changedAt: UInt64 = 0
     private var inspectedAt: UInt64 = 0
 
-    init(_ world: SimulatedWorld, _ options: SimulationOptions) {
+    init(_ world: SimulatedWorld, _ options: SimulationOptions, isStrict: Bool = true) {
+        self.isStrict = isStrict
         cluster = SimulatedCluster(world, options: options) { _, _, _ in }
         replicas = ReplicaInvariants(cluster)
-        cluster.network.reportsLossFirst = true
         cluster.onApply = { [unowned self] in applied($0, $1, $2) }
+        guard isStrict else { return }
+        cluster.network.reportsLossFirst = true
         cluster.onOpen = { [unowned self] in opened($1, on: $0.id) }
         cluster.onWipe = { [unowned self] host in
             invariants.lostDisk(host.id)
@@ -42,11 +46,12 @@ final class ClusterWatch {
     /// Throws the first violation so far.
     func check() throws {
         guard isEnabled else { return }
-        if cluster.world.now >= inspectedAt + 50_000_000 {
+        if isStrict, cluster.world.now >= inspectedAt + 50_000_000 {
             inspectedAt = cluster.world.now
             invariants.inspect(cluster)
         }
-        if let violation = replicas.violation ?? invariants.violation { throw violation }
+        if isStrict, let violation = replicas.violation { throw violation }
+        if let violation = invariants.violation { throw violation }
     }
 
     /// The nodes that vote in a group's newest configuration.

@@ -17,6 +17,9 @@ extension ScriptedCluster {
         cluster.start(cluster.host(id))
     }
 
+    /// Kills a node's process and starts it again, without losing unsynced writes.
+    func restart(_ id: NodeID) { cluster.restart(cluster.host(id)) }
+
     /// Stops a node and empties its disk, so that it asks to join at its next start.
     package func wipe(_ id: NodeID) {
         // A planned power failure would interrupt the erasing and leave the old data behind.

@@ -1,9 +1,10 @@
 package import KVBase
+import KVLinearizability
 package import KVNode
 package import KVRequests
 import KVService
 
-// Requests from clients and operators. Each method advances simulated time until the answer arrives.
+// Requests from clients and operators. A method that can throw advances simulated time until the answer arrives.
 
 extension ScriptedCluster {
     // SENDABLE: the simulator runs in one thread.
@@ -17,6 +18,12 @@ extension ScriptedCluster {
         let (node, answer) = (try node(id), Answer<Value>())
         cluster.host(id).home?.execute { request(node) { answer.value = $0 } }
         return try waitFor("node \(id) answers", seconds: 30) { answer.value }
+    }
+
+    /// Calls a node on its home scheduler, without letting time pass; does nothing if the node is down.
+    func tell(_ id: NodeID, _ order: @escaping @Sendable (Node) -> Void) {
+        guard let node = cluster.host(id).node else { return }
+        cluster.host(id).home?.execute { order(node) }
     }
 
     /// Sends a request to the leader of group 0, and throws if the leader refuses it.
@@ -60,6 +67,9 @@ extension ScriptedCluster {
     package func submit(_ batch: RequestBatch, at id: NodeID) throws -> [Result<OwnedReply, ServiceError>] {
         try ask(id) { $0.submit(batch, to: GatheringSink(count: batch.items.count, $1)) }
     }
+
+    /// Submits a batch, without letting time pass.
+    func send(_ batch: RequestBatch, at id: NodeID, to sink: any ReplySink) { tell(id) { $0.submit(batch, to: sink) } }
 
     /// Writes a key at a node.
     package func put(_ key: String, _ value: String, at id: NodeID) throws {
@@ -125,5 +135,27 @@ extension ScriptedCluster {
             try waitForRest()
         }
         return workload.totals
+    }
+
+    /// Starts only clients of strings, which the caller can count and stop one by one; it may be called repeatedly.
+    @discardableResult
+    func startStringClients(_ count: Int) -> [SimulatedClient] {
+        let shared = SimulatedClient.Shared(
+            world: world,
+            cluster: cluster,
+            recorder: recorder,
+            keys: cluster.options.keys,
+            usesLeases: false
+        )
+        let clients = (0..<count).map { SimulatedClient($0, of: count, shared) }
+        for client in clients { client.next() }
+        return clients
+    }
+
+    /// Throws if the history of the clients of `startStringClients` is proven not to be linearizable.
+    func checkStringClients() throws {
+        if case .violation(let report) = LinearizabilityChecker(KeyValueModel()).check(recorder.operations) {
+            throw SimulationViolation("linearizability", report.description)
+        }
     }
 }

@@ -5,9 +5,10 @@ package import KVNodeCore
 import KVReplication
 package import KVSimulation
 
-/// A simulated cluster with placement on, in which only the caller's faults happen.
+/// A simulated cluster in which only the caller's faults happen.
 ///
 /// The invariants are checked whenever time passes, and every method throws `SimulationViolation` if one breaks.
+/// The initializers turn placement on, and `plain` leaves it off.
 ///
 ///     let placed = try ScriptedCluster(seed: 1, nodes: 6)
 ///     try placed.write(keys: 50)
@@ -22,6 +23,8 @@ package final class ScriptedCluster: @unchecked Sendable {
     let cluster: SimulatedCluster
     let watch: ClusterWatch
     var workload = Workload()
+    /// The history of the clients of `startStringClients`.
+    let recorder = SimulatedClient.Recorder()
     /// The messages that `hold` has taken off the network.
     var held: [Held] = []
 
@@ -50,10 +53,8 @@ package final class ScriptedCluster: @unchecked Sendable {
         if waitsForRest { try waitForRest() }
     }
 
-    init(seed: UInt64, _ options: SimulationOptions, configure: (inout NodeSettings) -> Void) throws {
-        world = SimulatedWorld(seed: seed)
-        watch = ClusterWatch(world, options)
-        cluster = watch.cluster
+    convenience init(seed: UInt64, _ options: SimulationOptions, configure: (inout NodeSettings) -> Void) throws {
+        self.init(ClusterWatch(SimulatedWorld(seed: seed), options))
         for host in cluster.hosts {
             cluster.configure(host) { settings in
                 settings.zone = ["a", "b", "c"][Int(host.id.rawValue - 1) % 3]
@@ -71,6 +72,31 @@ package final class ScriptedCluster: @unchecked Sendable {
         }
     }
 
+    /// Creates a cluster with the settings of `Simulation`: three nodes, one data group, and no placement.
+    ///
+    /// If `isStarted` is true, the nodes start and get five seconds to elect leaders. Only the applied entries are
+    /// checked, so that a test can damage or replace a node's disk.
+    static func plain(
+        seed: UInt64,
+        isStarted: Bool = true,
+        _ adjust: (inout SimulationOptions) -> Void = { _ in }
+    ) throws -> ScriptedCluster {
+        var options = SimulationOptions()
+        options.faults = []
+        adjust(&options)
+        let plain = ScriptedCluster(ClusterWatch(SimulatedWorld(seed: seed), options, isStrict: false))
+        guard isStarted else { return plain }
+        for id in plain.founders { plain.start(id) }
+        try plain.run(for: .seconds(5))
+        return plain
+    }
+
+    private init(_ watch: ClusterWatch) {
+        self.watch = watch
+        cluster = watch.cluster
+        world = cluster.world
+    }
+
     deinit { cluster.end() }
 
     // MARK: Inspection
@@ -80,6 +106,11 @@ package final class ScriptedCluster: @unchecked Sendable {
 
     /// The nodes that are running.
     package var running: [NodeID] { cluster.live.map(\.id) }
+
+    var runningNodes: [Node] { cluster.hosts.compactMap(\.node) }
+
+    /// The initial members, whether they run or not.
+    var founders: [NodeID] { cluster.hosts.prefix(cluster.options.nodes).map(\.id) }
 
     /// A running node.
     package func node(_ id: NodeID) throws -> Node {
@@ -92,6 +123,23 @@ package final class ScriptedCluster: @unchecked Sendable {
         try waitFor("group \(group) has a leader", seconds: 10) { cluster.leader(of: group)?.id }
     }
 
+    /// The first running node that leads no group.
+    func follower() throws -> NodeID {
+        if let host = cluster.hosts.first(where: { $0.node?.reigns.isEmpty == true }) { return host.id }
+        throw SimulationViolation("liveness", "no node follows\n\(watch.summary)")
+    }
+
+    /// Checks, without waiting, that each node that should run is ready.
+    func requireReady() throws {
+        guard cluster.hosts.allSatisfy({ !$0.isWanted || $0.node?.isReady == true }) else {
+            let states = cluster.hosts.map { $0.refusal ?? $0.node?.summary ?? "down" }
+            throw SimulationViolation("liveness", "a node does not come up: \(states)")
+        }
+    }
+
+    /// Why a node has refused to start, or has stopped itself.
+    func refusal(of id: NodeID) -> String? { cluster.host(id).refusal }
+
     /// A node's disk; the data directory is `data`.
     package func disk(of id: NodeID) -> SimulatedFileSystem { cluster.host(id).disk }
 
@@ -100,6 +148,13 @@ package final class ScriptedCluster: @unchecked Sendable {
     /// Lets virtual time pass.
     package func run(for duration: Duration) throws {
         _ = try advance(to: world.now + UInt64(duration / .nanoseconds(1))) { false }
+    }
+
+    /// Lets at most `limit` pass, tests `condition` after each `step`, and returns whether it holds.
+    @discardableResult
+    func run(for limit: Duration, inStepsOf step: Duration, until condition: () -> Bool) throws -> Bool {
+        let end = world.now + UInt64(limit / .nanoseconds(1))
+        return try advance(to: end, stepNanoseconds: UInt64(step / .nanoseconds(1)), until: condition)
     }
 
     /// Lets time pass until `condition` holds; `goal` describes it for the error.
@@ -114,10 +169,14 @@ package final class ScriptedCluster: @unchecked Sendable {
         throw SimulationViolation("liveness", "not within \(seconds) s: \(goal())\n\(watch.summary)")
     }
 
-    private func advance(to end: UInt64, until condition: () -> Bool) throws -> Bool {
+    private func advance(
+        to end: UInt64,
+        stepNanoseconds: UInt64 = 1_000_000,
+        until condition: () -> Bool
+    ) throws -> Bool {
         while !condition() {
             guard world.now < end else { return false }
-            world.run(until: min(end, world.now + 1_000_000))
+            world.run(until: min(end, world.now + stepNanoseconds))
             try watch.check()
         }
         return true

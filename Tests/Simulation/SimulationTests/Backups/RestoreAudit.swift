@@ -52,17 +52,16 @@ struct RestoreAudit {
     }
 
     private func restoredValues(of keys: [String], until end: WALReplay.ReplayEnd?, nodes: Int) throws -> [Int] {
-        let calm = CalmCluster(seed: bank.random.next(), isStarted: false) { $0.nodes = nodes }
-        defer { calm.end() }
-        let members = calm.cluster.hosts.map {
-            ($0.id, RestorePlan.Member(peer: ScriptedCluster.address($0.id), directory: "data"))
+        let plain = try ScriptedCluster.plain(seed: bank.random.next(), isStarted: false) { $0.nodes = nodes }
+        let members = plain.founders.map {
+            ($0, RestorePlan.Member(peer: ScriptedCluster.address($0), directory: "data"))
         }
         let plan = RestorePlan(
             cluster: ClusterID(high: 7, low: 8),
             members: Dictionary(uniqueKeysWithValues: members),
             versionsFrom: bank.times.upperBound * 1_000
         )
-        for host in calm.cluster.hosts {
+        for host in plain.cluster.hosts {
             (host.disk, host.clock.wallOffsetMilliseconds) = (backup.disk.copy(), bank.times.upperBound)
             let environment = ToolEnvironment(fileSystem: host.disk, clock: host.clock, randomness: bank.random)
             _ = try BackupRestore(environment, from: backup.folder.path, bugs: backup.bugs).restore(
@@ -70,12 +69,12 @@ struct RestoreAudit {
                 of: plan,
                 until: end
             )
-            calm.cluster.configure(host) { $0.shardCount = 8 }
-            calm.cluster.start(host)
+            plain.configure(host.id) { $0.shardCount = 8 }
+            plain.start(host.id)
         }
-        calm.world.run(for: .seconds(2))
-        try calm.requireReady()
-        let node = try calm.leader(of: .controller).node
+        try plain.run(for: .seconds(2))
+        try plain.requireReady()
+        let node = try plain.node(plain.leader(of: .controller))
         // Check the level first, because a request could raise it.
         let count = node.controllerState.shardMap?.shardCount ?? 0
         guard try backup.folder.manifest().rounds == nil || node.clusterFeatureLevel == (count > 8 ? 11 : 8) else {
@@ -84,13 +83,13 @@ struct RestoreAudit {
         if splitsAgain {
             for _ in 0..<20 where node.controllerState.shardMap?.shardCount == count {
                 node.split(ShardID(UInt32(count - 1)), isDryRun: false) { _ in }
-                calm.world.run(for: .milliseconds(500))
+                try plain.run(for: .milliseconds(500))
             }
             guard node.controllerState.shardMap?.shardCount == count + 1 else {
                 throw SimulationViolation("a restored cluster can split", node.summary)
             }
         }
-        return try Values(of: keys, at: node, calm.world).numbers
+        return try Values(of: keys, at: node, plain).numbers
     }
 }
 
@@ -100,7 +99,7 @@ private final class Values: ReplySink, @unchecked Sendable {
     private(set) var numbers: [Int]
     private var answerCount = 0
 
-    init(of keys: [String], at node: Node, _ world: SimulatedWorld) throws {
+    init(of keys: [String], at node: Node, _ plain: ScriptedCluster) throws {
         numbers = Array(repeating: 0, count: keys.count)
         for start in stride(from: 0, to: keys.count, by: 256) {
             let end = min(start + 256, keys.count)
@@ -109,7 +108,7 @@ private final class Values: ReplySink, @unchecked Sendable {
                 Array(keys[tag].utf8).withUnsafeBytes { batch.get($0, tag: UInt64(tag), consistency: .linearizable) }
             }
             node.submit(batch, to: self)
-            for _ in 0..<200 where answerCount < end { world.run(for: .milliseconds(10)) }
+            try plain.run(for: .seconds(2), inStepsOf: .milliseconds(10)) { answerCount >= end }
             guard answerCount == end else { throw SimulationViolation("restored locks end", node.summary) }
         }
     }
