@@ -161,12 +161,6 @@ final class SimulatedCluster: @unchecked Sendable {
         return settings
     }
 
-    /// Sets the feature level that a host supports; takes effect at its next start.
-    func setFeatureLevel(_ level: UInt32, of host: Host) {
-        settings[host.id]?.featureLevel = level
-        settings[host.id]?.usualFeatureLevel = level
-    }
-
     /// Changes a host's settings; takes effect at its next start.
     func configure(_ host: Host, _ change: (inout NodeSettings) -> Void) {
         if var changed = settings[host.id] {

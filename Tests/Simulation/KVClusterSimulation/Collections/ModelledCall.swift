@@ -17,6 +17,9 @@ struct ModelledCall<Call> {
 enum LongMember {
     private static let padding = UInt8(ascii: ".")
 
+    /// The members of a set with thousands of pages.
+    static let many = (0..<12_000).map { padded("member-\($0)") }
+
     static func padded(_ name: String) -> String { name + String(repeating: ".", count: 120) }
 
     static func name(of bytes: [UInt8]) -> String { String(decoding: bytes.prefix { $0 != padding }, as: UTF8.self) }

@@ -1,11 +1,11 @@
 import KVBase
-import KVClusterSimulation
 import KVNode
 import KVRequests
 import KVService
 import KVSimulation
 import Testing
 
+@testable import KVClusterSimulation
 @testable import KVReplication
 
 /// Tests that a group serves its clients while a majority of its nodes has working disks.
@@ -140,7 +140,7 @@ struct FailingDiskTests {
             try stage.expectRead(at: reader, .stale)
             placed.setTableDiskFault(nil, at: reader)
         }
-        let members = LargeCollectionRun.members.map { Array($0.utf8) }
+        let members = LongMember.many.map { Array($0.utf8) }
         for start in stride(from: 0, to: members.count, by: 1_000) {
             _ = try ask { $0.collection(.sadd, [key] + members[start..<start + 1_000], tag: 0) }
         }

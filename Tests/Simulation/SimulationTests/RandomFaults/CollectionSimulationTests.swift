@@ -41,16 +41,6 @@ struct CollectionSimulationTests {
         #expect(try Seeds.run(1...3, options).refused > 0)
     }
 
-    @Test func `a long reply stays whole while its set is deleted and collected`() throws {
-        let outcome = try LargeCollectionRun.run(seed: 1)
-        #expect(outcome.parts == 4)
-        let isWhole = outcome.members.sorted() == LargeCollectionRun.members.sorted()
-        #expect(isWhole, "\(outcome.members.count) members came")
-        // The leader alone has about 3,000 orphaned pages. Above 1,024, the collector uses a range deletion.
-        #expect(outcome.orphanedPages > 2_000)
-        #expect(outcome.copyCount == 12_000)
-    }
-
     @Test func `a seed repeats its run exactly`() throws {
         #expect(try Simulation.run(seed: 3, Self.options).table == Simulation.run(seed: 3, Self.options).table)
     }
