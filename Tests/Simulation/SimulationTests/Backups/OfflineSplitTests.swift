@@ -3,6 +3,7 @@ import KVController
 import KVEnvironment
 import KVInspection
 import KVNodeCore
+import KVOperations
 import KVRequests
 import KVService
 import KVSimulation

@@ -5,6 +5,7 @@ import KVTransport
 import Testing
 
 @testable import KVNode
+@testable import KVNodeCore
 @testable import KVRouting
 
 @Suite struct `calls between nodes` {
@@ -24,8 +25,8 @@ import Testing
     ) throws -> (result: Result<[UInt8], ServiceError>, tenths: UInt64) {
         let start = placed.world.now
         let result = try placed.ask(NodeID(1)) { node, done in
-            node.calls.call(peer, .shardQuery, payload, timeoutNanoseconds: 1_000_000_000, completion: done)
-            _ = node.home.schedule(afterNanoseconds: 400_000_000) { meanwhile(node) }
+            node.core.calls.call(peer, .shardQuery, payload, timeoutNanoseconds: 1_000_000_000, completion: done)
+            _ = node.core.home.schedule(afterNanoseconds: 400_000_000) { meanwhile(node) }
         }
         return (result, (placed.world.now - start) / 100_000_000)
     }
@@ -40,8 +41,8 @@ import Testing
         placed.pause(peer)
         #expect(try call().tenths == 10)
         let extended = try call { node in
-            for id in node.calls.openCalls.ids(to: peer) {
-                node.calls.receive(PeerCall(.pending, id: id, topic: 2, payload: []), from: peer)
+            for id in node.core.calls.openCalls.ids(to: peer) {
+                node.core.calls.receive(PeerCall(.pending, id: id, topic: 2, payload: []), from: peer)
             }
         }
         #expect(extended.tenths == 14)
