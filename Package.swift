@@ -385,7 +385,11 @@ let tree: [[Module]] = [
         ),
         Module("KVBaseTests", .test, ["CCRC32C", "KVBase"]),
         Module("KVBenchTests", .test, ["kvbench"]),
-        Module("KVClientTests", .test, ["KVBase", "KVClient", "KVRESPReader", "KVSimulation", "NIOCore", "NIOPosix"]),
+        Module(
+            "KVClientTests",
+            .test,
+            ["KVBase", "KVClient", "KVJSON", "KVRESPReader", "KVSimulation", "NIOCore", "NIOPosix"]
+        ),
         Module("KVCollectionsTests", .test, ["KVBase", "KVCollections", "KVFakeService", "KVRequests"]),
         Module("KVConfigurationTests", .test, ["KVBase", "KVConfiguration", "KVTestSupport"]),
         Module("KVControllerTests", .test, ["KVBase", "KVController"]),
@@ -577,7 +581,7 @@ let tree: [[Module]] = [
                 "KVArchive",
                 "KVAccess", "KVSetup",
                 "KVAdminModel", "KVBase", "KVCollections", "KVConfiguration", "KVController", "KVEnvironment",
-                "KVEtcd", "KVEtcdServer", "KVFakeStream", "KVObjectStore",
+                "KVEtcd", "KVEtcdServer", "KVFakeStream", "KVJSON", "KVObjectStore",
                 "KVFakeService", "KVHTTP", "KVLog", "KVNode", "KVPeer", "KVPlacement", "KVRESP", "KVRESPReader",
                 "KVRaft", "KVRedisCommands", "KVRedisFormat", "KVReplication", "KVRequests", "KVScript", "KVService",
                 "KVShard", "KVSimulation", "KVStandalone", "KVStorage", "KVTelemetry", "KVTransport", "Logging",

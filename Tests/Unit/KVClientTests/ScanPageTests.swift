@@ -1,3 +1,4 @@
+import KVJSON
 import Testing
 
 @testable import KVClient
@@ -31,7 +32,7 @@ struct ScanPageTests {
         #"{"items":[{"key":"","type":"array"}]}"#, #"{"items":[]}x"#,
     ])
     func `a malformed page is refused`(_ text: String) {
-        #expect(throws: JSONLineScanner.Failure.self) { try page(text) }
+        #expect(throws: JSONError.self) { try page(text) }
     }
 
     @Test func `a truncated page is refused, and a damaged one does not trap`() {

@@ -1,4 +1,5 @@
 import KVBase
+import KVJSON
 
 // `JSONDecoder` would take most of an export's processor time.
 
@@ -6,14 +7,14 @@ extension ScanPage {
     /// Parses the JSON of `GET /v1/kv`, whose keys and values are in base64.
     ///
     /// Nodes of other versions may omit or add members. Numbers and strings are interchangeable.
-    init(parsing body: [UInt8]) throws(JSONLineScanner.Failure) {
+    init(parsing body: [UInt8]) throws(JSONError) {
         var rows: [Row]?
         var (cursor, position): (String?, String?)
-        var scanner = JSONLineScanner(body[...])
-        try scanner.forEachMember { (scanner, name) throws(JSONLineScanner.Failure) in
+        var scanner = JSONScanner(body[...], .lenient)
+        try scanner.forEachMember { (scanner, name) throws(JSONError) in
             if name.equals("items") {
                 var items: [Row] = []
-                try scanner.forEachElement { (scanner) throws(JSONLineScanner.Failure) in
+                try scanner.forEachElement { (scanner) throws(JSONError) in
                     items.append(try scanner.row())
                 }
                 rows = items
@@ -32,14 +33,14 @@ extension ScanPage {
     }
 }
 
-extension JSONLineScanner {
-    fileprivate mutating func row() throws(Failure) -> ScanPage.Row {
+extension JSONScanner {
+    fileprivate mutating func row() throws(JSONError) -> ScanPage.Row {
         var row = ScanPage.Row(key: [], value: [])
         var hasKey = false
-        try forEachMember { (scanner, name) throws(Failure) in
+        try forEachMember { (scanner, name) throws(JSONError) in
             if name.equals("key") {
                 (row.key, hasKey) = (try scanner.base64(), true)
-            } else if name.equals("value"), !scanner.isAtNull {
+            } else if name.equals("value"), scanner.peek() != "n" {
                 row.value = try scanner.base64()
             } else if name.equals("version") {
                 row.version = try scanner.text().flatMap { UInt64($0) } ?? 0
@@ -51,26 +52,26 @@ extension JSONLineScanner {
                 try scanner.skipValue()
             }
         }
-        guard hasKey else { throw Failure(what: "an item has no key") }
+        guard hasKey else { throw JSONError(what: "an item has no key") }
         return row
     }
 
-    private mutating func base64() throws(Failure) -> [UInt8] {
-        guard let bytes = Base64.decode(utf8: try string()) else { throw Failure(what: "invalid base64") }
+    private mutating func base64() throws(JSONError) -> [UInt8] {
+        guard let bytes = Base64.decode(utf8: try string()) else { throw JSONError(what: "invalid base64") }
         return bytes
     }
 
     /// Reads a string or an unsigned integer; any other value counts as missing.
-    fileprivate mutating func text() throws(Failure) -> String? {
-        if isAtString { return String(decoding: try string(), as: UTF8.self) }
+    fileprivate mutating func text() throws(JSONError) -> String? {
+        if peek() == "\"" { return String(decoding: try string(), as: UTF8.self) }
         let text = String(decoding: try rawValue(), as: UTF8.self)
         return UInt64(text) == nil ? nil : text
     }
 
     /// An unknown type is an error, because its value would look like an empty string.
-    private mutating func keyType() throws(Failure) -> KeyType {
+    private mutating func keyType() throws(JSONError) -> KeyType {
         let name = String(decoding: try string(), as: UTF8.self)
-        guard let type = KeyType(rawValue: name) else { throw Failure(what: KeyType.fault(ofUnknown: name)) }
+        guard let type = KeyType(rawValue: name) else { throw JSONError(what: KeyType.fault(ofUnknown: name)) }
         return type
     }
 }

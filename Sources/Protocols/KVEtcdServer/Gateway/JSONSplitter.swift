@@ -1,4 +1,5 @@
 import KVEtcd
+import KVJSON
 import NIOCore
 
 /// Finds the ends of the JSON objects in a request body, and limits their size before they are parsed.
@@ -9,10 +10,8 @@ struct JSONSplitter {
     let bytesMax: Int
     private var buffer = ByteBuffer()
     private var scannedBytes = 0
-    private var depth = 0
+    private var nesting = JSONNesting()
     private var objectCount = 0
-    private var isInString = false
-    private var isEscaped = false
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
@@ -35,9 +34,9 @@ struct JSONSplitter {
         }
         let arrived = buffer
         try arrived.withUnsafeReadableBytes { bytes in
-            while scannedBytes < bytes.count, depth > 0 || scannedBytes == 0 { try scan(bytes[scannedBytes]) }
+            while scannedBytes < bytes.count, nesting.depth > 0 || scannedBytes == 0 { try scan(bytes[scannedBytes]) }
         }
-        guard depth == 0 else { return nil }
+        guard nesting.depth == 0 else { return nil }
         objectCount = 0
         return buffer.readBytes(length: exchange(&scannedBytes, with: 0))
     }
@@ -45,17 +44,12 @@ struct JSONSplitter {
     private mutating func scan(_ byte: UInt8) throws {
         scannedBytes += 1
         guard scannedBytes <= bytesMax else { throw EtcdRefusal.requestTooLarge }
-        switch Unicode.Scalar(byte) {
-        case _ where isEscaped: isEscaped = false
-        case "\"": isInString.toggle()
-        case _ where isInString: isEscaped = byte == UInt8(ascii: "\\")
-        case "{", "[":
-            (depth, objectCount) = (depth + 1, objectCount + 1)
-            guard depth <= Self.depthMax, objectCount <= 2 * RequestDecoding.partsMax else {
-                throw EtcdRefusal.tooManyOperations
-            }
-        case "}", "]": depth -= 1
-        default: break
+        let outer = nesting.depth
+        nesting.take(byte)
+        guard nesting.depth > outer else { return }
+        objectCount += 1
+        guard nesting.depth <= Self.depthMax, objectCount <= 2 * RequestDecoding.partsMax else {
+            throw EtcdRefusal.tooManyOperations
         }
     }
 }

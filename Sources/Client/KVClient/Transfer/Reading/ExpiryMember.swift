@@ -1,19 +1,19 @@
+import KVJSON
+
 /// Reads the `expiresAt` of a JSON object, for a key or for a field of a hash.
 enum ExpiryMember {
-    typealias Failure = JSONLineScanner.Failure
-
     /// The range of timestamps that were probably given in seconds instead of milliseconds.
     ///
     /// Read as seconds, they cover the years 1973 to 5138. Read as milliseconds, they would all be before 1974.
     private static let likelySeconds: Range<UInt64> = 100_000_000..<100_000_000_000
 
     /// The time in milliseconds since 1970; 0 for never.
-    static func read(_ members: [String: JSONLineScanner.Member]) throws(Failure) -> UInt64 {
+    static func read(_ members: [String: JSONMember]) throws(JSONError) -> UInt64 {
         guard let member = try find(in: members) else { return 0 }
         let text = trimmedText(member.bytes[...])
         if text.isEmpty || text == "null" { return 0 }
-        func refusal(_ reason: String) -> Failure {
-            Failure(what: "expiresAt '\(escapedText(Array(text.utf8.prefix(60))))' \(reason)")
+        func refusal(_ reason: String) -> JSONError {
+            JSONError(what: "expiresAt '\(escapedText(Array(text.utf8.prefix(60))))' \(reason)")
         }
         if let number = UInt64(text) ?? Double(text).flatMap({ $0 < 0 ? nil : UInt64(exactly: $0.rounded(.up)) }) {
             guard !likelySeconds.contains(number) else {
@@ -31,12 +31,12 @@ enum ExpiryMember {
     }
 
     /// Finds the `expiresAt` member, accepting other spellings such as `ExpiresAt` and `expires_at`.
-    private static func find(in members: [String: JSONLineScanner.Member]) throws(Failure) -> JSONLineScanner.Member? {
+    private static func find(in members: [String: JSONMember]) throws(JSONError) -> JSONMember? {
         if let member = members["expiresAt"] { return member }
-        var found: JSONLineScanner.Member?
+        var found: JSONMember?
         for (name, member) in members where name.utf8.count >= "expiresAt".utf8.count {
             guard foldedName(Array(name.utf8)[...]).filter({ !"_- ".contains($0) }) == "expiresat" else { continue }
-            guard found == nil else { throw Failure(what: "expiresAt is there in two spellings; remove one") }
+            guard found == nil else { throw JSONError(what: "expiresAt is there in two spellings; remove one") }
             found = member
         }
         return found

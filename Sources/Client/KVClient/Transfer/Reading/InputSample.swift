@@ -1,3 +1,5 @@
+import KVJSON
+
 /// The first records of an input, parsed just enough to detect the layout.
 struct InputSample {
     /// The candidate separators; `|` is chosen only if no other occurs.
@@ -47,7 +49,7 @@ struct InputSample {
                 return rest.isEmpty || rest.first == UInt8(ascii: "{") || rest.first == UInt8(ascii: "]")
             }
             guard rest.first == UInt8(ascii: "{"), !isTruncated else { return false }
-            var scan = JSONDepth()
+            var scan = JSONNesting()
             for byte in rest { scan.take(byte) }
             // The first line of a multi-line object ends in `{` or `,`. Any other unfinished line is malformed.
             return scan.depth > 0 && !scan.isInString && [UInt8(ascii: "{"), UInt8(ascii: ",")].contains(rest.last)

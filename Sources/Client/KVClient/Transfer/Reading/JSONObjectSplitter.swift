@@ -1,28 +1,4 @@
-/// Tracks the nesting depth while scanning JSON.
-struct JSONDepth {
-    private(set) var depth = 0
-    private(set) var isInString = false
-    private var isEscaped = false
-
-    mutating func take(_ byte: UInt8) {
-        if isInString {
-            if isEscaped {
-                isEscaped = false
-            } else if byte == UInt8(ascii: "\\") {
-                isEscaped = true
-            } else if byte == quotationMark {
-                isInString = false
-            }
-            return
-        }
-        switch byte {
-        case quotationMark: isInString = true
-        case UInt8(ascii: "{"), UInt8(ascii: "["): depth += 1
-        case UInt8(ascii: "}"), UInt8(ascii: "]"): depth -= 1
-        default: break
-        }
-    }
-}
+import KVJSON
 
 /// Splits a streamed JSON array, or a sequence of multi-line objects, into single objects.
 ///
@@ -43,7 +19,7 @@ struct JSONObjectSplitter {
     private var state = State.start
     private var isArray = false
     private var isFinished = false
-    private var scan = JSONDepth()
+    private var scan = JSONNesting()
     private var currentLine: UInt64 = 1
     private var sawReturn = false
     private var sawSpace = false
@@ -122,7 +98,7 @@ struct JSONObjectSplitter {
             state = .inObject
             line = currentLine
             bytes = [byte]
-            scan = JSONDepth()
+            scan = JSONNesting()
             scan.take(byte)
             sawSpace = false
         case (.awaitsComma, UInt8(ascii: ",")): state = .awaitsObject

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import KVJSON
 
 /// Reads a file's records in constant memory: call `feed`, then `next` until it returns nil, and repeat.
 ///
@@ -402,9 +403,9 @@ public struct RecordReader {
 
     private mutating func fillFromJSON(_ record: inout Record) throws(RecordError) {
         let text = splitter?.bytes[...] ?? parser.column(0)
-        let members: [String: JSONLineScanner.Member]
-        do throws(JSONLineScanner.Failure) {
-            members = try JSONLineScanner.members(of: text)
+        let members: [String: JSONMember]
+        do throws(JSONError) {
+            members = try JSONMember.all(in: text)
         } catch {
             throw .badJSON(line: line, what: error.what)
         }
@@ -412,7 +413,7 @@ public struct RecordReader {
             if index > 0 { record.key += specification.keySeparator }
             record.key += try bytes(column, members, text)
         }
-        do throws(JSONLineScanner.Failure) {
+        do throws(JSONError) {
             if specification.isExported {
                 record.collection = try collections.part(members, of: record)
                 record.expiresAt = try ExpiryMember.read(members)
@@ -432,7 +433,7 @@ public struct RecordReader {
     /// data. As a last resort, it matches names case-insensitively.
     private func bytes(
         _ column: Column,
-        _ members: [String: JSONLineScanner.Member],
+        _ members: [String: JSONMember],
         _ text: ArraySlice<UInt8>
     ) throws(RecordError) -> [UInt8] {
         guard column != .whole else { return Array(text) }
