@@ -1,6 +1,7 @@
 import KVAdminModel
 import KVBackup
 import KVBase
+import KVEnvironment
 import KVObjectStore
 import KVRequests
 

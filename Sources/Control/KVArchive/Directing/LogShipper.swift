@@ -1,4 +1,5 @@
 import KVBase
+import KVEnvironment
 import KVObjectStore
 import KVRequests
 import KVService

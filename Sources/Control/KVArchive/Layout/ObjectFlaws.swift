@@ -1,3 +1,4 @@
+import KVEnvironment
 import KVObjectStore
 
 /// Why a listed object is of no use to a restore.

@@ -1,6 +1,7 @@
 import KVAdminModel
 import KVBackup
 import KVBase
+import KVEnvironment
 import KVRequests
 import KVService
 import Synchronization

@@ -1,11 +1,12 @@
 extension Sequence where Element: Sendable {
     /// Runs `body` for up to `width` elements at a time; the first error cancels the rest.
-    func forEach(inParallel width: Int, _ body: @escaping @Sendable (Element) async throws -> Void) async throws {
+    package func forEach(inParallel width: Int, _ body: @escaping @Sendable (Element) async throws -> Void) async throws
+    {
         _ = try await map(inParallel: width, body)
     }
 
     /// Like `forEach(inParallel:_:)`, and returns the results in the order of the elements.
-    func map<Value: Sendable>(
+    package func map<Value: Sendable>(
         inParallel width: Int,
         _ body: @escaping @Sendable (Element) async throws -> Value
     ) async throws -> [Value] {
