@@ -25,6 +25,12 @@ struct SnapshotCapture: Sendable {
     let stale: Bool
     let limit: Duration
 
+    /// The snapshots do not cover every slot.
+    private struct Shortfall: Error {
+        let slots: String
+        let capture: BackupCapture
+    }
+
     private typealias Nodes = [String: (endpoint: Endpoint, status: NodeStatus)]
 
     /// The maximum number of attempts to take the snapshots.
@@ -42,24 +48,16 @@ struct SnapshotCapture: Sendable {
         for attempt in 0..<Self.attemptsMax {
             try await Task.sleep(for: .milliseconds(100 * attempt))
             let nodes = try await answeringNodes()
-            let (parts, errors) = await ask(try choose(sources, nodes), nodes)
-            guard let missing = ShardCoverage(parts.map(\.held)).missing else {
-                do {
-                    let saved = try await save(parts)
-                    await end(parts)
-                    return saved
-                } catch {
-                    await end(parts)
-                    guard let setback = error as? SnapshotSetback else { throw error }
-                    failure = setback.cause
-                    if let node = setback.node { sources.noteFailure(of: node) }
-                    continue
-                }
-            }
-            await end(parts)
-            failure = errors.values.first ?? Self.failure(missing: missing)
-            for node in errors.keys { sources.noteFailure(of: node) }
-            if let refusal = errors.values.first(where: { !$0.isAboutMovingShard }) {
+            do {
+                return try await capture(on: try choose(sources, nodes), among: nodes, save)
+            } catch let setback as SnapshotSetback {
+                failure = setback.cause
+                if let node = setback.node { sources.noteFailure(of: node) }
+            } catch let shortfall as Shortfall {
+                let errors = shortfall.capture.failures.compactMap { $0.error as? ClientError }
+                failure = errors.first ?? Self.failure(missing: shortfall.slots)
+                for (node, _) in shortfall.capture.failures { sources.noteFailure(of: node) }
+                guard let refusal = errors.first(where: { !$0.isAboutMovingShard }) else { continue }
                 refusedAttempts += 1
                 guard refusedAttempts < nodes.count, !refusal.isAboutLogin else { throw refusal }
             }
@@ -67,9 +65,26 @@ struct SnapshotCapture: Sendable {
         throw failure
     }
 
-    /// Releases the snapshots; an unreachable node deletes its snapshot automatically after ten minutes.
-    private func end(_ parts: [SnapshotPart]) async {
-        for part in parts { try? await client.endSnapshot(part.held.id, on: part.endpoint, within: .seconds(5)) }
+    private func capture<Saved>(
+        on chosen: [String: [UInt32]],
+        among nodes: Nodes,
+        _ save: ([SnapshotPart]) async throws -> Saved
+    ) async throws -> Saved {
+        @Sendable func endpoint(of node: String) -> Endpoint {
+            guard let known = nodes[node] else { preconditionFailure("node \(node) was chosen, but has not answered") }
+            return known.endpoint
+        }
+        return try await BackupCapture.run(on: chosen) { node, groups in
+            // A single source is asked for all shards, in the form that older nodes also understand.
+            chosen.count == 1
+                ? try await client.beginSnapshot(on: endpoint(of: node), fence: fence, stale: stale, within: limit)
+                : try await client.beginSnapshot(of: groups, on: endpoint(of: node), stale: stale, within: limit)
+        } release: { node, held in
+            try await client.endSnapshot(held.id, on: endpoint(of: node), within: .seconds(5))
+        } save: { capture in
+            if let slots = capture.missing { throw Shortfall(slots: slots, capture: capture) }
+            return try await save(capture.parts.map { SnapshotPart(held: $0.held, endpoint: endpoint(of: $0.node)) })
+        }
     }
 
     private static func failure(missing: String) -> any Error {
@@ -127,36 +142,6 @@ struct SnapshotCapture: Sendable {
             throw CtlFailure(.error, "bad_request", text)
         }
         return chosen
-    }
-
-    private func ask(_ chosen: [String: [UInt32]], _ nodes: Nodes) async -> ([SnapshotPart], [String: ClientError]) {
-        await withTaskGroup(of: (String, Result<SnapshotPart, ClientError>).self) { tasks in
-            for (node, groups) in chosen {
-                guard let endpoint = nodes[node]?.endpoint else { continue }
-                tasks.addTask { (node, await ask(endpoint, for: chosen.count == 1 ? nil : groups)) }
-            }
-            var (parts, errors): ([SnapshotPart], [String: ClientError]) = ([], [:])
-            for await (node, result) in tasks {
-                switch result {
-                case .success(let part): parts.append(part)
-                case .failure(let error): errors[node] = error
-                }
-            }
-            return (parts.ordered { $0.held.node < $1.held.node }, errors)
-        }
-    }
-
-    /// Requests a snapshot of `groups`; nil requests all shards, in the form that older nodes also understand.
-    private func ask(_ endpoint: Endpoint, for groups: [UInt32]?) async -> Result<SnapshotPart, ClientError> {
-        do {
-            let held =
-                if let groups {
-                    try await client.beginSnapshot(of: groups, on: endpoint, stale: stale, within: limit)
-                } else {
-                    try await client.beginSnapshot(on: endpoint, fence: fence, stale: stale, within: limit)
-                }
-            return .success(SnapshotPart(held: held, endpoint: endpoint))
-        } catch { return .failure(error) }
     }
 }
 

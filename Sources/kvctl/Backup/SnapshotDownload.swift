@@ -1,6 +1,7 @@
 import KVBackup
 import KVBase
 import KVClient
+import KVEnvironment
 import Synchronization
 
 /// Downloads the parts of a backup, from all their nodes in parallel.
@@ -56,18 +57,12 @@ final class SnapshotDownload: Sendable {
     /// The first failure cancels the other downloads. If a node fails, the error is a `SnapshotSetback`.
     func run() async throws -> [UInt32: [BackupManifest.File]] {
         defer { progress.withLock { $0.line.end() } }
-        return try await withThrowingTaskGroup(of: [UInt32: [BackupManifest.File]].self) { tasks in
-            for part in parts {
-                tasks.addTask {
-                    do { return try await self.fetch(part) } catch let error as ClientError where !error.isAboutLogin {
-                        throw SnapshotSetback(cause: error, node: part.held.node)
-                    }
-                }
+        let fetched = try await parts.map(inParallel: .max) { part in
+            do { return try await self.fetch(part) } catch let error as ClientError where !error.isAboutLogin {
+                throw SnapshotSetback(cause: error, node: part.held.node)
             }
-            var files: [UInt32: [BackupManifest.File]] = [:]
-            for try await fetched in tasks { files.merge(fetched) { first, _ in first } }
-            return files
         }
+        return Dictionary(fetched.joined().map { ($0.key, $0.value) }) { first, _ in first }
     }
 
     private func fetch(_ part: SnapshotPart) async throws -> [UInt32: [BackupManifest.File]] {

@@ -37,14 +37,14 @@ struct BackupUploader {
         let isFull = cause.request?.isFull == true && cause.request != survey.timeline.backups.last?.cause.request
         let sharable = survey.tables.sharable.filter { !isFull || $0.value.stamp > survey.tables.newestBackup ?? stamp }
         let chosen = choose(try await director.picture(), survey)
-        let captures = try await capture(chosen, stamp)
-        let snapshots = captures.compactMap { try? $0.get() }
         do {
-            try check(captures)
-            let files = SourceFile.all(in: snapshots)
-            director.ledger.withLock { $0.noteCapture(totalBytes: files.map(\.size).reduce(0, +)) }
-            let objects = try await store(files, stamp, sharing: try await readableCopies(of: files, in: sharable))
-            await release(snapshots)
+            let (snapshots, objects) = try await BackupCapture.run(on: chosen) { [director] node, groups in
+                try await director.order(.capture(backup: stamp, groups: groups), on: node)
+            } release: { [director] node, held in
+                let _: Done = try await director.order(.release(snapshot: held.id), on: node)
+            } save: { [self] capture in
+                (capture.snapshots, try await store(capture, stamp, sharing: sharable))
+            }
             failures = [:]
             let record = BackupRecord(
                 cause: cause,
@@ -58,7 +58,6 @@ struct BackupUploader {
             _ = try record.manifest(createdAtMs: stamp.timeMs)
             return (stamp, record)
         } catch {
-            await release(snapshots)
             if let failure = error as? JobFailure, ![.moving, .diskFull].contains(failure.cause.code) {
                 failures[failure.node, default: 0] += 1
                 if !isTrusted(failure.node) { sources.noteFailure(of: failure.node) }
@@ -86,25 +85,22 @@ struct BackupUploader {
         return chosen
     }
 
-    /// Asks the nodes for snapshots, and waits for every answer.
-    ///
-    /// If one node fails, the caller can then release the snapshots that the other nodes took.
-    private func capture(_ chosen: [String: [UInt32]], _ stamp: Stamp) async throws -> [Result<HeldSnapshot, any Error>]
-    {
-        try await chosen.ordered { $0.key < $1.key }.map(inParallel: .max) { [director] node, groups in
-            do { return .success(try await director.order(.capture(backup: stamp, groups: groups), on: node)) } catch {
-                return .failure(error)
-            }
+    /// Stores the files that the destination lacks, unless a node has failed or a slot is missing.
+    private func store(
+        _ capture: BackupCapture,
+        _ stamp: Stamp,
+        sharing sharable: [ArchiveName.Content: ArchiveName]
+    ) async throws -> [String: ArchiveName] {
+        if let failure = capture.failures.first { throw failure.error }
+        if let slots = capture.missing {
+            throw ServiceError(
+                .unavailable,
+                "no connected node supplied \(slots), which may be moving; see 'kvctl placement status'"
+            )
         }
-    }
-
-    private func check(_ captures: [Result<HeldSnapshot, any Error>]) throws {
-        let snapshots = try captures.map { try $0.get() }
-        guard let slots = ShardCoverage(snapshots).missing else { return }
-        throw ServiceError(
-            .unavailable,
-            "no connected node supplied \(slots), which may be moving; see 'kvctl placement status'"
-        )
+        let files = SourceFile.all(in: capture.snapshots)
+        director.ledger.withLock { $0.noteCapture(totalBytes: files.map(\.size).reduce(0, +)) }
+        return try await upload(files, stamp, sharing: try await readableCopies(of: files, in: sharable))
     }
 
     /// The stored copies of tables that a restore could read now.
@@ -131,7 +127,7 @@ struct BackupUploader {
     }
 
     /// Returns each file's object, by its path in a backup folder.
-    private func store(
+    private func upload(
         _ files: [SourceFile],
         _ stamp: Stamp,
         sharing copies: [ArchiveName.Content: ArchiveName]
@@ -154,10 +150,5 @@ struct BackupUploader {
             }
         }
         return Dictionary(stored.joined()) { one, _ in one }
-    }
-
-    /// If this fails, the node deletes the snapshot at its next capture, or after ten minutes.
-    private func release(_ snapshots: [HeldSnapshot]) async {
-        for held in snapshots { let _: Done? = try? await director.order(.release(snapshot: held.id), on: held.node) }
     }
 }
