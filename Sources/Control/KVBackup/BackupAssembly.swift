@@ -57,11 +57,9 @@ package struct BackupAssembly: Sendable {
         record.manifest = CRC32C.checksum(bytes)
         do throws(FileError) {
             try folder.fileSystem.createDurableDirectory(folder.path)
-        } catch { throw BackupError(.file, "\(error)") }
+        } catch { throw BackupError(error) }
         try folder.replaceLogIndex(record, of: manifest)
-        do throws(FileError) {
-            try folder.fileSystem.replace(folder.path + "/" + BackupManifest.fileName, with: bytes)
-        } catch { throw BackupError(.file, "\(error)") }
+        try folder.replace(BackupManifest.fileName, with: bytes)
         return manifest
     }
 }

@@ -1,3 +1,5 @@
+import KVEnvironment
+
 /// Why a backup cannot be made, read or restored.
 package struct BackupError: Error, Equatable, Sendable, CustomStringConvertible {
     package enum Kind: Sendable, Equatable {
@@ -17,4 +19,6 @@ package struct BackupError: Error, Equatable, Sendable, CustomStringConvertible 
         self.kind = kind
         self.description = description
     }
+
+    init(_ error: FileError) { self.init(.file, "\(error)") }
 }

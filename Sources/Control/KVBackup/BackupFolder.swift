@@ -24,9 +24,19 @@ package struct BackupFolder: Sendable {
     package func manifest() throws(BackupError) -> BackupManifest {
         let file = path + "/" + BackupManifest.fileName
         guard fileSystem.exists(file) else { throw absence }
-        let bytes: [UInt8]
-        do throws(FileError) { bytes = try fileSystem.readAll(file) } catch { throw BackupError(.file, "\(error)") }
-        return try BackupManifest(decoding: bytes, file)
+        return try BackupManifest(decoding: try contents(of: BackupManifest.fileName), file)
+    }
+
+    /// Reads a small file of this folder.
+    func contents(of name: String) throws(BackupError) -> [UInt8] {
+        do throws(FileError) { return try fileSystem.readAll(path + "/" + name) } catch { throw BackupError(error) }
+    }
+
+    /// Replaces a file of this folder atomically and durably.
+    func replace(_ name: String, with bytes: [UInt8]) throws(BackupError) {
+        do throws(FileError) { try fileSystem.replace(path + "/" + name, with: bytes) } catch {
+            throw BackupError(error)
+        }
     }
 
     /// The error for a missing manifest; if the path is a repository, the message lists its backups.
@@ -53,7 +63,7 @@ package struct BackupFolder: Sendable {
     package func list() throws(BackupError) -> [(name: String, manifest: Result<BackupManifest, BackupError>)] {
         let names: [String]
         do throws(FileError) { names = try fileSystem.list(path).ordered() } catch {
-            throw BackupError(.file, "\(error)")
+            throw BackupError(error)
         }
         return names.compactMap { name in
             let folder = BackupFolder(fileSystem, path + "/" + name)
@@ -168,7 +178,7 @@ package struct BackupFolder: Sendable {
     ) throws(BackupError) {
         let fresh: any File
         do throws(FileError) { fresh = try fileSystem.open(target, .createNew) } catch {
-            throw BackupError(.file, "\(error)")
+            throw BackupError(error)
         }
         defer { fresh.close() }
         var offset: UInt64 = 0
@@ -183,6 +193,6 @@ package struct BackupFolder: Sendable {
                 "\(path)/\(name) does not match its recorded checksum (\(size) bytes, \(file.size) expected): restore from another backup"
             )
         }
-        do throws(FileError) { try fresh.synchronize() } catch { throw BackupError(.file, "\(error)") }
+        do throws(FileError) { try fresh.synchronize() } catch { throw BackupError(error) }
     }
 }

@@ -40,26 +40,6 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         package var files: [File]
         /// Nil unless the manifest has an `initialShardCount`.
         package var slots: HeldSnapshot.Slots?
-
-        package init(
-            shard: UInt32,
-            epoch: UInt64,
-            directory: String,
-            appliedIndex: UInt64,
-            revision: UInt64,
-            loggedTimeMs: UInt64,
-            chainedHash: String,
-            files: [File]
-        ) {
-            self.shard = shard
-            self.epoch = epoch
-            self.directory = directory
-            self.appliedIndex = appliedIndex
-            self.revision = revision
-            self.loggedTimeMs = loggedTimeMs
-            self.chainedHash = chainedHash
-            self.files = files
-        }
     }
 
     /// An entry of a group's log.
@@ -105,13 +85,6 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         package var node: String?
         /// The entry through which every restore replays the saved log; nil if the tablets are enough.
         package var tail: Position?
-
-        package init(group: UInt32, index: UInt64, term: UInt64, tablets: [Tablet]) {
-            self.group = group
-            self.index = index
-            self.term = term
-            self.tablets = tablets
-        }
     }
 
     /// The format of a backup without `rounds`, which older releases can restore too.
@@ -151,26 +124,6 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     /// Whether the backup has a file with users and settings; nil in backups of earlier releases.
     package var hasClusterState: Bool?
 
-    package init(
-        cluster: String,
-        node: String,
-        incarnation: String,
-        shardCount: Int,
-        fenced: Bool,
-        createdAtMs: UInt64,
-        base: String?,
-        groups: [Group]
-    ) {
-        self.cluster = cluster
-        self.node = node
-        self.incarnation = incarnation
-        self.shardCount = shardCount
-        self.fenced = fenced
-        self.createdAtMs = createdAtMs
-        self.base = base
-        self.groups = groups
-    }
-
     /// The nodes that supplied the backup, formatted for display, such as "nodes 1, 4".
     package var sourceText: String {
         let nodes = Set(groups.map { $0.node ?? node }).ordered { ($0.count, $0) < ($1.count, $1) }
@@ -206,9 +159,11 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     package static func path(_ group: UInt32, _ shard: UInt32, _ name: String) -> String {
         "data/\(group)/\(shard)/\(name)"
     }
+}
 
-    // MARK: The file
+// MARK: The file
 
+extension BackupManifest {
     /// The file's bytes: the JSON on one line, and a line with its checksum.
     package func encoded() throws(BackupError) -> [UInt8] { try ChecksummedJSON.encode(self) }
 

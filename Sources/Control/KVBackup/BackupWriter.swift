@@ -66,7 +66,7 @@ package struct BackupWriter: Sendable {
                     "\(repository.path)/\(name) is being written by another process: wait, or choose another --name"
                 )
             }
-            throw BackupError(.file, "\(error)")
+            throw BackupError(error)
         }
     }
 
@@ -96,7 +96,7 @@ package struct BackupWriter: Sendable {
         do throws(FileError) {
             try fileSystem.createDirectory(folder.path + "/data/\(group)")
             try fileSystem.createDirectory(folder.path + "/data/\(group)/\(shard)")
-        } catch { throw BackupError(.file, "\(error)") }
+        } catch { throw BackupError(error) }
     }
 
     /// Links a table from the previous backup; nil if that backup has no intact copy.
@@ -135,14 +135,14 @@ package struct BackupWriter: Sendable {
                 try bytes.withUnsafeBufferPointer { (buffer) throws(FileError) in
                     try file.write(UnsafeRawBufferPointer(buffer), at: position)
                 }
-            } catch { throw BackupError(.file, "\(error)") }
+            } catch { throw BackupError(error) }
             checksum = CRC32C.checksum(bytes, seed: checksum)
             size += UInt64(bytes.count)
         }
 
         /// Syncs the file, and returns its entry for the manifest.
         package func end(_ name: String) throws(BackupError) -> BackupManifest.File {
-            do throws(FileError) { try file.synchronize() } catch { throw BackupError(.file, "\(error)") }
+            do throws(FileError) { try file.synchronize() } catch { throw BackupError(error) }
             file.close()
             return BackupManifest.File(name: name, size: size, crc32c: checksum, reused: false)
         }
@@ -154,7 +154,7 @@ package struct BackupWriter: Sendable {
         do throws(FileError) {
             let path = folder.path + "/" + BackupManifest.path(group, shard, name)
             return Incoming(try fileSystem.open(path, .createNew))
-        } catch { throw BackupError(.file, "\(error)") }
+        } catch { throw BackupError(error) }
     }
 
     /// Writes the manifest, renames the folder to its final name, and returns the new path.
@@ -185,7 +185,7 @@ package struct BackupWriter: Sendable {
             try fileSystem.synchronizeDirectory(parentDirectory(of: repository.path))
             lock.release()
             return path
-        } catch { throw BackupError(.file, "\(error)") }
+        } catch { throw BackupError(error) }
     }
 
     /// Deletes the partial backup.

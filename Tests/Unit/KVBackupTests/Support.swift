@@ -1,4 +1,3 @@
-import KVBackup
 import KVBase
 import KVEnvironment
 import KVInspection
@@ -9,6 +8,8 @@ import KVRestore
 import KVShard
 import KVSimulation
 import KVStorage
+
+@testable import KVBackup
 
 /// A backup on a simulated disk, with the log entries that follow it.
 struct SavedBackup {

@@ -7,9 +7,7 @@ extension BackupFolder {
     /// Checks the bytes that `BackupService.readClusterState` returned, and stores them durably.
     package func writeClusterState(_ bytes: [UInt8]) throws(BackupError) {
         _ = try BackedUpState(decoding: bytes, "the cluster's state")
-        do throws(FileError) { try fileSystem.replace(path + "/" + Self.clusterStateName, with: bytes) } catch {
-            throw BackupError(.file, "\(error)")
-        }
+        try replace(Self.clusterStateName, with: bytes)
     }
 
     /// Reads the users, lasting settings and eviction rules; nil if the backup was made without them.
@@ -21,9 +19,7 @@ extension BackupFolder {
             guard isExpected else { return nil }
             throw BackupError(.damage, "\(file) is missing: copy it with the rest of the backup, or use another backup")
         }
-        let bytes: [UInt8]
-        do throws(FileError) { bytes = try fileSystem.readAll(file) } catch { throw BackupError(.file, "\(error)") }
-        return try BackedUpState(decoding: bytes, file)
+        return try BackedUpState(decoding: try contents(of: Self.clusterStateName), file)
     }
 
     /// Durably records the state that goes with the saved log.

@@ -111,11 +111,7 @@ extension BackupFolder {
     /// - Throws: `damage` if `log.json` is corrupt or belongs to another backup.
     package func logIndex() throws(BackupError) -> BackupLogIndex? {
         guard fileSystem.exists(logIndexPath) else { return nil }
-        let bytes: [UInt8]
-        do throws(FileError) { bytes = try fileSystem.readAll(logIndexPath) } catch {
-            throw BackupError(.file, "\(error)")
-        }
-        let index = try BackupLogIndex(decoding: bytes, logIndexPath)
+        let index = try BackupLogIndex(decoding: try contents(of: BackupLogIndex.fileName), logIndexPath)
         guard try index.manifest == manifestChecksum() else {
             throw BackupError(.damage, "\(logIndexPath) belongs to another backup")
         }
@@ -129,10 +125,7 @@ extension BackupFolder {
         let hasOthers = index.files.contains { $0.first <= captures[$0.group] ?? .max }
         index.format = hasOthers ? BackupLogIndex.formatWithOtherLogs : BackupLogIndex.formatNumber
         if index.files.contains(where: { $0.hasSplits == true }) { index.format = BackupLogIndex.formatWithSplits }
-        let bytes = try index.encoded()
-        do throws(FileError) { try fileSystem.replace(logIndexPath, with: bytes) } catch {
-            throw BackupError(.file, "\(error)")
-        }
+        try replace(BackupLogIndex.fileName, with: try index.encoded())
     }
 
     /// Durably records that the logs of all groups have every write acknowledged by `timeMs`.
@@ -148,7 +141,7 @@ extension BackupFolder {
             try fileSystem.createDirectory(path + "/log")
             lock = try fileSystem.lock(path + "/log/LOCK")
         } catch {
-            guard error.reason == .locked else { throw BackupError(.file, "\(error)") }
+            guard error.reason == .locked else { throw BackupError(error) }
             throw BackupError(.usage, "another 'kvctl snapshot log' is writing to \(path): wait until it finishes")
         }
         defer { lock.release() }

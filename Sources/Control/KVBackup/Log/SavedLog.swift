@@ -63,7 +63,7 @@ package final class SavedLog {
             verifiedNames.insert(file.name)
         }
         do throws(FileError) { return try LogSegmentReader(folder.fileSystem.open(path, .read)) } catch {
-            throw BackupError(.file, "\(error)")
+            throw BackupError(error)
         }
     }
 }
