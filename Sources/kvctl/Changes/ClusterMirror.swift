@@ -11,14 +11,16 @@ actor ClusterMirror {
         var followsWith: String?
         var resumes = false
         var deletesOthers = false
+        var keyFormat: KeyFormat
     }
 
     /// The state file is written at most this often.
     private static let saveInterval = Duration.seconds(1)
+    /// Limits concurrent copies, since each may hold a page of a collection in memory.
+    private static let copiesMax = 8
 
     private let source: KVClient
-    private let target: KVClient
-    private let writer: MirrorWriter
+    private let writer: KeyWriter
     private let options: Options
     private let signals: StopSignals
     private var state = MirrorState()
@@ -29,18 +31,20 @@ actor ClusterMirror {
     /// After that, the first Ctrl-C no longer aborts the import, but lets it apply the pending changes and finish.
     private(set) var isFollowing = false
     private(set) var isComplete = false
+    private(set) var leftOut = LeftOut()
 
-    init(source: KVClient, target: KVClient, writer: MirrorWriter, options: Options, signals: StopSignals) {
-        (self.source, self.target, self.writer) = (source, target, writer)
-        (self.options, self.signals) = (options, signals)
+    init(source: KVClient, writer: KeyWriter, options: Options, signals: StopSignals) {
+        (self.source, self.writer, self.options, self.signals) = (source, writer, options, signals)
     }
+
+    private var target: KVClient { writer.client }
 
     func run() async throws {
         defer { line.end() }
         let isResumed = try await prepare()
         // Ignore errors: an older source does not know this request, but has no etcd keyspaces either.
         if state.source != nil, (try? await source.readableEtcdKeyspaces())?.isEmpty == false {
-            tell("warning: " + EtcdKeyspaceCommand.omission)
+            line.tell("warning: " + EtcdKeyspaceCommand.omission)
         }
         if options.followsWith == nil {
             _ = try await list(deletesOthers: options.deletesOthers)
@@ -49,7 +53,7 @@ actor ClusterMirror {
             while true {
                 if state.position == nil { try save(try await list(deletesOthers: deletesOthers)) }
                 if try await follow() { break }
-                tell("the source no longer keeps the next changes; listing its keys again")
+                line.tell("the source no longer keeps the next changes; listing its keys again")
                 try save(nil)
                 deletesOthers = true
             }
@@ -114,12 +118,12 @@ actor ClusterMirror {
             if deletesOthers, last != sweptThrough {
                 // Within this page's key range, delete the keys that exist only in the target. Keep the key
                 // `sweptThrough`, which belongs to the previous page.
-                try await writer.sweep(ScanQuery(start: sweptThrough, end: last)) { [actions, sweptThrough] key in
+                try await sweep(ScanQuery(start: sweptThrough, end: last)) { key in
                     actions[key] == nil && (key != sweptThrough || key.isEmpty)
                 }
             }
-            try await writer.perform(actions)
-            await show("")
+            try await perform(actions)
+            show("")
             guard let last else { return position }
             sweptThrough = last
             page = try await sourcePage(at: page.cursor)
@@ -139,11 +143,11 @@ actor ClusterMirror {
         query.progressInterval = .seconds(1)
         var reader = ChangeReader(source, query, from: state.position.map(ChangePosition.init) ?? .oldest)
         isFollowing = true
-        tell("following changes. To finish, stop the writers and press Ctrl-C")
+        line.tell("following changes. To finish, stop the writers and press Ctrl-C")
         var isFinishing = false
         while true {
             if signals.count > 0, !exchange(&isFinishing, with: true) {
-                tell("carrying over the last changes; press Ctrl-C again to give up")
+                line.tell("carrying over the last changes; press Ctrl-C again to give up")
             }
             let step: ChangeReader.Step
             // When the import is finishing, turn off long polling. A read that does not long-poll is guaranteed to see
@@ -157,18 +161,46 @@ actor ClusterMirror {
                 let isDone = isFinishing && !page.hasMore
                 if isDone || .now - savedAt >= Self.saveInterval { try save(page.position) }
                 if isDone { return true }
-                await show(page.hasMore ? ", catching up" : ", following")
+                show(page.hasMore ? ", catching up" : ", following")
             }
         }
     }
 
     private func carry(_ plan: MirrorPlan) async throws {
         for database in plan.flushes.keys {
-            try await writer.sweep(ScanQuery(prefix: database.prefix)) {
+            try await sweep(ScanQuery(prefix: database.prefix)) {
                 Database(of: $0) == database && plan.isFlushed($0)
             }
         }
-        try await writer.perform(plan.actions)
+        try await perform(plan.actions)
+    }
+
+    /// Returns when the target has acknowledged all actions.
+    private func perform(_ actions: [[UInt8]: MirrorPlan.Action]) async throws {
+        func writes(areCopies: Bool) -> [KeyWrite] {
+            actions.filter { ($0.value == .copy) == areCopies }
+                .map { KeyWrite($0.value, on: $0.key, from: source, follows: options.followsWith != nil) }
+        }
+        defer {
+            for omission in writer.takeOmissions() {
+                _ = leftOut.add(omission.name(as: options.keyFormat), because: omission.reason)
+            }
+        }
+        try await writer.perform(writes(areCopies: false))
+        try await writer.perform(writes(areCopies: true), concurrencyMax: Self.copiesMax)
+    }
+
+    /// Deletes every key in the target cluster that matches the query and for which `isGone` returns true.
+    private func sweep(_ query: ScanQuery, deletingIf isGone: ([UInt8]) -> Bool) async throws {
+        var query = query
+        query.keysOnly = true
+        var cursor: String?
+        repeat {
+            let page = try await target.scan(query, cursor: cursor)
+            let keys = page.rows.map(\.key).filter { Database(of: $0) != .system && isGone($0) }
+            try await perform(Dictionary(keys.map { ($0, .delete) }) { first, _ in first })
+            cursor = page.cursor
+        } while cursor != nil
     }
 
     private func save(_ position: ChangePosition?) throws {
@@ -178,10 +210,7 @@ actor ClusterMirror {
         savedAt = .now
     }
 
-    private func tell(_ text: String) { line.insert("kvctl: \(text)\n") }
-
-    private func show(_ note: String) async {
-        let count = await writer.keysWritten
-        line.show(count: UInt64(count), position: 0, note: note, isAwaited: isFollowing)
+    private func show(_ note: String) {
+        line.show(count: writer.keysWritten, position: 0, note: note, isAwaited: isFollowing)
     }
 }

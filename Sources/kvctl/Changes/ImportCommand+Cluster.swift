@@ -79,21 +79,15 @@ extension ImportCommand {
         }
         if server.follow || cluster.deleteOthers { try session.requireHTTP() }
         let source = try await cluster.client(address, like: patientConfiguration(session))
-        let target = KVClient(patientConfiguration(session))
-        let writer = MirrorWriter(
-            source: source,
-            target: target,
-            inFlightMax: inFlight,
-            keyFormat: global.keyFormat,
-            isFollowing: server.follow
-        )
+        let writer = KeyWriter(KVClient(patientConfiguration(session)), inFlightMax: inFlight)
         let options = ClusterMirror.Options(
             followsWith: server.follow ? stateFile ?? "cluster.kvimport" : nil,
             resumes: resume,
-            deletesOthers: cluster.deleteOthers
+            deletesOthers: cluster.deleteOthers,
+            keyFormat: global.keyFormat
         )
-        let (signals, start) = (StopSignals(), ContinuousClock.now)
-        let mirror = ClusterMirror(source: source, target: target, writer: writer, options: options, signals: signals)
+        let signals = StopSignals()
+        let mirror = ClusterMirror(source: source, writer: writer, options: options, signals: signals)
         var failure: CtlFailure?
         do {
             try await signals.run(cancellingIf: { await signals.count > (mirror.isFollowing ? 1 : 0) }, mirror.run)
@@ -102,14 +96,7 @@ extension ImportCommand {
             failure = CtlFailure(error)
         }
         await source.shutdown()
-        await target.shutdown()
-        let summary = await KeyImportSummary(
-            keysWritten: writer.keysWritten,
-            keysDeleted: writer.keysDeleted,
-            seconds: (.now - start) / .seconds(1),
-            leftOut: writer.leftOut.entries,
-            incompleteKey: nil
-        )
-        return try report(summary, failure)
+        await writer.client.shutdown()
+        return try report(writer.summary(leftOut: await mirror.leftOut), failure)
     }
 }

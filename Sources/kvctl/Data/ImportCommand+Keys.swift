@@ -83,8 +83,3 @@ extension CtlFailure {
         "interrupted; the cluster has only a part of the data"
     )
 }
-
-extension KeyExpiry {
-    /// Converts a time in milliseconds since 1970; 0 means no expiry.
-    init(_ expiresAt: UInt64) { self = expiresAt == 0 ? .keep : .at(milliseconds: expiresAt) }
-}

@@ -1,21 +1,35 @@
 import Dispatch
 import KVClient
-import KVRedisFormat
 import Synchronization
 
-/// Writes keys to the cluster concurrently, on behalf of a single blocking thread.
-///
-/// Writes are not ordered, so the caller waits for `isIdle` between two writes of the same key.
-final class KeyWriter: Sendable {
-    enum Write {
-        case part(RDBPart)
-        case delete([UInt8])
+/// One step of an import, which changes a single key.
+struct KeyWrite: Sendable {
+    enum Outcome {
+        case written
+        case deleted
+        /// No key is complete or gone, for example after a part of a value.
+        case uncounted
+        case leftOut(reason: String, detail: String? = nil)
     }
 
-    /// A write that the cluster refused because of its key or value.
-    struct Refusal {
+    let key: [UInt8]
+    /// The memory that the write holds until it finishes; 0 if the caller holds the data anyway.
+    var byteCount = 0
+    let perform: @Sendable (KVClient) async throws -> Outcome
+}
+
+/// Writes the keys of an import from Redis or from another cluster concurrently, and counts the outcomes.
+///
+/// The client retries in sessions, so each write applies once. Writes are not ordered, so the caller lets them finish
+/// between two writes of the same key. A blocking thread calls `start`, and a task calls `perform`.
+final class KeyWriter: Sendable {
+    /// A key that was not copied, or not correctly.
+    struct Omission {
         let key: [UInt8]
-        let message: String
+        let reason: String
+        let detail: String?
+
+        func name(as format: KeyFormat) -> String { format.show(stored: key) + (detail.map { " (\($0))" } ?? "") }
     }
 
     private struct State {
@@ -23,14 +37,15 @@ final class KeyWriter: Sendable {
         var bytesInFlight = 0
         var keysWritten = 0
         var keysDeleted = 0
-        var refusals: [Refusal] = []
-        var failure: ClientError?
+        var omissions: [Omission] = []
+        var failure: (any Error)?
     }
 
     private static let bytesInFlightMax = 8 << 20
 
-    private let client: KVClient
+    let client: KVClient
     private let inFlightMax: Int
+    private let startedAt = ContinuousClock.now
     private let state = Mutex(State())
     private let progressed = DispatchSemaphore(value: 0)
 
@@ -39,103 +54,111 @@ final class KeyWriter: Sendable {
         self.inFlightMax = inFlightMax
     }
 
-    var counts: (written: Int, deleted: Int) { state.withLock { ($0.keysWritten, $0.keysDeleted) } }
-
-    /// The first error that was not caused by an individual key or value.
-    var failure: ClientError? { state.withLock { $0.failure } }
-
+    var keysWritten: UInt64 { state.withLock { UInt64($0.keysWritten) } }
     var isIdle: Bool { state.withLock { $0.inFlight == 0 } }
 
-    /// The number of concurrent writes allowed once `writes` writes have completed.
-    ///
-    /// The limit ramps up slowly. In a sudden burst, every write that found no free session would open a new session.
-    static func window(atMost limit: Int, after writes: Int) -> Int { min(limit, 1 + writes / 8) }
-
     /// The node's message if it refused a write because of its key or value.
-    static func refusal(in error: ClientError) -> String? {
-        guard case .rejected(let code, let message) = error else { return nil }
+    static func refusal(in error: any Error) -> String? {
+        guard case ClientError.rejected(let code, let message) = error else { return nil }
         return ["ERR", "WRONGTYPE", "EXECABORT"].contains(code) ? message : nil
     }
 
-    var hasRoom: Bool {
+    /// Whether another write may start.
+    ///
+    /// The limit ramps up slowly. In a sudden burst, every write that found no free session would open a new session.
+    func hasRoom(concurrencyMax: Int = .max) -> Bool {
         state.withLock {
-            $0.inFlight < Self.window(atMost: inFlightMax, after: $0.keysWritten + $0.keysDeleted)
+            $0.inFlight < min(inFlightMax, concurrencyMax, 1 + ($0.keysWritten + $0.keysDeleted) / 8)
                 && $0.bytesInFlight < Self.bytesInFlightMax
         }
     }
 
-    /// Blocks until a write finishes, for at most 100 ms.
-    func waitForProgress() { _ = progressed.wait(timeout: .now() + .milliseconds(100)) }
+    /// Throws the first error that was not caused by an individual key or value.
+    func checkFailure() throws {
+        if let failure = state.withLock({ $0.failure }) { throw failure }
+    }
 
-    func takeRefusals() -> [Refusal] { state.withLock { exchange(&$0.refusals, with: []) } }
+    func takeOmissions() -> [Omission] { state.withLock { exchange(&$0.omissions, with: []) } }
 
-    func start(_ write: Write) {
-        let (key, bytes) =
-            switch write {
-            case .part(let part): (part.key.name, part.elements.reduce(0) { $0 + $1.byteCount + 64 })
-            case .delete(let key): (key, 0)
-            }
-        state.withLock {
-            $0.inFlight += 1
-            $0.bytesInFlight += key.count + bytes
-        }
+    func summary(leftOut: LeftOut, incompleteKey: String? = nil) -> KeyImportSummary {
+        let (written, deleted) = state.withLock { ($0.keysWritten, $0.keysDeleted) }
+        return KeyImportSummary(
+            keysWritten: written,
+            keysDeleted: deleted,
+            seconds: (.now - startedAt) / .seconds(1),
+            leftOut: leftOut.entries,
+            incompleteKey: incompleteKey
+        )
+    }
+
+    /// Starts a write; the caller first waits for `hasRoom`.
+    func start(_ write: KeyWrite) {
+        admit(write)
         Task {
-            let error = await perform(write)
-            state.withLock { state in
-                state.inFlight -= 1
-                state.bytesInFlight -= key.count + bytes
-                switch (error, write) {
-                case (nil, .part(let part)): state.keysWritten += part.isLast ? 1 : 0
-                case (nil, .delete): state.keysDeleted += 1
-                case (let error?, _):
-                    if let message = Self.refusal(in: error) {
-                        state.refusals.append(Refusal(key: key, message: message))
-                    } else {
-                        state.failure = state.failure ?? error
-                    }
-                }
-            }
+            await run(write)
             progressed.signal()
         }
     }
 
-    private func perform(_ write: Write) async -> ClientError? {
-        do throws(ClientError) {
-            switch write {
-            case .delete(let key): try await client.delete(key)
-            case .part(let part):
-                try await client.load(
-                    part.key.name,
-                    type: KeyType(part.type),
-                    elements: part.valueElements,
-                    mode: part.isFirst ? .replace : .extend,
-                    // Set the expiry with every part. Otherwise, a key that expires between two parts would be
-                    // recreated with no expiry.
-                    expiry: KeyExpiry(part.key.expiresAt)
-                )
+    /// Blocks until a started write finishes, for at most 100 ms.
+    func waitForProgress() { _ = progressed.wait(timeout: .now() + .milliseconds(100)) }
+
+    /// Returns when all writes have finished; a failure or a cancellation ends those in flight.
+    func perform(_ writes: [KeyWrite], concurrencyMax: Int = .max) async throws {
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for write in writes {
+                while !hasRoom(concurrencyMax: concurrencyMax), try await group.next() != nil {}
+                try checkFailure()
+                try Task.checkCancellation()
+                admit(write)
+                group.addTask { await self.run(write) }
             }
-            return nil
-        } catch {
-            return error
+            for try await _ in group { try checkFailure() }
+        }
+    }
+
+    private func admit(_ write: KeyWrite) {
+        state.withLock {
+            $0.inFlight += 1
+            $0.bytesInFlight += write.byteCount
+        }
+    }
+
+    private func run(_ write: KeyWrite) async {
+        var outcome = KeyWrite.Outcome.uncounted
+        do { outcome = try await write.perform(client) } catch {
+            if let message = Self.refusal(in: error) {
+                outcome = .leftOut(reason: LeftOut.refused, detail: message)
+            } else {
+                state.withLock { $0.failure = $0.failure ?? error }
+            }
+        }
+        state.withLock { state in
+            state.inFlight -= 1
+            state.bytesInFlight -= write.byteCount
+            switch outcome {
+            case .written: state.keysWritten += 1
+            case .deleted: state.keysDeleted += 1
+            case .uncounted: break
+            case .leftOut(let reason, let detail):
+                state.omissions.append(.init(key: write.key, reason: reason, detail: detail))
+            }
         }
     }
 }
 
-extension RDBPart {
-    var valueElements: [ValueElement] {
-        elements.map { ValueElement($0.member, value: $0.value, score: $0.score, expiresAt: $0.expiresAt) }
-    }
-}
-
-extension KeyType {
-    init(_ type: RedisType) {
-        switch type {
-        case .string: self = .string
-        case .hash: self = .hash
-        case .list: self = .list
-        case .set: self = .set
-        case .sortedSet: self = .sortedSet
-        case .stream: self = .stream
-        }
+extension KVClient {
+    /// Stores a part of a value; the first part replaces the key.
+    ///
+    /// Every part sets the expiry. Otherwise, a key that expires between two parts would be recreated with no expiry.
+    func load(
+        _ key: [UInt8],
+        _ type: KeyType,
+        _ elements: [ValueElement],
+        isFirst: Bool,
+        expiresAt: UInt64
+    ) async throws {
+        let expiry: KeyExpiry = expiresAt == 0 ? .keep : .at(milliseconds: expiresAt)
+        try await load(key, type: type, elements: elements, mode: isFirst ? .replace : .extend, expiry: expiry)
     }
 }

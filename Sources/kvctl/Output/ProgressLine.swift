@@ -42,6 +42,8 @@ struct ProgressLine {
         write(lines, to: .standardError)
     }
 
+    func tell(_ remark: String) { insert("kvctl: \(remark)\n") }
+
     private mutating func elapsedIfDue(isAwaited: Bool = false) -> Duration? {
         let now = ContinuousClock.now
         guard isTerminal || isAwaited, now - start > .seconds(1) else { return nil }

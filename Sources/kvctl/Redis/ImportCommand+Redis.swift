@@ -55,7 +55,6 @@ extension ImportCommand {
             giveUpAfter: giveUpAfter.duration
         )
         let (summary, failure) = await onOwnThread { () -> (KeyImportSummary, CtlFailure?) in
-            let start = ContinuousClock.now
             let job = RedisImport(writer, keyFormat: keyFormat, signals: StopSignals(), fileBytes: file?.size)
             job.scope.onlyDatabase = settings?.address.database
             job.expectsPartialSource = isPartial
@@ -73,14 +72,7 @@ extension ImportCommand {
                     return CtlFailure(error)
                 }
             }
-            let summary = KeyImportSummary(
-                keysWritten: writer.counts.written,
-                keysDeleted: writer.counts.deleted,
-                seconds: (.now - start) / .seconds(1),
-                leftOut: job.leftOut.entries,
-                incompleteKey: job.incompleteKey.map(job.shown)
-            )
-            return (summary, failure)
+            return (writer.summary(leftOut: job.leftOut, incompleteKey: job.incompleteKey.map(job.shown)), failure)
         }
         await client.shutdown()
         return try report(summary, failure)

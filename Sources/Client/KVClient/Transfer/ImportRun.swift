@@ -54,19 +54,12 @@ struct ImportRun {
         case failed(ImportError, explanation: String?)
     }
 
-    init(
-        endpoints: [Endpoint],
-        source: any ByteSource,
-        options: ImportOptions,
-        group: any EventLoopGroup,
-        mailbox: Mailbox<Event>,
-        progress: @escaping @Sendable (ImportProgress) -> Void
-    ) throws(ImportError) {
-        guard !endpoints.isEmpty else { throw .cannotConnect("no endpoint was given") }
-        self.options = options
-        self.group = group
-        self.mailbox = mailbox
-        self.progress = progress
+    init(_ importer: Importer) throws(ImportError) {
+        guard !importer.endpoints.isEmpty else { throw .cannotConnect("no endpoint was given") }
+        options = importer.options
+        group = importer.group
+        mailbox = importer.mailbox
+        progress = importer.progress
         start = .now
         patience = ImportPatience(at: start)
         lastTick = start
@@ -81,8 +74,8 @@ struct ImportRun {
             startingAt: earlier.map { .init(records: $0.records, line: $0.line, checksum: $0.checksum) } ?? .init(),
             inFlightMax: max(1, options.inFlightMax)
         )
-        connections = endpoints.map { [start] in ImportConnection($0, at: start) }
-        feed = RecordFeed(source, options.specification) { mailbox.post(.feed($0)) }
+        connections = importer.endpoints.map { [start] in ImportConnection($0, at: start) }
+        feed = RecordFeed(importer.source, options.specification) { [mailbox] in mailbox.post(.feed($0)) }
     }
 
     mutating func run() throws(ImportError) -> ImportSummary {

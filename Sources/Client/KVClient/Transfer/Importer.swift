@@ -20,12 +20,12 @@ import NIOPosix
 /// About once a second, the import syncs a checkpoint with a checksum to the state file. A resumed import skips the
 /// records before the checkpoint.
 public final class Importer: Sendable {
-    private let endpoints: [Endpoint]
-    private let options: ImportOptions
-    private let source: any ByteSource
-    private let group: any EventLoopGroup
-    private let progress: @Sendable (ImportProgress) -> Void
-    private let mailbox = Mailbox<ImportRun.Event>()
+    let endpoints: [Endpoint]
+    let options: ImportOptions
+    let source: any ByteSource
+    let group: any EventLoopGroup
+    let progress: @Sendable (ImportProgress) -> Void
+    let mailbox = Mailbox<ImportRun.Event>()
 
     /// Creates an import that sends its records to these endpoints.
     ///
@@ -50,14 +50,7 @@ public final class Importer: Sendable {
         let result: Result<ImportSummary, ImportError> = await withCheckedContinuation { continuation in
             DispatchQueue(label: "import").async { [self] in
                 do throws(ImportError) {
-                    var run = try ImportRun(
-                        endpoints: endpoints,
-                        source: source,
-                        options: options,
-                        group: group,
-                        mailbox: mailbox,
-                        progress: progress
-                    )
+                    var run = try ImportRun(self)
                     continuation.resume(returning: .success(try run.run()))
                 } catch {
                     continuation.resume(returning: .failure(error))

@@ -48,10 +48,10 @@ final class RedisImport {
     func tick() throws {
         guard signals.count < (isFollowing ? 2 : 1) else { throw CtlFailure.interruptedImport }
         keepAlive()
-        line.show(count: UInt64(writer.counts.written), position: position, note: note, isAwaited: isFollowing)
+        line.show(count: writer.keysWritten, position: position, note: note, isAwaited: isFollowing)
     }
 
-    func tell(_ text: String) { line.insert("kvctl: \(text)\n") }
+    func tell(_ text: String) { line.tell(text) }
 
     func tellOnce(_ text: String) {
         if told.insert(text).inserted { tell(text) }
@@ -105,10 +105,10 @@ final class RedisImport {
             try ledger?.noteWrite(of: part.key.name)
             if part.type == .stream { try streams?.noteWrite(of: part.key.name) }
         }
-        guard !(part.isFirst && part.isLast) else { return try start(.part(part)) }
+        guard !(part.isFirst && part.isLast) else { return try start(KeyWrite(part)) }
         if part.isFirst { (incompleteKey, refusedKey) = (part.key.name, nil) }
         guard refusedKey == nil else { return }
-        try start(.part(part))
+        try start(KeyWrite(part))
         try settle()
         if refusedKey != nil { try delete(part.key.name) }
         if part.isLast || refusedKey != nil { incompleteKey = nil }
@@ -124,11 +124,11 @@ final class RedisImport {
 
     func delete(_ key: [UInt8]) throws {
         try ledger?.noteDeletion(of: key)
-        try start(.delete(key))
+        try start(KeyWrite(deleting: key))
     }
 
-    private func start(_ write: KeyWriter.Write) throws {
-        try wait { writer.hasRoom }
+    private func start(_ write: KeyWrite) throws {
+        try wait { writer.hasRoom() }
         writer.start(write)
     }
 
@@ -141,7 +141,7 @@ final class RedisImport {
             // unnoticed.
             let isDone = isDone()
             recordRefusals()
-            if let failure = writer.failure { throw failure }
+            try writer.checkFailure()
             if isDone { return }
             try tick()
             writer.waitForProgress()
@@ -149,9 +149,9 @@ final class RedisImport {
     }
 
     private func recordRefusals() {
-        for refusal in writer.takeRefusals() {
+        for refusal in writer.takeOmissions() {
             if refusal.key == incompleteKey { refusedKey = refusal.key }
-            leaveOut("\(shown(refusal.key)) (\(refusal.message))", because: LeftOut.refused)
+            leaveOut(refusal.name(as: keyFormat), because: refusal.reason)
         }
     }
 

@@ -1,0 +1,39 @@
+import KVClient
+
+extension KeyWrite {
+    /// Carries out an action of a `MirrorPlan`.
+    ///
+    /// If the import `follows`, a value that changes while it is copied is corrected when its change event arrives.
+    init(_ action: MirrorPlan.Action, on key: [UInt8], from source: KVClient, follows: Bool) {
+        self.init(key: key) { target in
+            switch action {
+            case .delete: return try await target.delete(key) ? .deleted : .uncounted
+            case .copy: return try await Self.copy(key, from: source, to: target, follows: follows)
+            case .put(let value, let expiresAt):
+                try await target.load(key, .string, [ValueElement(value)], isFirst: true, expiresAt: expiresAt)
+                return .written
+            }
+        }
+    }
+
+    private static func copy(
+        _ key: [UInt8],
+        from source: KVClient,
+        to target: KVClient,
+        follows: Bool
+    ) async throws -> Outcome {
+        var pages = ValuePages { cursor in
+            try await ClusterSource.reading {
+                try await source.page(of: key, cursor: cursor, size: ValuePages.pageElements)
+            }
+        }
+        while let step = try await pages.next() {
+            guard case .page(let page, let isFirst) = step else {
+                return try await target.delete(key) ? .deleted : .uncounted
+            }
+            try await target.load(key, page.type, page.elements, isFirst: isFirst, expiresAt: page.expiresAt)
+        }
+        guard pages.isTorn else { return .written }
+        return follows ? .uncounted : .leftOut(reason: LeftOut.keptChanging)
+    }
+}

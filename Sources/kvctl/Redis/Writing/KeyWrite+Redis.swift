@@ -1,0 +1,45 @@
+import KVClient
+import KVRedisFormat
+
+extension KeyWrite {
+    init(_ part: RDBPart) {
+        let key = part.key
+        self.init(key: key.name, byteCount: part.elements.reduce(key.name.count) { $0 + $1.byteCount + 64 }) { client in
+            try await client.load(
+                key.name,
+                KeyType(part.type),
+                part.valueElements,
+                isFirst: part.isFirst,
+                expiresAt: key.expiresAt
+            )
+            return part.isLast ? .written : .uncounted
+        }
+    }
+
+    /// A deletion that counts even if the cluster lacks the key.
+    init(deleting key: [UInt8]) {
+        self.init(key: key, byteCount: key.count) { client in
+            try await client.delete(key)
+            return .deleted
+        }
+    }
+}
+
+extension RDBPart {
+    var valueElements: [ValueElement] {
+        elements.map { ValueElement($0.member, value: $0.value, score: $0.score, expiresAt: $0.expiresAt) }
+    }
+}
+
+extension KeyType {
+    init(_ type: RedisType) {
+        switch type {
+        case .string: self = .string
+        case .hash: self = .hash
+        case .list: self = .list
+        case .set: self = .set
+        case .sortedSet: self = .sortedSet
+        case .stream: self = .stream
+        }
+    }
+}
