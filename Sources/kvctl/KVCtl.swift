@@ -64,7 +64,8 @@ struct KVCtl: AsyncParsableCommand {
     }
 }
 
-enum CtlExit: Int32 {
+/// An exit code; a command throws one after it has printed its result.
+enum CtlExit: Int32, Error {
     case ok = 0
     case error = 1
     case usage = 2

@@ -24,26 +24,18 @@ struct GroupRecoverCommand: AsyncParsableCommand {
 
     func run() async throws {
         let isOrder = acceptDataLoss && !dryRun
-        try await global.perform(changing: isOrder ? .administration : nil) { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP(changing: isOrder ? .administration : nil) { session in
             let recovery = try await session.client.recoverGroup("\(group)", acceptsDataLoss: isOrder)
-            if case .table = global.output { show(recovery) }
+            if printsTable { show(recovery) }
             if isOrder, waiting.wait { try await waitForLeader(recovery, session.client) }
             guard isOrder || dryRun else {
-                throw CtlFailure(
-                    .error,
-                    "bad_request",
-                    "nothing was changed; to recover group \(group), add --accept-data-loss"
-                )
+                throw CtlFailure.badRequest("nothing was changed; to recover group \(group), add --accept-data-loss")
             }
-            switch global.output {
-            case .json: try writeJSON(recovery)
-            case .table where dryRun: write("dry run: nothing was changed\n")
-            case .table:
+            try present(recovery) {
+                guard !dryRun else { return write("dry run: nothing was changed\n") }
                 write(waiting.wait ? "group \(group) serves again" : "accepted")
                 write("; 'kvctl placement status' shows the repair. Make a new backup afterwards\n")
             }
-            return .ok
         }
     }
 
@@ -63,14 +55,12 @@ struct GroupRecoverCommand: AsyncParsableCommand {
         let deadline = ContinuousClock.now + waiting.limit(global)
         write("waiting about 16 seconds, until the lost replicas can no longer be serving\n", to: .standardError)
         while ContinuousClock.now < deadline {
-            let nodes = await client.status(within: .seconds(1)).compactMap { try? $0.result.get() }
+            let nodes = await client.status(within: .seconds(1)).compactMap(\.value)
             let replica = nodes.first { $0.node == recovery.survivor }?.groups.first { $0.id == "\(group)" }
             if let replica, replica.leader != nil, replica.appliedIndex > recovery.lastIndex { return }
             try await Task.sleep(for: .milliseconds(250))
         }
-        throw CtlFailure(
-            .partial,
-            "timeout",
+        throw CtlFailure.unfinished(
             "group \(group) has no leader yet, and the recovery continues; check node \(recovery.survivor) with 'kvctl status'"
         )
     }

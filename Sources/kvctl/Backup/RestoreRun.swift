@@ -89,8 +89,8 @@ struct RestoreRun {
     }
 
     /// Prints the result of `run`.
-    func show(_ restored: Restored, _ output: OutputFormat) throws {
-        guard case .table = output else { return try writeJSON(restored.rows) }
+    func show(_ restored: Restored) throws {
+        guard printsTable else { return try writeJSON(restored.rows) }
         for row in restored.rows {
             write(
                 "member \(row.member): \(row.directory), index \(row.index), \(row.entriesApplied) log entries applied"
@@ -102,13 +102,13 @@ struct RestoreRun {
     }
 
     /// Makes the checks of a restore, and prints the folders that each member needs.
-    func rehearse(_ output: OutputFormat) throws {
+    func rehearse() throws {
         let shares = try members.map { node in
             let folders = try restore.folders(for: node, of: plan)
             return Share(member: "\(node)", bytes: folders.reduce(0) { $0 + $1.bytes }, folders: folders.map(\.path))
         }
         write(Self.text(of: try restore.check(plan, until: end)), to: .standardError)
-        guard case .table = output else { return try writeJSON(shares) }
+        guard printsTable else { return try writeJSON(shares) }
         for share in shares {
             write("member \(share.member) needs \(share.bytes) bytes\n" + share.folders.map { "  \($0)\n" }.joined())
         }

@@ -139,7 +139,7 @@ struct SnapshotCapture: Sendable {
             let text =
                 "--fence needs one node that leads every group, but the groups are on different nodes. Save without --fence,"
                 + " run 'kvctl snapshot log', and restore with '--until TIME' to get one point in time"
-            throw CtlFailure(.error, "bad_request", text)
+            throw CtlFailure.badRequest(text)
         }
         return chosen
     }

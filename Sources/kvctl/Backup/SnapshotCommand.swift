@@ -65,12 +65,8 @@ struct SnapshotListCommand: AsyncParsableCommand {
                 case .failure(let error): Row(name: name, error: error.description, manifest: nil)
                 }
             }
-            let isWhole = rows.allSatisfy { $0.error == nil }
-            switch local.output {
-            case .json:
-                let message = rows.compactMap(\.error).joined(separator: "; ")
-                try writeJSON(rows, ok: isWhole, error: isWhole ? nil : .init(code: "corruption", message: message))
-            case .table:
+            let errors = rows.compactMap(\.error)
+            try present(rows, failure: errors.isEmpty ? nil : .corruption(errors.joined(separator: "; "))) {
                 for row in rows {
                     guard let manifest = row.manifest else {
                         write("\(row.name)  DAMAGED: \(row.error ?? "")\n")
@@ -83,7 +79,6 @@ struct SnapshotListCommand: AsyncParsableCommand {
                     )
                 }
             }
-            return isWhole ? .ok : .corruption
         }
     }
 }
@@ -123,18 +118,14 @@ struct SnapshotInspectCommand: ParsableCommand {
             let state = try folder.clusterState(isExpected: manifest.hasClusterState == true)?.summary
             let oneMoment = manifest.fenced || manifest.groups.count == 1
             let obstacle = try folder.logObstacle()
-            if case .json = local.output {
-                try writeJSON(
-                    Payload(
-                        manifest: manifest,
-                        log: logs,
-                        oneMoment: oneMoment,
-                        logProblem: obstacle,
-                        clusterState: state
-                    )
-                )
-                return .ok
-            }
+            let payload = Payload(
+                manifest: manifest,
+                log: logs,
+                oneMoment: oneMoment,
+                logProblem: obstacle,
+                clusterState: state
+            )
+            guard printsTable else { return try writeJSON(payload) }
             write("cluster \(manifest.cluster), \(manifest.sourceText), made \(backupTimeText(manifest.createdAtMs))\n")
             let reused = manifest.files.filter(\.file.reused)
             write(
@@ -178,7 +169,6 @@ struct SnapshotInspectCommand: ParsableCommand {
                     "group \(log.group): got shards later; log through index \(log.last), \(backupTimeText(log.timeMs))\n"
                 )
             }
-            return .ok
         }
     }
 }
@@ -210,14 +200,7 @@ struct SnapshotVerifyCommand: AsyncParsableCommand {
             if findings.isEmpty, let obstacle = try folder.logObstacle() {
                 throw CtlFailure(logOf: folder, obstacle: obstacle)
             }
-            switch local.output {
-            case .json:
-                let failure = Envelope<[String]>.Failure(
-                    code: "corruption",
-                    message: "\(findings.count) problems found"
-                )
-                try writeJSON(findings, ok: findings.isEmpty, error: findings.isEmpty ? nil : failure)
-            case .table:
+            try present(findings, failure: findings.isEmpty ? nil : .corruption("\(findings.count) problems found")) {
                 let files = try findings.isEmpty ? folder.logIndex()?.files ?? [] : []
                 let logs = Set(files.map(\.group)).ordered().compactMap { group in
                     files.last { $0.group == group }?.last
@@ -231,14 +214,9 @@ struct SnapshotVerifyCommand: AsyncParsableCommand {
                 )
                 // Also report damage on standard error, because scheduled jobs often discard standard output.
                 if !findings.isEmpty {
-                    throw CtlFailure(
-                        .corruption,
-                        "corruption",
-                        "\(folder.path) is damaged; make a new backup with --full"
-                    )
+                    throw CtlFailure.corruption("\(folder.path) is damaged; make a new backup with --full")
                 }
             }
-            return findings.isEmpty ? .ok : .corruption
         }
     }
 }

@@ -31,9 +31,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
             let nodes = try await answeringNodes(of: manifest.cluster, session.client)
             let rows = try await extend(folder, nodes, session.client, startedMs: startedMs)
             if let obstacle = try folder.logObstacle() { throw CtlFailure(logOf: folder, obstacle: obstacle) }
-            switch global.output {
-            case .json: try writeJSON(rows)
-            case .table:
+            try present(rows) {
                 for row in rows {
                     write(
                         row.last > row.from
@@ -42,7 +40,6 @@ struct SnapshotLogCommand: AsyncParsableCommand {
                     )
                 }
             }
-            return .ok
         }
     }
 
@@ -52,9 +49,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         var nodes: Nodes = []
         for (endpoint, status) in try await client.answeringNodes() where !status.isRemoved {
             guard status.cluster == cluster else {
-                throw CtlFailure(
-                    .error,
-                    "bad_request",
+                throw CtlFailure.badRequest(
                     "the backup is of cluster \(cluster), but \(endpoint) belongs to cluster \(status.cluster);"
                         + " after 'kvctl recover' or a restore, make a new backup with 'kvctl snapshot save'"
                 )
@@ -116,7 +111,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         }
         guard let failure else { return nil }
         let problem = "the log was saved without the current users, settings and eviction rules (\(failure))"
-        return CtlFailure(.partial, "partial", "\(problem); run the command again")
+        return CtlFailure.partial("\(problem); run the command again")
     }
 
     @inline(never)

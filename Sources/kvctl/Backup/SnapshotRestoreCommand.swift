@@ -47,11 +47,10 @@ struct SnapshotRestoreCommand: AsyncParsableCommand {
             let members = member.map { [NodeID($0)] } ?? plan.members.keys.ordered()
             if let archive {
                 let restore = ScheduledRestore(source: archive, plan: plan, members: members, end: end)
-                return try await dryRun ? restore.rehearse(local.output) : restore.run(in: workDir, local.output)
+                return try await dryRun ? restore.rehearse() : restore.run(in: workDir)
             }
             let run = RestoreRun(backup: backup, plan: plan, members: members, end: end)
-            if dryRun { try run.rehearse(local.output) } else { try run.show(run.run(), local.output) }
-            return .ok
+            if dryRun { try run.rehearse() } else { try run.show(run.run()) }
         }
     }
 }

@@ -28,8 +28,7 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             let saver = SnapshotSaver(
                 repository: repository,
                 timeout: global.timeout.duration,
@@ -42,9 +41,7 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
             )
             let saved = try await saver.save(from: session.client)
             if let warning = saved.manifest.warning { write("warning: \(warning)\n", to: .standardError) }
-            switch global.output {
-            case .json: try writeJSON(saved)
-            case .table:
+            try present(saved) {
                 let manifest = saved.manifest
                 let reused = manifest.files.count(where: \.file.reused)
                 let index = manifest.groups.map { "\($0.index)" }.joined(separator: ",")
@@ -53,7 +50,6 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
                         + "\(reused) of \(manifest.files.count) files shared with an earlier backup\n"
                 )
             }
-            return .ok
         }
     }
 }

@@ -20,9 +20,8 @@ private struct ChangesStatus: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
-            return try await session.client.changeStatus().show(as: global.output)
+        try await global.performOverHTTP { session in
+            try await session.client.changeStatus().show()
         }
     }
 }
@@ -50,9 +49,8 @@ private struct ChangesKeep: AsyncParsableCommand {
     var bytes: UInt64?
 
     func run() async throws {
-        try await global.perform(changing: .administration) { session in
-            try session.requireHTTP()
-            return try await session.client.keepChanges(for: time?.duration, bytes: bytes).show(as: global.output)
+        try await global.performOverHTTP(changing: .administration) { session in
+            try await session.client.keepChanges(for: time?.duration, bytes: bytes).show()
         }
     }
 }
@@ -65,18 +63,14 @@ private struct ChangesOff: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
-        try await global.perform(changing: .administration) { session in
-            try session.requireHTTP()
-            return try await session.client.turnChangesOff().show(as: global.output)
+        try await global.performOverHTTP(changing: .administration) { session in
+            try await session.client.turnChangesOff().show()
         }
     }
 }
 
 extension ChangeStatus {
-    fileprivate func show(as format: OutputFormat) throws -> CtlExit {
-        if format == .json { try writeJSON(self) } else { write(text) }
-        return .ok
-    }
+    fileprivate func show() throws { try present(self, text: text) }
 
     private var text: String {
         guard let retention else { return "the change stream is off; 'kvctl changes keep' turns it on\n" }

@@ -66,11 +66,7 @@ actor ClusterMirror {
         async let ids = [Self.clusterID(source), Self.clusterID(target)]
         state = await MirrorState(source: ids[0], target: ids[1])
         guard state.source == nil || state.source != state.target else {
-            throw CtlFailure(
-                .usage,
-                "bad_request",
-                "--from names the cluster that you import into; check the addresses"
-            )
+            throw CtlFailure.usage("--from names the cluster that you import into; check the addresses")
         }
         guard let path = options.followsWith else { return false }
         if options.resumes, let saved = try MirrorState.read(path) {

@@ -73,7 +73,7 @@ struct ClusterSource: ParsableArguments {
 
 extension ImportCommand {
     /// Imports from the cluster given with `--from`.
-    func importFromCluster(_ session: Session, at address: String) async throws -> CtlExit {
+    func importFromCluster(_ session: Session, at address: String) async throws {
         guard !hasOptionsForRecords, server.follow || (!resume && stateFile == nil) else {
             throw ValidationError("an import from a cluster has no columns or lines, and only --follow can resume")
         }
@@ -97,6 +97,6 @@ extension ImportCommand {
         }
         await source.shutdown()
         await writer.client.shutdown()
-        return try report(writer.summary(leftOut: await mirror.leftOut), failure)
+        try report(writer.summary(leftOut: await mirror.leftOut), failure)
     }
 }

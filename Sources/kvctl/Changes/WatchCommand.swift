@@ -53,14 +53,13 @@ struct WatchCommand: AsyncParsableCommand {
         query.database = Int(database)
         query.keysOnly = keysOnly
         query.pageSize = min(query.pageSize, count ?? .max)
-        try await global.perform { session in
-            try session.requireHTTP()
-            return try await watch(session.client.changes(query, from: ChangePosition(from)))
+        try await global.performOverHTTP { session in
+            try await watch(session.client.changes(query, from: ChangePosition(from)))
         }
     }
 
-    private func watch(_ stream: ChangeStream) async throws -> CtlExit {
-        let printer = ChangePrinter(format: global.output, keyFormat: global.keyFormat)
+    private func watch(_ stream: ChangeStream) async throws {
+        let printer = ChangePrinter(keyFormat: global.keyFormat)
         let (count, end) = (count, time.map { ContinuousClock.now + $0.duration })
         let tally = Tally()
         let signals = StopSignals()
@@ -81,17 +80,16 @@ struct WatchCommand: AsyncParsableCommand {
             let message = "no node served the watch before --for was over; check the nodes with 'kvctl status'"
             throw CtlFailure(.error, "timeout", message)
         }
-        if global.output == .table, let position = reached.position {
+        if printsTable, let position = reached.position {
             write("resume: --from \(position)\n", to: .standardError)
         }
-        guard let count, reached.changes < count else { return .ok }
-        throw CtlFailure(.partial, "partial", "the watch ended after \(reached.changes) of \(counted(count, "change"))")
+        guard let count, reached.changes < count else { return }
+        throw CtlFailure.partial("the watch ended after \(reached.changes) of \(counted(count, "change"))")
     }
 }
 
 /// Prints the updates of a change stream, as text or as structured output.
 private struct ChangePrinter {
-    let format: OutputFormat
     let keyFormat: KeyFormat
 
     private struct Change: Encodable {
@@ -131,8 +129,8 @@ private struct ChangePrinter {
     /// - Throws: `CtlFailure` if the stream was compacted.
     func print(_ update: ChangeUpdate) throws {
         switch update {
-        case .change(let event): if format == .json { try document(Change(event)) } else { write(line(event)) }
-        case .progress(let position, _): if format == .json { try document(Progress(position: position.description)) }
+        case .change(let event): if printsTable { write(line(event)) } else { try document(Change(event)) }
+        case .progress(let position, _): if !printsTable { try document(Progress(position: position.description)) }
         case .interrupted(let error): write("kvctl: \(error); still trying\n", to: .standardError)
         case .compacted:
             let message = "the next changes are no longer kept; watch --from now or --from oldest, or keep more "

@@ -15,13 +15,12 @@ struct CompactCommand: AsyncParsableCommand {
     @Option(help: "Compact only this shard.") var shard: String?
 
     func run() async throws {
-        try await global.perform(changing: .administration) { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP(changing: .administration) { session in
             let answers = await session.client.compact(
                 shard: shard,
                 within: max(global.timeout.duration, .seconds(3_600))
             )
-            return try showAnswers(answers, global.output) { endpoint, shards in
+            try showAnswers(answers) { endpoint, shards in
                 let before = shards.reduce(0) { $0 &+ $1.bytesBefore }
                 let after = shards.reduce(0) { $0 &+ $1.bytesAfter }
                 return "\(endpoint): \(shards.count) shards, \(sizeText(before)) before, \(sizeText(after)) now\n"

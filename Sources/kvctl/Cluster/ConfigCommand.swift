@@ -24,13 +24,12 @@ private struct ConfigShow: AsyncParsableCommand {
     @Argument(help: "Show only settings with this prefix, such as raft.") var prefix: String?
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             let answers = await session.client.settings()
             let known = SettingsReport(answers) { _ in true }.settings.map(\.name)
             if let prefix { try SettingsReport.check(prefix: prefix, among: known) }
             let report = SettingsReport(answers) { $0.hasPrefix(prefix ?? "") }
-            let exit = try showAnswers(report.answers, global.output) { endpoint, settings in
+            try showAnswers(report.answers) { endpoint, settings in
                 let shown = settings.filter(isShown)
                 let width = shown.map(\.name.count).max() ?? 0
                 return "\(endpoint)\n"
@@ -39,15 +38,13 @@ private struct ConfigShow: AsyncParsableCommand {
                         let line = " \(setting.live ? "*" : " ")\(name)  \(setting.value ?? "-")  (\(setting.origin))"
                         return line + (setting.objection.map { "; \($0)\n" } ?? "\n")
                     }.joined()
+            } footer: {
+                if report.settings.contains(where: { $0.live && isShown($0) }) {
+                    write("* 'kvctl config set' can change this setting without a restart\n")
+                }
+                let differences = report.differences
+                if !differences.isEmpty { write("the nodes differ in\n" + differences.map { "  \($0)\n" }.joined()) }
             }
-            if global.output == .table, report.settings.contains(where: { $0.live && isShown($0) }) {
-                write("* 'kvctl config set' can change this setting without a restart\n")
-            }
-            let differences = report.differences
-            if global.output == .table, !differences.isEmpty {
-                write("the nodes differ in\n" + differences.map { "  \($0)\n" }.joined())
-            }
-            return exit
         }
     }
 
@@ -72,19 +69,18 @@ private struct ConfigSet: AsyncParsableCommand {
     @Argument(help: "Use this as the new value.") var value: String
 
     func run() async throws {
-        try await global.perform(changing: .administration) { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP(changing: .administration) { session in
             guard persist else {
                 let answers = await session.client.changeSetting(name, to: value)
-                return try showAnswers(answers, global.output) { endpoint, settings in
+                return try showAnswers(answers) { endpoint, settings in
                     settings.map { "\(endpoint): \($0.name) is \($0.value ?? "-")\n" }.joined()
                 }
             }
             let stored = try await storeSetting(name, as: value, session.client)
             let report = try await SettingsReport(of: name, session.client, whenStoredIs: stored)
-            if global.output == .table { write("stored \(name) = \(stored ?? value) for the cluster\n") }
+            if printsTable { write("stored \(name) = \(stored ?? value) for the cluster\n") }
             let isUsed = report.settings.allSatisfy { $0.stored == stored && $0.objection == nil }
-            return try report.show(global.output, trouble: isUsed ? nil : "not all nodes use the stored value")
+            try report.show(trouble: isUsed ? nil : "not all nodes use the stored value")
         }
     }
 }
@@ -98,20 +94,19 @@ private struct ConfigUnset: AsyncParsableCommand {
     @Argument(help: "Reset this setting, such as logging.level.") var name: String
 
     func run() async throws {
-        try await global.perform(changing: .administration) { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP(changing: .administration) { session in
             let client = session.client
             // Involve group 0 only if it stores a value. A run-time change can then be undone even without a majority.
             let stored = SettingsReport(await client.settingsOfMembers()) { $0 == name }.settings.filter {
                 $0.stored != nil
             }
             guard !stored.isEmpty else {
-                return try SettingsReport(await client.resetSetting(name)) { $0 == name }.show(global.output)
+                return try SettingsReport(await client.resetSetting(name)) { $0 == name }.show()
             }
             try await storeSetting(name, as: nil, client)
             let report = try await SettingsReport(of: name, client, whenStoredIs: nil)
             let isGone = report.settings.allSatisfy { $0.stored == nil }
-            return try report.show(global.output, trouble: isGone ? nil : "some nodes still have the stored value")
+            try report.show(trouble: isGone ? nil : "some nodes still have the stored value")
         }
     }
 }
@@ -132,10 +127,6 @@ private struct ConfigValidate: ParsableCommand {
     @OptionGroup var local: OutputOptions
     @Argument(help: "Check this file.", completion: .file(extensions: ["yaml", "yml"])) var file: String
 
-    private struct Payload: Encodable {
-        let problems: [String]
-    }
-
     func run() throws {
         try local.perform {
             let bytes = try readInput(file)
@@ -145,17 +136,12 @@ private struct ConfigValidate: ParsableCommand {
             } catch {
                 problems = error.problems.map(\.description)
             }
-            switch local.output {
-            case .json:
-                try writeJSON(
-                    Payload(problems: problems),
-                    ok: problems.isEmpty,
-                    error: problems.isEmpty
-                        ? nil : .init(code: "bad_request", message: problems.joined(separator: "\n"))
-                )
-            case .table: write(problems.isEmpty ? "ok\n" : problems.joined(separator: "\n") + "\n")
-            }
-            return problems.isEmpty ? .ok : .usage
+            let text = problems.joined(separator: "\n")
+            try present(
+                ["problems": problems],
+                failure: problems.isEmpty ? nil : .usage(text),
+                text: problems.isEmpty ? "ok\n" : text + "\n"
+            )
         }
     }
 }

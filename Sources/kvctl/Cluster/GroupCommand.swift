@@ -35,8 +35,7 @@ private struct GroupView: Encodable {
 
     static func all(_ answers: [NodeAnswer<NodeStatus>]) -> [GroupView] {
         var byID: [String: [(node: String, group: NodeStatus.Group)]] = [:]
-        for answer in answers {
-            guard case .success(let status) = answer.result else { continue }
+        for status in answers.compactMap(\.value) {
             for group in status.groups { byID[group.id, default: []].append((status.node, group)) }
         }
         return byID.ordered { (UInt64($0.key) ?? 0) < (UInt64($1.key) ?? 0) }.map { id, found in
@@ -65,14 +64,19 @@ private struct GroupView: Encodable {
     }
 
     /// Queries the groups; `missing` explains why some nodes did not respond.
-    static func ask(_ session: Session) async throws -> (groups: [GroupView], missing: String?) {
+    static func ask(_ session: Session) async throws -> (groups: [GroupView], missing: CtlFailure?) {
         try session.requireHTTP()
         let answers = await session.client.status()
-        let failures = answers.compactMap { answer -> ClientError? in
-            if case .failure(let error) = answer.result { error } else { nil }
-        }
         if let failure = ClientError(ofAll: answers) { throw failure }
-        return (all(answers), failures.isEmpty ? nil : failures.map(\.description).joined(separator: "; "))
+        return (all(answers), .partial(ifAny: answers.compactMap(\.failure?.description)))
+    }
+}
+
+/// Prints a view of the cluster, and says which nodes it lacks.
+private func showView(_ view: some Encodable, missing: CtlFailure?, table: () -> Void) throws {
+    try present(view, failure: missing) {
+        table()
+        if let missing { write("\(missing.message)\n", to: .standardError) }
     }
 }
 
@@ -83,23 +87,14 @@ private struct GroupList: AsyncParsableCommand {
     func run() async throws {
         try await global.perform { session in
             let (groups, missing) = try await GroupView.ask(session)
-            switch global.output {
-            case .json:
-                try writeJSON(
-                    groups,
-                    ok: missing == nil,
-                    error: missing.map { .init(code: "partial", message: $0) }
-                )
-            case .table:
+            try showView(groups, missing: missing) {
                 for group in groups {
                     write(
                         "group \(group.id): node \(group.leader ?? "?") leads in term \(group.term), \(group.replicas.count) replicas, "
                             + "\(group.shards.count) shards\n"
                     )
                 }
-                if let missing { write("\(missing)\n", to: .standardError) }
             }
-            return missing == nil ? .ok : .partial
         }
     }
 }
@@ -117,12 +112,9 @@ private struct GroupShow: AsyncParsableCommand {
             let (groups, missing) = try await GroupView.ask(session)
             guard let found = groups.first(where: { $0.id == group }) else {
                 let known = groups.map(\.id).joined(separator: ", ")
-                throw CtlFailure(.notFound, "not_found", "there is no group \(group); the groups are \(known)")
+                throw CtlFailure.notFound("there is no group \(group); the groups are \(known)")
             }
-            switch global.output {
-            case .json:
-                try writeJSON(found, ok: missing == nil, error: missing.map { .init(code: "partial", message: $0) })
-            case .table:
+            try showView(found, missing: missing) {
                 write("group \(found.id), term \(found.term), shards \(found.shards.joined(separator: " "))\n")
                 for replica in found.replicas {
                     write(
@@ -130,9 +122,7 @@ private struct GroupShow: AsyncParsableCommand {
                             + "applied \(replica.appliedIndex)\n"
                     )
                 }
-                if let missing { write("\(missing)\n", to: .standardError) }
             }
-            return missing == nil ? .ok : .partial
         }
     }
 }
@@ -183,10 +173,10 @@ private struct GroupAdd: AsyncParsableCommand {
                 }
             }
             let group = try await session.client.addGroup()
-            switch order.global.output {
-            case .json: try writeJSON(["group": group])
-            case .table: write("group \(group) is added; 'kvctl shard join \(group)' gives it shards\n\(warning)\n")
-            }
+            try present(
+                ["group": group],
+                text: "group \(group) is added; 'kvctl shard join \(group)' gives it shards\n\(warning)\n"
+            )
         }
     }
 }
@@ -254,14 +244,9 @@ private struct ShardList: AsyncParsableCommand {
         try await global.perform { session in
             let (groups, missing) = try await GroupView.ask(session)
             let shards = await ShardView.all(groups, isComplete: missing == nil, session.client)
-            switch global.output {
-            case .json:
-                try writeJSON(shards, ok: missing == nil, error: missing.map { .init(code: "partial", message: $0) })
-            case .table:
+            try showView(shards, missing: missing) {
                 for shard in shards { write(shard.line) }
-                if let missing { write("\(missing)\n", to: .standardError) }
             }
-            return missing == nil ? .ok : .partial
         }
     }
 }
@@ -279,13 +264,9 @@ private struct ShardShow: AsyncParsableCommand {
             let (groups, missing) = try await GroupView.ask(session)
             let shards = await ShardView.all(groups, isComplete: missing == nil, session.client)
             guard let found = shards.first(where: { $0.shard == shard }) else {
-                throw CtlFailure(.notFound, "not_found", "there is no shard \(shard)")
+                throw CtlFailure.notFound("there is no shard \(shard)")
             }
-            switch global.output {
-            case .json: try writeJSON(found)
-            case .table: write(found.line)
-            }
-            return .ok
+            try present(found, text: found.line)
         }
     }
 }

@@ -66,11 +66,11 @@ enum MemberChanges {
             let member = id
             let isDone = { @Sendable (members: ClusterMembers) async in await isDone(members, member, session.client) }
             var formerZone: String?
-            if successor != nil, global.output == .table {
+            if successor != nil, printsTable {
                 formerZone = try? await session.client.placement().nodes.first { $0.id == member }?.zone
             }
             var isChanged = try await change(session.client, member)
-            if isChanged, consequence == .emptying, global.output == .table {
+            if isChanged, consequence == .emptying, printsTable {
                 for warning in await ZoneWarnings.ask(session.client) { write("note: \(warning)\n") }
             }
             if options.wait {
@@ -80,8 +80,7 @@ enum MemberChanges {
                         for: .emptied(node: member),
                         what,
                         session.client,
-                        within: options.limit(global),
-                        isQuiet: global.output == .json
+                        within: options.limit(global)
                     )
                     isChanged = isChanged || hasWaited
                 }
@@ -91,29 +90,21 @@ enum MemberChanges {
                     options.limit(global),
                     until: deadline,
                     what,
-                    isDone,
-                    isQuiet: global.output == .json
+                    isDone
                 )
                 isChanged = isChanged || hasWaited
             }
-            switch global.output {
-            case .json: try writeJSON(try await session.client.members())
-            case .table:
-                guard isChanged else {
-                    write("\(what): already done, nothing was changed\n")
-                    break
-                }
-                write(options.wait ? "\(what): done\n" : "\(what): accepted; 'kvctl member list' shows the progress\n")
-                if let successor, let formerZone {
-                    let warnings = await ZoneWarnings.ask(session.client, replacing: formerZone, by: successor)
-                    for warning in warnings { write("note: \(warning)\n") }
-                }
-                if let consequence, let placement = await spreadPlacement(session.client) {
-                    let warnings = consequence == .filling ? (try? await session.client.members().notes) ?? [] : []
-                    write(notes(on: consequence, placement, warnings: warnings, hasWaited: options.wait))
-                }
+            guard printsTable else { return try writeJSON(try await session.client.members()) }
+            guard isChanged else { return write("\(what): already done, nothing was changed\n") }
+            write(options.wait ? "\(what): done\n" : "\(what): accepted; 'kvctl member list' shows the progress\n")
+            if let successor, let formerZone {
+                let warnings = await ZoneWarnings.ask(session.client, replacing: formerZone, by: successor)
+                for warning in warnings { write("note: \(warning)\n") }
             }
-            return .ok
+            if let consequence, let placement = await spreadPlacement(session.client) {
+                let warnings = consequence == .filling ? (try? await session.client.members().notes) ?? [] : []
+                write(notes(on: consequence, placement, warnings: warnings, hasWaited: options.wait))
+            }
         }
     }
 
@@ -157,8 +148,7 @@ enum MemberChanges {
         _ limit: Duration,
         until deadline: ContinuousClock.Instant,
         _ what: String,
-        _ isDone: (ClusterMembers) async -> Bool,
-        isQuiet: Bool
+        _ isDone: (ClusterMembers) async -> Bool
     ) async throws -> Bool {
         var (told, toldKind) = ("", "")
         let begun = ContinuousClock.now
@@ -178,16 +168,14 @@ enum MemberChanges {
                 // A new node needs a moment to connect. Stay quiet for three seconds, instead of telling the operator
                 // to start a node that is already running.
                 let isEarly = now < begun + .seconds(3) && members.members.contains { !$0.isSteady && !$0.isReachable }
-                if !isQuiet, !isEarly, last != told, progress.kind != toldKind || now > toldAt + .seconds(2) {
+                if printsTable, !isEarly, last != told, progress.kind != toldKind || now > toldAt + .seconds(2) {
                     write("\(what): \(last)\n", to: .standardError)
                     (told, toldKind, toldAt) = (last, progress.kind, now)
                 }
             }
             try await Task.sleep(for: .milliseconds(200))
         }
-        throw CtlFailure(
-            .partial,
-            "timeout",
+        throw CtlFailure.unfinished(
             "\(what): not done within \(limit): \(last); the change continues; run the same command again to keep waiting"
         )
     }
@@ -195,7 +183,7 @@ enum MemberChanges {
     /// The snapshot transfers to members that are catching up.
     private static func snapshots(for members: ClusterMembers, _ client: KVClient) async -> [NodeStatus.Snapshot] {
         guard MemberProgress.needsSnapshots(members) else { return [] }
-        return await client.status(within: .seconds(1)).compactMap { try? $0.result.get() }.flatMap(\.snapshots)
+        return await client.status(within: .seconds(1)).compactMap(\.value).flatMap(\.snapshots)
     }
 }
 
@@ -210,11 +198,7 @@ struct MemberListCommand: AsyncParsableCommand {
     func run() async throws {
         try await global.perform { session in
             let members = try await session.client.members()
-            switch global.output {
-            case .json: try writeJSON(members)
-            case .table: show(members)
-            }
-            return .ok
+            try present(members) { show(members) }
         }
     }
 
@@ -384,15 +368,8 @@ struct MemberTransferCommand: AsyncParsableCommand {
             if let to { target = try await session.client.memberID(like: to) }
             let transfers = try await session.client.transferLeadership(of: group, to: target)
             let failed = transfers.filter { $0.leader != $0.target }
-            switch global.output {
-            case .json:
-                try writeJSON(
-                    transfers,
-                    ok: failed.isEmpty,
-                    error: failed.isEmpty
-                        ? nil : .init(code: "not_transferred", message: "leadership was not transferred; try again")
-                )
-            case .table:
+            let failure = CtlFailure(.partial, "not_transferred", "leadership was not transferred; try again")
+            try present(transfers, failure: failed.isEmpty ? nil : failure) {
                 for transfer in transfers {
                     write(
                         "group \(transfer.group): asked node \(transfer.target), now led by node \(transfer.leader ?? "?")\n"
@@ -400,7 +377,6 @@ struct MemberTransferCommand: AsyncParsableCommand {
                 }
                 if transfers.isEmpty { write("nothing to hand over: no leader needs to change\n") }
             }
-            return failed.isEmpty ? .ok : .partial
         }
     }
 }
@@ -436,13 +412,9 @@ struct MemberStopCommand: AsyncParsableCommand {
             }
             guard !isRunning else {
                 let problem = "node \(node) is still running \(Self.endsWithin) after it was asked to stop"
-                throw CtlFailure(.partial, "timeout", "\(problem); check its log before you stop another node")
+                throw CtlFailure.unfinished("\(problem); check its log before you stop another node")
             }
-            switch global.output {
-            case .json: try writeJSON(Nothing())
-            case .table: write(hasEnded && !isAlone ? "node \(node) has stopped\n" : "node \(node) is stopping\n")
-            }
-            return .ok
+            try present(Nothing(), text: "node \(node) \(hasEnded && !isAlone ? "has stopped" : "is stopping")\n")
         }
     }
 }

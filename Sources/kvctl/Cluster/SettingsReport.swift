@@ -7,10 +7,7 @@ struct SettingsReport {
     let answers: [NodeAnswer<[NodeSetting]>]
 
     init(_ all: [NodeAnswer<[NodeSetting]>], named isWanted: (String) -> Bool) {
-        answers = all.map { answer in
-            let wanted = answer.result.map { $0.filter { isWanted($0.name) } }
-            return NodeAnswer(endpoint: answer.endpoint, result: wanted, elapsed: answer.elapsed)
-        }
+        answers = all.map { answer in answer.map { $0.filter { isWanted($0.name) } } }
     }
 
     /// Reads one setting of all members, and waits briefly for those that have not adopted the stored value yet.
@@ -25,13 +22,13 @@ struct SettingsReport {
         }
     }
 
-    var settings: [NodeSetting] { answers.flatMap { (try? $0.result.get()) ?? [] } }
+    var settings: [NodeSetting] { answers.flatMap { $0.value ?? [] } }
 
     /// One line for each setting that has several values, except those that belong to one host.
     var differences: [String] {
         var nodes: [String: [String: [String]]] = [:]
         for answer in answers {
-            for setting in (try? answer.result.get()) ?? [] where !Self.belongsToHost(setting.name) {
+            for setting in answer.value ?? [] where !Self.belongsToHost(setting.name) {
                 nodes[setting.name, default: [:]][setting.value ?? "-", default: []].append("\(answer.endpoint)")
             }
         }
@@ -42,16 +39,15 @@ struct SettingsReport {
     }
 
     /// Prints each node's value and its source; the exit code is `partial` if there is `trouble`.
-    func show(_ format: OutputFormat, trouble: String? = nil) throws -> CtlExit {
-        let exit = try showAnswers(answers, format, trouble: trouble) { endpoint, settings in
+    func show(trouble: String? = nil) throws {
+        try showAnswers(answers, trouble: trouble.map { CtlFailure(.partial, "unhealthy", $0) }) { endpoint, settings in
             settings.map { setting in
                 "\(endpoint): \(setting.name) is \(setting.value ?? "-") (\(setting.origin))"
                     + (setting.objection.map { "; \($0)\n" } ?? "\n")
             }.joined()
+        } footer: {
+            if let trouble { write("kvctl: \(trouble)\n", to: .standardError) }
         }
-        guard let trouble else { return exit }
-        if format == .table { write("kvctl: \(trouble)\n", to: .standardError) }
-        return .partial
     }
 
     /// Throws if no reported setting in `names` starts with `prefix`, unless no node answered.
@@ -59,9 +55,7 @@ struct SettingsReport {
         guard !names.isEmpty, !names.contains(where: { $0.hasPrefix(prefix) }) else { return }
         let sections = names.flatMap { name in name.indices.filter { name[$0] == "." }.map { String(name[..<$0]) } }
         let advice = nearestName(to: prefix, among: sections + names).map { "nearest: \($0)" }
-        throw CtlFailure(
-            .notFound,
-            "not_found",
+        throw CtlFailure.notFound(
             "no setting starts with '\(prefix)'; \(advice ?? "'kvctl config show --all' lists all settings")"
         )
     }

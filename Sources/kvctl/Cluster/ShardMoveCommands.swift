@@ -11,17 +11,14 @@ private enum ShardMoves {
         _ change: ShardChange,
         isDryRun: Bool = false
     ) async throws {
-        try await global.perform(changing: isDryRun ? nil : .administration) { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP(changing: isDryRun ? nil : .administration) { session in
             let isWaiting = waiting.wait && !isDryRun
             let before = isWaiting ? try await session.client.shards().shards : []
             let (moves, isChanged) = try await session.client.moveShards(change, isDryRun: isDryRun)
             if isWaiting, !moves.isEmpty {
                 try await wait(session.client, moves, from: before, waiting.limit(global))
             }
-            switch global.output {
-            case .json: try writeJSON(moves)
-            case .table:
+            try present(moves) {
                 for move in moves { write("shard \(move.shard): from group \(move.from) to group \(move.to)\n") }
                 if moves.isEmpty, !isChanged {
                     write("no shard needs to move\n")
@@ -31,7 +28,6 @@ private enum ShardMoves {
                     write(isWaiting ? "done\n" : "accepted; 'kvctl shard list' shows the progress\n")
                 }
             }
-            return .ok
         }
     }
 
@@ -71,9 +67,7 @@ private enum ShardMoves {
             }
             try await Task.sleep(for: .milliseconds(100))
         }
-        throw CtlFailure(
-            .partial,
-            "timeout",
+        throw CtlFailure.unfinished(
             "shards \(left.joined(separator: ", ")) have not moved within \(limit); the moves continue, and 'kvctl shard list' shows the progress"
         )
     }

@@ -13,13 +13,10 @@ struct ShardSplitCommand: AsyncParsableCommand {
     @Flag(name: .long, help: "Show the planned halves without splitting.") var dryRun = false
 
     func run() async throws {
-        try await global.perform(changing: dryRun ? nil : .administration) { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP(changing: dryRun ? nil : .administration) { session in
             let halves = try await session.client.splitShard(shard, isDryRun: dryRun)
             if waiting.wait, !dryRun { try await wait(for: halves, session.client) }
-            switch global.output {
-            case .json: try writeJSON(halves)
-            case .table:
+            try present(halves) {
                 write("shard \(halves.shard): keeps slots \(halves.firstSlot)-\(halves.cut - 1)\n")
                 write("shard \(halves.newShard): takes slots \(halves.cut)-\(halves.lastSlot)\n")
                 if dryRun {
@@ -28,7 +25,6 @@ struct ShardSplitCommand: AsyncParsableCommand {
                     write(waiting.wait ? "done\n" : "accepted; 'kvctl shard list' shows the new shard when it exists\n")
                 }
             }
-            return .ok
         }
     }
 
@@ -42,9 +38,7 @@ struct ShardSplitCommand: AsyncParsableCommand {
             }
             try await Task.sleep(for: .milliseconds(50))
         }
-        throw CtlFailure(
-            .partial,
-            "timeout",
+        throw CtlFailure.unfinished(
             "shard \(halves.shard) was not split within \(limit); the split continues, so do not repeat it, but check 'kvctl status'"
         )
     }

@@ -18,11 +18,9 @@ struct UserCommand: AsyncParsableCommand {
 
 /// Runs one change and prints only its outcome.
 private func change(_ global: GlobalOptions, _ body: (KVClient) async throws -> Void) async throws {
-    try await global.perform(changing: .administration) { session in
-        try session.requireHTTP()
+    try await global.performOverHTTP(changing: .administration) { session in
         try await body(session.client)
-        if global.output == .json { try writeJSON(Nothing()) } else { write("ok\n") }
-        return .ok
+        try present(Nothing(), text: "ok\n")
     }
 }
 
@@ -47,16 +45,12 @@ private struct UserList: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             let users = try await session.client.users()
-            if global.output == .json {
-                try writeJSON(users)
-            } else {
+            try present(users) {
                 for user in users { write(line(user)) }
                 if users.isEmpty { write("no users\n") }
             }
-            return .ok
         }
     }
 
@@ -223,11 +217,9 @@ private struct UserToken: AsyncParsableCommand {
 
     func run() async throws {
         if let remove { return try await change(global) { try await $0.removeToken(remove, of: name) } }
-        try await global.perform(changing: .administration) { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP(changing: .administration) { session in
             let token = try await session.client.addToken(for: name)
-            if global.output == .json { try writeJSON(token) } else { write("\(token.token)\n") }
-            return .ok
+            try present(token, text: "\(token.token)\n")
         }
     }
 }
@@ -262,22 +254,16 @@ private struct UserImport: AsyncParsableCommand {
     @Argument(help: "Read this file, or the output of ACL LIST; '-' is standard input.") var file: String
 
     func run() async throws {
-        try await global.perform(changing: .administration) { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP(changing: .administration) { session in
             let imported = try await session.client.importAndDescribeUsers(try readInput(file))
             let names = imported.users
-            if global.output == .json {
-                try writeJSON(imported)
-            } else {
-                write(
-                    "imported \(names.count) \(names.count == 1 ? "user" : "users"): \(names.joined(separator: " "))\n"
-                )
+            try present(imported) {
+                write("imported \(counted(names.count, "user")): \(names.joined(separator: " "))\n")
                 for user in imported.details ?? [] {
                     let remarks = (user.admin ? ["administrator"] : []) + user.remarks
                     if !remarks.isEmpty { write(([user.name] + remarks).joined(separator: "  ") + "\n") }
                 }
             }
-            return .ok
         }
     }
 }
@@ -297,15 +283,12 @@ struct AuthCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await global.perform(changing: action == "status" ? nil : .administration) { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP(changing: action == "status" ? nil : .administration) { session in
             let client = session.client
             let status =
                 action == "status"
                 ? try await client.authenticationStatus() : try await client.setAuthentication(action == "enable")
-            if global.output == .json {
-                try writeJSON(status)
-            } else {
+            try present(status) {
                 let on = status.enabled || status.requiredByConfiguration
                 write(
                     "authentication is \(on ? "on" : "off")\(status.requiredByConfiguration ? " (auth.required)" : "")\n"
@@ -313,14 +296,14 @@ struct AuthCommand: AsyncParsableCommand {
                 write("\(status.users) users, \(status.administrators) of them administrators\n")
             }
             guard action == "disable", status.requiredByConfiguration || status.requiredByDefaultUser == true else {
-                return .ok
+                return
             }
             let remedy =
                 status.requiredByConfiguration
                 ? "remove auth.required from the nodes' configuration"
                 : "the ACL rules of the user 'default' require it, until you run: kvctl user set default on nopass"
             write("kvctl: authentication stays on; \(remedy)\n", to: .standardError)
-            return .partial
+            throw CtlExit.partial
         }
     }
 }

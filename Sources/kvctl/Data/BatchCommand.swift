@@ -25,18 +25,14 @@ struct BatchCommand: AsyncParsableCommand {
     @Argument(help: "Read the batch from this file; - means standard input.", completion: .file()) var file: String
 
     func run() async throws {
-        try await global.perform(changing: .administration) { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP(changing: .administration) { session in
             let text = try readText(file)
-            if let mistake = jsonMistake(in: text) { throw CtlFailure(.usage, "bad_request", "\(file): \(mistake)") }
+            if let mistake = jsonMistake(in: text) { throw CtlFailure.usage("\(file): \(mistake)") }
             let body = Array(text.utf8)
             // Generate an idempotency key by default, so that the batch can be retried on another node.
             let answer = try await session.client.batch(body, idempotencyKey: idempotencyKey ?? UUID().uuidString)
-            switch global.output {
-            case .json: try writeJSON(JSONDecoder().decode(DataNode.self, from: Data(answer)))
-            case .table: write(answer.last == 0x0a ? answer : answer + [0x0a])
-            }
-            return .ok
+            guard printsTable else { return try writeJSON(JSONDecoder().decode(DataNode.self, from: Data(answer))) }
+            write(answer.last == 0x0a ? answer : answer + [0x0a])
         }
     }
 }

@@ -26,17 +26,11 @@ struct GetCommand: AsyncParsableCommand {
         let key = try global.keyFormat.parse(key)
         try await global.perform { session in
             guard let whole = try await WholeValue.read(key, session.client, consistency) else {
-                throw CtlFailure(.notFound, "not_found", "no such key: \(global.keyFormat.show(key))")
+                throw CtlFailure.notFound("no such key: \(global.keyFormat.show(key))")
             }
-            guard let value = whole.string else {
-                try whole.show(key: key, as: global.output)
-                return .ok
-            }
-            switch global.output {
-            case .json: try writeJSON(Payload(key: JSONBytes(key), value: JSONBytes(value)))
-            case .table: write(isTerminal || Session.inherited != nil ? value + [UInt8(ascii: "\n")] : value)
-            }
-            return .ok
+            guard let value = whole.string else { return try whole.show(key: key) }
+            guard printsTable else { return try writeJSON(Payload(key: JSONBytes(key), value: JSONBytes(value))) }
+            write(isTerminal || Session.inherited != nil ? value + [UInt8(ascii: "\n")] : value)
         }
     }
 }
@@ -69,11 +63,9 @@ struct PutCommand: AsyncParsableCommand {
             let bytes: [UInt8] =
                 if file == nil, let value, value != "-" { Array(value.utf8) } else { try readInput(file ?? "-") }
             try await session.client.put(key, bytes, timeToLive: ttl?.duration)
-            switch global.output {
-            case .json: try writeJSON(["bytes": bytes.count])
-            case .table: if isTerminal { write("OK\n") }
+            try present(["bytes": bytes.count]) {
+                if isTerminal { write("OK\n") }
             }
-            return .ok
         }
     }
 }
@@ -96,18 +88,11 @@ struct DeleteCommand: AsyncParsableCommand {
                 } catch {
                     let failure = CtlFailure(error)
                     guard index > 0, failure.exit != .outcomeUnknown else { throw failure }
-                    throw CtlFailure(
-                        .partial,
-                        "partial",
-                        "stopped after \(index) of \(keys.count) keys: \(failure.message)"
-                    )
+                    throw CtlFailure.partial("stopped after \(index) of \(keys.count) keys: \(failure.message)")
                 }
             }
-            switch global.output {
-            case .json: try writeJSON(["deleted": deleted])
-            case .table: write("\(deleted) deleted\n")
-            }
-            return mustExist && deleted < keys.count ? .notFound : .ok
+            try present(["deleted": deleted], text: "\(deleted) deleted\n")
+            if mustExist, deleted < keys.count { throw CtlExit.notFound }
         }
     }
 }
@@ -126,11 +111,7 @@ struct IncrementCommand: AsyncParsableCommand {
         let key = try global.keyFormat.parse(key)
         try await global.perform(changing: .keys) { session in
             let sum = try await session.client.increment(key, by: by)
-            switch global.output {
-            case .json: try writeJSON(["value": String(sum)])
-            case .table: write("\(sum)\n")
-            }
-            return .ok
+            try present(["value": String(sum)], text: "\(sum)\n")
         }
     }
 }

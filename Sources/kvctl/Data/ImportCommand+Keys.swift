@@ -56,30 +56,24 @@ extension ImportCommand {
         return configuration
     }
 
-    func report(_ summary: KeyImportSummary, _ stop: CtlFailure?) throws -> CtlExit {
+    func report(_ summary: KeyImportSummary, _ stop: CtlFailure?) throws {
         let count = summary.leftOut.reduce(0) { $0 + $1.count }
-        let partial = CtlFailure(.partial, "partial", "left out \(counted(count, "item"))")
-        let failure = stop ?? (count > 0 ? partial : nil)
-        guard global.output == .table else {
-            try writeJSON(summary, ok: failure == nil, error: failure.map { .init(code: $0.code, message: $0.message) })
-            return failure?.exit ?? .ok
+        let partial = CtlFailure.partial("left out \(counted(count, "item"))")
+        try present(summary, failure: stop ?? (count > 0 ? partial : nil)) {
+            var text = "keys written    \(summary.keysWritten)\n"
+            if server.follow || cluster.deleteOthers { text += "keys deleted    \(summary.keysDeleted)\n" }
+            write(text + "left out        \(count)\ntime            \((summary.seconds * 10).rounded() / 10) s\n")
+            var problems = count > 0 ? "kvctl: \(partial.message):\n" : ""
+            problems += summary.leftOut.map(\.line).joined()
+            if let stop { problems += "kvctl: the import stopped: \(stop.message)\n" }
+            if let key = summary.incompleteKey {
+                problems += "kvctl: the key \(key) may have only its first elements\n"
+            }
+            write(problems, to: .standardError)
         }
-        var text = "keys written    \(summary.keysWritten)\n"
-        if server.follow || cluster.deleteOthers { text += "keys deleted    \(summary.keysDeleted)\n" }
-        write(text + "left out        \(count)\ntime            \((summary.seconds * 10).rounded() / 10) s\n")
-        var problems = count > 0 ? "kvctl: \(partial.message):\n" : ""
-        problems += summary.leftOut.map(\.line).joined()
-        if let stop { problems += "kvctl: the import stopped: \(stop.message)\n" }
-        if let key = summary.incompleteKey { problems += "kvctl: the key \(key) may have only its first elements\n" }
-        write(problems, to: .standardError)
-        return failure?.exit ?? .ok
     }
 }
 
 extension CtlFailure {
-    static let interruptedImport = CtlFailure(
-        .partial,
-        "partial",
-        "interrupted; the cluster has only a part of the data"
-    )
+    static let interruptedImport = CtlFailure.partial("interrupted; the cluster has only a part of the data")
 }

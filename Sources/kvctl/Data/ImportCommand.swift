@@ -183,20 +183,12 @@ struct ImportCommand: AsyncParsableCommand {
             }
             let summary = try await importer.run()
             line.withLock { $0.end() }
-            try report(summary, options)
-            return summary.isComplete ? .ok : .partial
+            let problem = summary.stopped ?? "\(summary.unacknowledged) records are not acknowledged"
+            try present(summary, failure: summary.isComplete ? nil : .partial(problem)) { report(summary, options) }
         }
     }
 
-    private func report(_ summary: ImportSummary, _ options: ImportOptions) throws {
-        guard global.output == .table else {
-            let failure = summary.stopped ?? "\(summary.unacknowledged) records are not acknowledged"
-            return try writeJSON(
-                summary,
-                ok: summary.isComplete,
-                error: summary.isComplete ? nil : .init(code: "partial", message: failure)
-            )
-        }
+    private func report(_ summary: ImportSummary, _ options: ImportOptions) {
         func figure(_ name: String, _ value: String) -> String {
             name + String(repeating: " ", count: 16 - name.count) + value + "\n"
         }

@@ -33,6 +33,16 @@ struct ScanCommand: AsyncParsableCommand {
         let cursor: String?
     }
 
+    private func payload(_ row: ScanPage.Row) -> Payload.Row {
+        Payload.Row(
+            key: JSONBytes(row.key),
+            type: row.type == .string ? nil : row.type.rawValue,
+            value: keysOnly || row.type != .string ? nil : JSONBytes(row.value),
+            version: String(row.version),
+            expiresAt: row.expiresAt > 0 ? row.expiresAt : nil
+        )
+    }
+
     func validate() throws {
         guard limit > 0 else { throw ValidationError("--limit must be positive") }
     }
@@ -56,30 +66,12 @@ struct ScanCommand: AsyncParsableCommand {
                 rows += page.rows
                 next = page.cursor
             } while next != nil && rows.count < limit
-            switch global.output {
-            case .json:
-                try writeJSON(
-                    Payload(
-                        rows: rows.map {
-                            Payload.Row(
-                                key: JSONBytes($0.key),
-                                type: $0.type == .string ? nil : $0.type.rawValue,
-                                value: keysOnly || $0.type != .string ? nil : JSONBytes($0.value),
-                                version: String($0.version),
-                                expiresAt: $0.expiresAt > 0 ? $0.expiresAt : nil
-                            )
-                        },
-                        cursor: next
-                    )
-                )
-            case .table:
-                for row in rows {
-                    let value = row.type == .string ? shownText(row.value) : "(\(row.type.rawValue))"
-                    write(format.show(row.key) + (keysOnly ? "" : "\t" + value) + "\n")
-                }
-                if let next { write("more: --cursor \(next)\n", to: .standardError) }
+            guard printsTable else { return try writeJSON(Payload(rows: rows.map(payload), cursor: next)) }
+            for row in rows {
+                let value = row.type == .string ? shownText(row.value) : "(\(row.type.rawValue))"
+                write(format.show(row.key) + (keysOnly ? "" : "\t" + value) + "\n")
             }
-            return .ok
+            if let next { write("more: --cursor \(next)\n", to: .standardError) }
         }
     }
 }

@@ -46,12 +46,9 @@ struct WholeValue {
     var string: [UInt8]? { type == .string ? elements.first?.member : nil }
 
     /// Prints a collection.
-    func show(key: [UInt8], as format: OutputFormat) throws {
-        switch format {
-        case .json:
-            try writeJSON(Payload(key: JSONBytes(key), type: type.rawValue, elements: elements.map(payload)))
-        case .table: write(elements.map(line).joined())
-        }
+    func show(key: [UInt8]) throws {
+        guard !printsTable else { return write(elements.map(line).joined()) }
+        try writeJSON(Payload(key: JSONBytes(key), type: type.rawValue, elements: elements.map(payload)))
     }
 
     private func line(_ element: ValueElement) -> String {

@@ -40,8 +40,7 @@ struct BigCommand: AsyncParsableCommand {
             depth: depth,
             top: top
         )
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             var line = ProgressLine()
             let report: BigKeys
             do {
@@ -55,7 +54,7 @@ struct BigCommand: AsyncParsableCommand {
                 }
             }
             let gaps = report.missingShards.map { "shard \($0.shard) is not fully counted: \($0.reason)" }
-            return try showReport(report, gaps: gaps, global.output) {
+            try showReport(report, gaps: gaps) {
                 report.text(global.keyFormat) + (report.keyCount == 0 ? Self.hint(forUnmatched: prefix) : "")
             }
         }

@@ -51,28 +51,24 @@ struct CheckCollections: AsyncParsableCommand {
                                 error: error
                             )
                         )
-                        guard global.output == .table else { return }
+                        guard printsTable else { return }
                         let name = "\(type.rawValue) '\(global.keyFormat.show(key))' in database \(database)"
                         write("\(state.rawValue): \(name)\(error.map { ": \($0)" } ?? "")\n")
                     }
                 }
             }
-            return try conclude(payload)
+            try conclude(payload)
         }
     }
 
-    private func conclude(_ payload: Payload) throws -> CtlExit {
+    private func conclude(_ payload: Payload) throws {
         let (damaged, unchecked) = (payload.count(.damaged), payload.count(.unchecked))
         let exit: CtlExit = damaged > 0 ? .corruption : unchecked > 0 ? .partial : .ok
-        guard global.output == .table else {
-            try writeJSON(payload, ok: exit == .ok)
-            return exit
-        }
         var text = "\(counted(payload.checked, "collection")): \(damaged) damaged"
         if repair { text += ", \(payload.count(.repaired)) repaired" }
         if unchecked > 0 { text += ", \(unchecked) not checked" }
         if damaged > 0, !repair { text += "; run this command with --repair" }
-        write(text + "\n")
-        return exit
+        if printsTable { write(text + "\n") } else { try writeJSON(payload, ok: exit == .ok) }
+        guard exit == .ok else { throw exit }
     }
 }

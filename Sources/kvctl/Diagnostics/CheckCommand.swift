@@ -141,24 +141,13 @@ private struct CheckPerf: AsyncParsableCommand {
                     "\(failed)" + (failures.keys.ordered().first.map { ": \($0)" } ?? "")
                 ),
             ]
-            let passes = findings.allSatisfy(\.pass)
-            switch global.output {
-            case .json:
-                try writeJSON(
-                    Payload(findings: findings, ratePerSecond: rate, latency: latency, failures: failures),
-                    ok: passes,
-                    error: passes
-                        ? nil
-                        : .init(
-                            code: "too_slow",
-                            message: findings.filter { !$0.pass }.map(\.text).joined(separator: "; ")
-                        )
-                )
-            case .table:
+            let problems = findings.filter { !$0.pass }.map(\.text)
+            let payload = Payload(findings: findings, ratePerSecond: rate, latency: latency, failures: failures)
+            let failure = CtlFailure(.unhealthy, "too_slow", problems.joined(separator: "; "))
+            try present(payload, failure: problems.isEmpty ? nil : failure) {
                 for finding in findings { write(finding.line) }
                 write("\(latency.count) writes: \(latency.text)\n")
             }
-            return passes ? .ok : .unhealthy
         }
     }
 
@@ -238,59 +227,42 @@ private struct CheckDisk: AsyncParsableCommand {
 
     func run() async throws {
         if let dir { return try runHere(dir) }
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             let nodes = await session.client.pages("/metrics").map { answer in
-                switch answer.result {
-                case .failure(let error):
-                    Node(endpoint: answer.endpoint.description, error: error.description, findings: [])
-                case .success(let bytes):
-                    Node(
-                        endpoint: answer.endpoint.description,
-                        error: nil,
-                        findings: DiskMetrics(String(decoding: bytes, as: UTF8.self)).findings
-                    )
+                let findings = answer.value.map { DiskMetrics(String(decoding: $0, as: UTF8.self)).findings }
+                return Node(
+                    endpoint: answer.endpoint.description,
+                    error: answer.failure?.description,
+                    findings: findings ?? []
+                )
+            }
+            let problems = nodes.flatMap { node in
+                ([node.error].compactMap { $0 } + node.findings.filter { !$0.pass }.map(\.text)).map {
+                    "\(node.endpoint): \($0)"
                 }
             }
-            let isWhole = nodes.allSatisfy { $0.error == nil }
             let passes = nodes.allSatisfy { $0.findings.allSatisfy(\.pass) }
-            switch global.output {
-            case .json:
-                let text = nodes.flatMap { node in
-                    ([node.error].compactMap { $0 } + node.findings.filter { !$0.pass }.map(\.text)).map {
-                        "\(node.endpoint): \($0)"
-                    }
-                }.joined(separator: "; ")
-                try writeJSON(
-                    nodes,
-                    ok: isWhole && passes,
-                    error: isWhole && passes ? nil : .init(code: passes ? "partial" : "unhealthy", message: text)
-                )
-            case .table:
+            try present(
+                nodes,
+                failure: passes ? .partial(ifAny: problems) : .unhealthy(problems.joined(separator: "; "))
+            ) {
                 for node in nodes {
                     if let error = node.error { write("\(node.endpoint): \(error)\n") }
                     for finding in node.findings { write("\(node.endpoint): \(finding.line)") }
                 }
             }
-            return !passes ? .unhealthy : isWhole ? .ok : .partial
         }
     }
 
     private func runHere(_ folder: String) throws {
-        let local = global.local
-        try local.perform {
+        try global.local.perform {
             let sync = Latencies(try Self.syncs(in: folder))
             let finding = CheckFinding("99% of syncs", sync.p99Ms < 10, "\(sync.p99Ms) ms; must be below 10 ms")
-            switch local.output {
-            case .json:
-                try writeJSON(
-                    Local(findings: [finding], sync: sync),
-                    ok: finding.pass,
-                    error: finding.pass ? nil : .init(code: "unhealthy", message: finding.text)
-                )
-            case .table: write(finding.line + "\(sync.count) syncs of 4 KiB: \(sync.text)\n")
-            }
-            return finding.pass ? .ok : .unhealthy
+            try present(
+                Local(findings: [finding], sync: sync),
+                failure: finding.pass ? nil : .unhealthy(finding.text),
+                text: finding.line + "\(sync.count) syncs of 4 KiB: \(sync.text)\n"
+            )
         }
     }
 
@@ -320,7 +292,7 @@ private struct CheckDisk: AsyncParsableCommand {
     }
 
     private static func failure(_ path: String) -> CtlFailure {
-        CtlFailure(.error, "file", "\(path): \(String(cString: strerror(errno)))")
+        CtlFailure.file("\(path): \(String(cString: strerror(errno)))")
     }
 }
 

@@ -48,8 +48,7 @@ private struct DebugBundle: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             var tar = TarWriter()
             var entries: [String] = []
             var missing: [String] = []
@@ -97,19 +96,12 @@ private struct DebugBundle: AsyncParsableCommand {
                     contents: Data(bytes),
                     attributes: [.posixPermissions: 0o600]
                 )
-            else { throw CtlFailure(.error, "file", "\(target) cannot be written") }
-            switch global.output {
-            case .json:
-                try writeJSON(
-                    Payload(file: target, bytes: bytes.count, entries: entries, missing: missing),
-                    ok: missing.isEmpty,
-                    error: missing.isEmpty ? nil : .init(code: "partial", message: missing.joined(separator: "; "))
-                )
-            case .table:
+            else { throw CtlFailure.file("\(target) cannot be written") }
+            let payload = Payload(file: target, bytes: bytes.count, entries: entries, missing: missing)
+            try present(payload, failure: .partial(ifAny: missing)) {
                 write("\(target): \(entries.count) files, \(sizeText(UInt64(bytes.count)))\n")
                 for text in missing { write("missing: \(text)\n", to: .standardError) }
             }
-            return missing.isEmpty ? .ok : .partial
         }
     }
 

@@ -29,8 +29,7 @@ struct DigestCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             // Allow at least two minutes, because computing a digest reads all of a node's data.
             let answers = await session.client.digests(within: max(global.timeout.duration, .seconds(120)))
             for case .failure(.httpStatus(let status, let text)) in answers.map(\.result)
@@ -38,35 +37,18 @@ struct DigestCommand: AsyncParsableCommand {
                 throw ClientError.httpStatus(status, message: text)
             }
             let comparison = DigestComparison(answers)
-            switch global.output {
-            case .json:
-                let nodes = answers.map { answer in
-                    let failure: ClientError? = if case .failure(let error) = answer.result { error } else { nil }
-                    return Payload.Node(
-                        endpoint: answer.endpoint.description,
-                        error: failure?.description,
-                        shards: (try? answer.result.get()) ?? []
-                    )
-                }
-                try writeJSON(
-                    Payload(
-                        areEqual: comparison.areEqual,
-                        keys: comparison.keys,
-                        differences: comparison.differences,
-                        nodes: nodes
-                    ),
-                    ok: comparison.areEqual,
-                    error: comparison.areEqual
-                        ? nil : .init(code: "partial", message: comparison.differences.joined(separator: "; "))
-                )
-            case .table:
+            let nodes = answers.map {
+                Payload.Node(endpoint: $0.endpoint.description, error: $0.failure?.description, shards: $0.value ?? [])
+            }
+            let (areEqual, differences) = (comparison.areEqual, comparison.differences)
+            let payload = Payload(areEqual: areEqual, keys: comparison.keys, differences: differences, nodes: nodes)
+            try present(payload, failure: areEqual ? nil : .partial(differences.joined(separator: "; "))) {
                 for (answer, keys) in zip(answers, comparison.keysByNode) {
                     write("\(answer.endpoint): \(keys.map { "\($0) keys" } ?? "no answer")\n")
                 }
-                let verdict = comparison.hasMismatch ? "DIFFERENT: " : comparison.areEqual ? "equal" : "INCOMPLETE: "
-                write(verdict + comparison.differences.joined(separator: "\n  ") + "\n")
+                let verdict = comparison.hasMismatch ? "DIFFERENT: " : areEqual ? "equal" : "INCOMPLETE: "
+                write(verdict + differences.joined(separator: "\n  ") + "\n")
             }
-            return comparison.areEqual ? .ok : .partial
         }
     }
 }

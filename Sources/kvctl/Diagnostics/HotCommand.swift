@@ -26,27 +26,20 @@ struct HotCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             let report = try await session.client.hotKeys(top: top, windowSeconds: Int(window.duration / .seconds(1)))
             let gaps = report.missingNodes.map { "the clients of node \($0.node) are not counted: \($0.reason)" }
-            return try showReport(report, gaps: gaps, global.output) { report.text(global.keyFormat) }
+            try showReport(report, gaps: gaps) { report.text(global.keyFormat) }
         }
     }
 }
 
 /// Prints a report; the exit code is `partial` if it has gaps.
-func showReport(_ report: some Encodable, gaps: [String], _ format: OutputFormat, text: () -> String) throws -> CtlExit
-{
-    switch format {
-    case .json:
-        let message = gaps.joined(separator: "; ")
-        try writeJSON(report, ok: gaps.isEmpty, error: gaps.isEmpty ? nil : .init(code: "partial", message: message))
-    case .table:
+func showReport(_ report: some Encodable, gaps: [String], text: () -> String) throws {
+    try present(report, failure: .partial(ifAny: gaps)) {
         write(text())
         for gap in gaps { write("kvctl: \(gap)\n", to: .standardError) }
     }
-    return gaps.isEmpty ? .ok : .partial
 }
 
 /// Formats a share with one decimal, as in `12.5%`.

@@ -3,67 +3,6 @@ import KVClient
 
 // Commands that query all nodes in parallel: alarms, the log level and slow requests.
 
-/// One node's result in the JSON output.
-private struct PerNode<Value: Encodable>: Encodable {
-    let endpoint: String
-    let error: String?
-    let value: Value?
-
-    init(_ answer: NodeAnswer<Value>) where Value: Sendable {
-        endpoint = answer.endpoint.description
-        switch answer.result {
-        case .success(let found): (error, value) = (nil, found)
-        case .failure(let failure): (error, value) = (failure.description, nil)
-        }
-    }
-}
-
-/// Returns a single error if the request failed on every node, so that the command can report a total failure.
-///
-/// A login failure takes precedence. Otherwise the errors must all be of the same kind, or the result is nil.
-func commonFailure<Value>(_ answers: [NodeAnswer<Value>]) -> ClientError? {
-    let failures = answers.compactMap { answer -> ClientError? in
-        if case .failure(let error) = answer.result { error } else { nil }
-    }
-    guard let first = failures.first, failures.count == answers.count else { return nil }
-    if let refusal = failures.first(where: \.isAboutLogin) { return refusal }
-    let isSame = failures.allSatisfy { error in
-        switch (first, error) {
-        case (.httpStatus(let one, _), .httpStatus(let other, _)): one == other
-        case (.cannotConnect, .cannotConnect): true
-        default: false
-        }
-    }
-    return isSame ? first : nil
-}
-
-/// Prints each node's response; the exit code is `partial` if a node did not respond.
-func showAnswers<Value: Encodable & Sendable>(
-    _ answers: [NodeAnswer<Value>],
-    _ format: OutputFormat,
-    trouble: String? = nil,
-    _ text: (Endpoint, Value) -> String
-) throws -> CtlExit {
-    if let failure = commonFailure(answers) { throw failure }
-    let nodes = answers.map { PerNode($0) }
-    let isWhole = nodes.allSatisfy { $0.error == nil }
-    switch format {
-    case .json:
-        let missing = nodes.compactMap(\.error).joined(separator: "; ")
-        let isWell = isWhole && trouble == nil
-        let (code, message) = isWhole ? ("unhealthy", trouble ?? "") : ("partial", missing)
-        try writeJSON(nodes, ok: isWell, error: isWell ? nil : .init(code: code, message: message))
-    case .table:
-        for answer in answers {
-            switch answer.result {
-            case .success(let value): write(text(answer.endpoint, value))
-            case .failure(let error): write("\(answer.endpoint): \(error)\n")
-            }
-        }
-    }
-    return isWhole ? .ok : .partial
-}
-
 struct AlarmCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "alarm",
@@ -82,36 +21,26 @@ struct AlarmCommand: AsyncParsableCommand {
     }
 
     private func stand(_ session: Session) async -> [NodeAnswer<[String]>] {
-        await session.client.status().map { answer in
-            NodeAnswer(endpoint: answer.endpoint, result: answer.result.map(\.alarms), elapsed: answer.elapsed)
-        }
+        await session.client.status().map { $0.map(\.alarms) }
     }
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             let deadline = ContinuousClock.now + global.timeout.duration
             var answers = await stand(session)
-            while action == "clear", ContinuousClock.now < deadline,
-                answers.contains(where: { answer in
-                    if case .success(let alarms) = answer.result { !alarms.isEmpty } else { false }
-                })
-            {
+            var count: Int { answers.compactMap(\.value).joined().count }
+            while action == "clear", ContinuousClock.now < deadline, count > 0 {
                 try await Task.sleep(for: .milliseconds(200))
                 answers = await stand(session)
             }
-            let count = answers.reduce(0) { count, answer in
-                guard case .success(let alarms) = answer.result else { return count }
-                return count + alarms.count
+            let trouble = count > 0 ? CtlFailure.unhealthy(counted(count, "alarm")) : nil
+            do {
+                try showAnswers(answers, trouble: trouble) { endpoint, alarms in
+                    alarms.isEmpty ? "\(endpoint): none\n" : alarms.map { "\(endpoint): \($0)\n" }.joined()
+                }
+            } catch CtlExit.partial where count > 0 {
+                throw CtlExit.unhealthy
             }
-            let exit = try showAnswers(
-                answers,
-                global.output,
-                trouble: count > 0 ? "\(count) alarm\(count == 1 ? "" : "s")" : nil
-            ) { endpoint, alarms in
-                alarms.isEmpty ? "\(endpoint): none\n" : alarms.map { "\(endpoint): \($0)\n" }.joined()
-            }
-            return count > 0 ? .unhealthy : exit
         }
     }
 }
@@ -130,9 +59,8 @@ struct LogLevelCommand: AsyncParsableCommand {
     var level: String?
 
     func run() async throws {
-        try await global.perform(changing: level == nil ? nil : .administration) { session in
-            try session.requireHTTP()
-            return try showAnswers(await session.client.logLevel(level), global.output) { "\($0): \($1)\n" }
+        try await global.performOverHTTP(changing: level == nil ? nil : .administration) { session in
+            try showAnswers(await session.client.logLevel(level)) { "\($0): \($1)\n" }
         }
     }
 }
@@ -151,11 +79,8 @@ struct SlowCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
-            return try showAnswers(await session.client.slowRequests(limit: limit), global.output) {
-                endpoint,
-                requests in
+        try await global.performOverHTTP { session in
+            try showAnswers(await session.client.slowRequests(limit: limit)) { endpoint, requests in
                 requests.isEmpty ? "\(endpoint): nothing was slow\n" : table(endpoint, requests)
             }
         }

@@ -51,37 +51,32 @@ struct StatusCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             let answers = await session.client.status()
             // An authorization failure says nothing about the cluster's health.
             if let failure = commonFailure(answers), case .httpStatus(401...403, _) = failure { throw failure }
             let verdict = ClusterVerdict(answers)
-            switch global.output {
-            case .json:
-                let nodes = answers.map { answer in
-                    let failure: ClientError? = if case .failure(let error) = answer.result { error } else { nil }
-                    return Payload.Node(
-                        endpoint: answer.endpoint.description,
-                        error: failure?.description,
-                        milliseconds: answer.elapsed / .milliseconds(1),
-                        status: failure == nil ? try? answer.result.get() : nil
-                    )
-                }
-                try writeJSON(
-                    Payload(isHealthy: verdict.isHealthy, reasons: verdict.reasons, notes: verdict.notes, nodes: nodes),
-                    ok: verdict.isHealthy,
-                    error: verdict.isHealthy
-                        ? nil : .init(code: "unhealthy", message: verdict.reasons.joined(separator: "; "))
+            let nodes = answers.map { answer in
+                Payload.Node(
+                    endpoint: answer.endpoint.description,
+                    error: answer.failure?.description,
+                    milliseconds: answer.elapsed / .milliseconds(1),
+                    status: answer.value
                 )
-            case .table: show(answers, verdict)
             }
-            return verdict.isHealthy ? .ok : .unhealthy
+            let payload = Payload(
+                isHealthy: verdict.isHealthy,
+                reasons: verdict.reasons,
+                notes: verdict.notes,
+                nodes: nodes
+            )
+            let failure = verdict.isHealthy ? nil : CtlFailure.unhealthy(verdict.reasons.joined(separator: "; "))
+            try present(payload, failure: failure) { show(answers, verdict) }
         }
     }
 
     private func show(_ answers: [NodeAnswer<NodeStatus>], _ verdict: ClusterVerdict) {
-        let statuses = answers.compactMap { try? $0.result.get() }
+        let statuses = answers.compactMap(\.value)
         let clusters = Set(statuses.map(\.cluster)).ordered().joined(separator: ", ")
         let versions = Set(statuses.map(\.softwareVersion)).ordered().joined(separator: ", ")
         if !statuses.isEmpty { write("cluster \(clusters)   version \(versions)\n\n") }
@@ -122,7 +117,7 @@ struct StatusCommand: AsyncParsableCommand {
         let titles = ["NODE", "HTTP", "STATE", "LAG", "TABLES", "FREE", "LEADS", "FOLLOWS"]
         let lines = answers.map { answer -> [String] in
             let rows = rows(answer, statuses)
-            guard let status = try? answer.result.get(), !status.isRemoved else {
+            guard let status = answer.value, !status.isRemoved else {
                 let peer = statuses.lazy.flatMap(\.peers).first { $0.addresses["http"] == rows[0].endpoint }
                 return [peer?.id ?? rows[0].node, rows[0].endpoint, rows[0].state, "", "", "", "", ""]
             }

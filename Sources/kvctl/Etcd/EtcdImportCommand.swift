@@ -37,7 +37,7 @@ struct EtcdImportCommand: AsyncParsableCommand {
             login.user.map { (name: $0, password: login.secret) }
         }
         guard !logins.isEmpty else {
-            throw CtlFailure(.usage, "bad_request", "\(file) names no user; pass --from-user, or write name:password")
+            throw CtlFailure.usage("\(file) names no user; pass --from-user, or write name:password")
         }
         return logins.reversed()
     }
@@ -68,8 +68,7 @@ struct EtcdImportCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await global.perform(changing: .administration) { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP(changing: .administration) { session in
             // Ask with the normal timeout first, so that a wrong address or login fails before the import's long
             // retries.
             let before = try await session.client.etcdKeyspaces(only: Int(keyspace)).first
@@ -82,24 +81,20 @@ struct EtcdImportCommand: AsyncParsableCommand {
                 EtcdCommand.importing(id: id, step).encode(into: &bytes)
                 return try await client.runEtcdImport(step: bytes, in: number)
             }
-            var failure: (any Error)?
-            do {
+            try await client.shutdown {
                 if let url = try sourceURL() {
                     try await copy(url, to: target)
                 } else {
                     try await discard(before, target)
                 }
-            } catch { failure = error }
-            await client.shutdown()
-            if let failure { throw failure }
-            return .ok
+            }
         }
     }
 
     private func discard(_ status: EtcdKeyspaceStatus?, _ target: EtcdImport.Target) async throws {
         let isImporting = status?.importing == true
         if isImporting { _ = try await target(.cancel) }
-        guard global.output == .table else { return try writeJSON(["changed": isImporting]) }
+        guard printsTable else { return try writeJSON(["changed": isImporting]) }
         write("etcd keyspace \(keyspace) \(isImporting ? "is empty and open again" : "has no unfinished import")\n")
     }
 
@@ -121,7 +116,7 @@ struct EtcdImportCommand: AsyncParsableCommand {
     }
 
     private func report(_ summary: EtcdImport.Summary) throws {
-        guard global.output == .table else { return try writeJSON(summary) }
+        guard printsTable else { return try writeJSON(summary) }
         write(
             "imported \(counted(summary.keys, "key")) and \(counted(summary.leases, "lease")), \(sizeText(summary.bytes)),"
                 + " as of the source's revision \(summary.sourceRevision)\n"

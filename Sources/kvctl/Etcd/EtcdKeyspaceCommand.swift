@@ -22,18 +22,14 @@ struct EtcdStatusCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Show only this keyspace.", valueName: "number")) var keyspace: UInt16?
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             let used = try await session.client.etcdKeyspaces(only: keyspace.map(Int.init))
-            switch global.output {
-            case .json: try writeJSON(["keyspaces": used])
-            case .table where used.isEmpty:
-                write(keyspace.map { "etcd keyspace \($0) is not in use\n" } ?? "no etcd keyspace is in use\n")
-            case .table:
+            try present(["keyspaces": used]) {
+                let absence = keyspace.map { "etcd keyspace \($0) is not in use\n" } ?? "no etcd keyspace is in use\n"
+                guard !used.isEmpty else { return write(absence) }
                 let numbers = ["REVISION", "COMPACTED", "KEYS", "LEASES", "LIVE", "STORED"]
                 writeTable(["KEYSPACE", "STATE", "LEADER"] + numbers, used.map(Self.row), right: Set(numbers))
             }
-            return .ok
         }
     }
 

@@ -54,7 +54,7 @@ struct ExportCommand: AsyncParsableCommand {
     var chosenFormat: Format { format ?? (server == nil ? Format(rawValue: fileExtension) ?? .jsonl : .rdb) }
 
     func validate() throws {
-        guard global.output == .table || file != "-" else {
+        guard global.local.output == .table || file != "-" else {
             throw ValidationError("-o json and -o yaml print a summary on standard output; name a file for the records")
         }
         // Refuse a `.csv` name unless `--format` is given, because a later import would parse the file as CSV.
@@ -85,17 +85,16 @@ struct ExportCommand: AsyncParsableCommand {
         if let backup {
             return try await global.local.performAsync { try await exportRDB(names, from: .backup(path: backup)) }
         }
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             let timeout = global.timeout.duration
-            return try await exportRDB(
+            try await exportRDB(
                 names,
                 from: .cluster(session.client, isStale: consistency == .stale, timeout: timeout)
             )
         }
     }
 
-    private func exportRDB(_ names: NameRange, from source: RDBExportRun.Source) async throws -> CtlExit {
+    private func exportRDB(_ names: NameRange, from source: RDBExportRun.Source) async throws {
         let target = server ?? .redis7
         let export = RDBExportRun(source: source, target: target, file: file, workDirectory: workDir, names: names)
         let summary = try await export.run()
@@ -103,7 +102,7 @@ struct ExportCommand: AsyncParsableCommand {
         let libraries = "\(summary.libraries) function \(summary.libraries == 1 ? "library" : "libraries")"
         let text =
             "\(counted(Int(summary.records), "key")), \(libraries), \(summary.bytes) bytes, for \(target.rawValue)"
-        return try report(summary, text, problem: summary.problem)
+        try report(summary, text, problem: summary.problem)
     }
 
     private func exportLines(_ names: NameRange) async throws {
@@ -125,19 +124,15 @@ struct ExportCommand: AsyncParsableCommand {
             if (try? await session.client.readableEtcdKeyspaces())?.isEmpty == false {
                 write("warning: \(EtcdKeyspaceCommand.omission)\n", to: .standardError)
             }
-            return try report(summary, "\(summary.records) records, \(summary.bytes) bytes", problem: summary.problem)
+            try report(summary, "\(summary.records) records, \(summary.bytes) bytes", problem: summary.problem)
         }
     }
 
-    private func report(_ summary: some Encodable, _ text: String, problem: String?) throws -> CtlExit {
-        switch global.output {
-        case .json:
-            try writeJSON(summary, ok: problem == nil, error: problem.map { .init(code: "partial", message: $0) })
-        case .table:
+    private func report(_ summary: some Encodable, _ text: String, problem: String?) throws {
+        try present(summary, failure: problem.map(CtlFailure.partial)) {
             write(text + "\n", to: .standardError)
             if let problem { write("kvctl: \(problem)\n", to: .standardError) }
         }
-        return problem == nil ? .ok : .partial
     }
 
     private func open() throws -> FileDescriptor {

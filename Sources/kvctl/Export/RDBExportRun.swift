@@ -136,7 +136,7 @@ struct RDBExportRun: Sendable {
         case let error as FileError where error.reason == .locked:
             CtlFailure(.error, "busy", "another export uses \(parentDirectory(of: error.path)); wait until it ends")
         case let error as BackupError where error.kind == .damage:
-            CtlFailure(.corruption, "corruption", "\(error); \(loss). \(damageRemedy)")
+            CtlFailure.corruption("\(error); \(loss). \(damageRemedy)")
         case let error as BackupError where error.kind != .file: error
         case is BackupError, is FileError:
             CtlFailure(

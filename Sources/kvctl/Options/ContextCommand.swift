@@ -28,16 +28,13 @@ private struct ContextList: ParsableCommand {
     func run() throws {
         try local.perform {
             let all = try Contexts.read()
-            switch local.output {
-            case .json: try writeJSON(all)
-            case .table:
+            try present(all) {
                 for (name, context) in all.contexts.ordered(by: { $0.key < $1.key }) {
                     write("\(name == all.current ? "*" : " ") \(name)  \(context.endpoints ?? "local")")
                     write(context.user.map { "  as \($0)\n" } ?? "\n")
                 }
                 if all.contexts.isEmpty { write("no contexts; 'kvctl context set NAME --endpoints …' makes one\n") }
             }
-            return .ok
         }
     }
 }
@@ -54,11 +51,9 @@ private struct ContextShow: ParsableCommand {
         try local.perform {
             let all = try Contexts.read()
             guard let name = name ?? all.current, let context = all.contexts[name] else {
-                throw CtlFailure(.notFound, "not_found", "there is no such context")
+                throw CtlFailure.notFound("there is no such context")
             }
-            switch local.output {
-            case .json: try writeJSON(context)
-            case .table:
+            try present(context) {
                 write("\(name)\n")
                 for (label, value) in [
                     ("endpoints", context.endpoints), ("http endpoints", context.httpEndpoints),
@@ -68,7 +63,6 @@ private struct ContextShow: ParsableCommand {
                     if let value { write("  \(label): \(value)\n") }
                 }
             }
-            return .ok
         }
     }
 }
@@ -117,11 +111,7 @@ private struct ContextSet: ParsableCommand {
             let isFirst = all.current == nil
             all.current = all.current ?? name
             try all.write()
-            switch local.output {
-            case .json: try writeJSON(context)
-            case .table: write("context \(name) is set\(isFirst ? ", and is the current one" : "")\n")
-            }
-            return .ok
+            try present(context, text: "context \(name) is set\(isFirst ? ", and is the current one" : "")\n")
         }
     }
 }
@@ -141,15 +131,11 @@ private struct ContextUse: ParsableCommand {
         try local.perform {
             var all = try Contexts.read()
             guard all.contexts[name] != nil else {
-                throw CtlFailure(.notFound, "not_found", "there is no context '\(name)'")
+                throw CtlFailure.notFound("there is no context '\(name)'")
             }
             all.current = name
             try all.write()
-            switch local.output {
-            case .json: try writeJSON(Nothing())
-            case .table: write("context \(name) is the current one\n")
-            }
-            return .ok
+            try present(Nothing(), text: "context \(name) is the current one\n")
         }
     }
 }
@@ -163,15 +149,11 @@ private struct ContextRemove: ParsableCommand {
         try local.perform {
             var all = try Contexts.read()
             guard all.contexts.removeValue(forKey: name) != nil else {
-                throw CtlFailure(.notFound, "not_found", "there is no context '\(name)'")
+                throw CtlFailure.notFound("there is no context '\(name)'")
             }
             if all.current == name { all.current = nil }
             try all.write()
-            switch local.output {
-            case .json: try writeJSON(Nothing())
-            case .table: write("context \(name) is removed\n")
-            }
-            return .ok
+            try present(Nothing(), text: "context \(name) is removed\n")
         }
     }
 }

@@ -70,14 +70,14 @@ struct Contexts: Codable, Equatable {
         // Write a temporary file and rename it, so that readers never see a partial file.
         let fresh = "\(path).\(getpid())"
         let descriptor = open(fresh, O_WRONLY | O_CREAT | O_EXCL, 0o600)
-        guard descriptor >= 0 else { throw CtlFailure(.error, "file", "\(fresh): \(String(cString: strerror(errno)))") }
+        guard descriptor >= 0 else { throw CtlFailure.file("\(fresh): \(String(cString: strerror(errno)))") }
         let file = FileDescriptor(rawValue: descriptor)
         try file.closeAfter {
             try file.writeAll(data)
             try file.synchronize()
         }
         guard rename(fresh, path) == 0 else {
-            throw CtlFailure(.error, "file", "\(path): \(String(cString: strerror(errno)))")
+            throw CtlFailure.file("\(path): \(String(cString: strerror(errno)))")
         }
     }
 

@@ -27,8 +27,6 @@ struct GlobalOptions: ParsableArguments {
 
     @OptionGroup var local: OutputOptions
 
-    var output: OutputFormat { local.output }
-
     @Option(
         name: .customLong("timeout"),
         help: ArgumentHelp("Limit the time per request, such as 500ms, 5s or 1m. Default: 5s.", valueName: "duration")
@@ -51,21 +49,34 @@ struct GlobalOptions: ParsableArguments {
     ///
     /// If the command modifies the cluster, pass the `changing` argument. The target cluster is then printed to
     /// standard error before the command runs.
-    func perform(changing part: ClusterPart? = nil, _ body: (Session) async throws -> CtlExit) async throws {
-        try await OutputChoice.$current.withValue(local.outputChoice) {
-            let shared = namesCluster ? nil : Session.inherited
-            var own: Session?
-            let outcome: Result<CtlExit, any Error>
-            do {
-                let session = if let shared { shared } else { try await Session(self) }
-                if shared == nil { own = session }
-                if let part { session.tellChange(of: part) }
-                outcome = .success(try await body(session))
-            } catch {
-                outcome = .failure(error)
-            }
-            await own?.client.shutdown()
-            try local.finish(outcome)
+    func perform(changing part: ClusterPart? = nil, _ body: (Session) async throws -> Void) async throws {
+        func run(in session: Session) async throws {
+            if let part { session.tellChange(of: part) }
+            try await body(session)
         }
+        try await local.performAsync {
+            if !namesCluster, let shared = Session.inherited { return try await run(in: shared) }
+            let session = try await Session(self)
+            try await session.client.shutdown { try await run(in: session) }
+        }
+    }
+
+    /// Like `perform`, for a command that needs the nodes' HTTP addresses.
+    func performOverHTTP(changing part: ClusterPart? = nil, _ body: (Session) async throws -> Void) async throws {
+        try await perform(changing: part) { session in
+            try session.requireHTTP()
+            try await body(session)
+        }
+    }
+}
+
+extension KVClient {
+    /// Runs `body`, and then shuts the client down, also after an error.
+    func shutdown(after body: () async throws -> Void) async throws {
+        do { try await body() } catch {
+            await shutdown()
+            throw error
+        }
+        await shutdown()
     }
 }

@@ -5,7 +5,7 @@ import SystemPackage
 /// Reads a UTF-8 or UTF-16 text file, with or without a byte-order mark; `-` is standard input.
 func readText(_ file: String) throws -> String {
     guard let text = InputEncoding.text(try readInput(file)) else {
-        throw CtlFailure(.error, "file", "\(file) is not UTF-8 text: save it as UTF-8")
+        throw CtlFailure.file("\(file) is not UTF-8 text: save it as UTF-8")
     }
     return text
 }
@@ -26,7 +26,7 @@ func readInput(_ file: String) throws -> [UInt8] {
         let descriptor = try FileDescriptor.open(FilePath(file), .readOnly)
         return try descriptor.closeAfter { try descriptor.readAll() }
     } catch {
-        throw CtlFailure(.error, "file", "\(file) cannot be read: \(error)")
+        throw CtlFailure.file("\(file) cannot be read: \(error)")
     }
 }
 

@@ -6,39 +6,28 @@ struct OutputOptions: ParsableArguments {
     @Option(name: [.customShort("o"), .customLong("output")], help: "Set the output format. Default: table.")
     var choice: OutputChoice?
 
-    var outputChoice: OutputChoice { choice ?? Session.inherited?.output ?? .table }
-    var output: OutputFormat { outputChoice.format }
+    var output: OutputChoice { choice ?? Session.inherited?.output ?? .table }
 
     /// Runs a command that contacts no node.
-    func perform(_ body: () throws -> CtlExit) throws {
-        try OutputChoice.$current.withValue(outputChoice) { try finish(Result(catching: body)) }
+    func perform(_ body: () throws -> Void) throws {
+        try OutputChoice.$current.withValue(output) { do { try body() } catch { try end(with: error) } }
     }
 
     /// Runs an asynchronous command that contacts no node.
-    func performAsync(_ body: () async throws -> CtlExit) async throws {
-        let outcome: Result<CtlExit, any Error>
-        do { outcome = .success(try await OutputChoice.$current.withValue(outputChoice) { try await body() }) } catch {
-            outcome = .failure(error)
-        }
-        try OutputChoice.$current.withValue(outputChoice) { try finish(outcome) }
+    func performAsync(_ body: () async throws -> Void) async throws {
+        try await OutputChoice.$current.withValue(output) { do { try await body() } catch { try end(with: error) } }
     }
 
-    /// Ends a command by printing its failure, if any, in the chosen format.
-    ///
-    /// An exit code other than 0 is thrown as an `ExitCode`.
-    func finish(_ outcome: Result<CtlExit, any Error>) throws {
-        switch outcome {
-        case .success(.ok): return
-        case .success(let exit): throw ExitCode(exit.rawValue)
-        case .failure(let error) where error is ValidationError || error is ExitCode: throw error
-        case .failure(let error):
-            let failure = CtlFailure(error)
-            switch output {
-            case .json:
-                try writeJSON(Nothing?.none, ok: false, error: .init(code: failure.code, message: failure.message))
-            case .table: write("kvctl: \(failure.message)\n", to: .standardError)
-            }
-            throw ExitCode(failure.exit.rawValue)
+    /// Prints a command's failure in the chosen format, and throws its `ExitCode`.
+    private func end(with error: any Error) throws {
+        if let exit = error as? CtlExit { throw ExitCode(exit.rawValue) }
+        if error is ValidationError || error is ExitCode { throw error }
+        let failure = CtlFailure(error)
+        if printsTable {
+            write("kvctl: \(failure.message)\n", to: .standardError)
+        } else {
+            try writeJSON(Nothing?.none, ok: false, failure: failure)
         }
+        throw ExitCode(failure.exit.rawValue)
     }
 }

@@ -29,7 +29,7 @@ struct Session {
 
     init(_ options: GlobalOptions) async throws {
         let environment = ProcessInfo.processInfo.environment
-        output = options.local.outputChoice
+        output = options.local.output
         let chosen = try Contexts.chosen(
             options.context,
             addressesAreGiven: options.endpoints != nil || options.httpEndpoints != nil

@@ -1,59 +1,9 @@
-import ArgumentParser
-import FoundationEssentials
 import Glibc
 import KVBackup
-import KVBase
 import KVClient
 import KVInspection
 import KVObjectStore
 import SystemPackage
-
-/// How results are shown: for people, or as data.
-enum OutputFormat {
-    case table
-    case json
-}
-
-/// The values of `--output`.
-enum OutputChoice: String, ExpressibleByArgument, CaseIterable {
-    case table
-    case json
-    case yaml
-
-    var format: OutputFormat { self == .table ? .table : .json }
-
-    /// The output format of the running command.
-    @TaskLocal static var current = OutputChoice.json
-}
-
-/// The JSON object that wraps every command's result.
-struct Envelope<Payload: Encodable>: Encodable {
-    struct Failure: Encodable {
-        let code: String
-        let message: String
-    }
-
-    let ok: Bool
-    let data: Payload?
-    let error: Failure?
-
-    private enum CodingKeys: String, CodingKey {
-        case ok
-        case data
-        case error
-    }
-
-    /// Encodes all three fields, with `null` for missing values.
-    func encode(to encoder: any Encoder) throws {
-        var container = encoder.container(keyedBy: CodingKeys.self)
-        try container.encode(ok, forKey: .ok)
-        try container.encode(data, forKey: .data)
-        try container.encode(error, forKey: .error)
-    }
-}
-
-/// The payload of a command result that has no data.
-struct Nothing: Encodable {}
 
 /// A command's failure, with its exit code.
 struct CtlFailure: Error {
@@ -83,6 +33,20 @@ struct CtlFailure: Error {
         default: self.init(.error, "error", "\(error)")
         }
     }
+
+    static func partial(_ message: String) -> Self { Self(.partial, "partial", message) }
+    static func unhealthy(_ message: String) -> Self { Self(.unhealthy, "unhealthy", message) }
+    static func corruption(_ message: String) -> Self { Self(.corruption, "corruption", message) }
+    static func notFound(_ message: String) -> Self { Self(.notFound, "not_found", message) }
+    static func file(_ message: String) -> Self { Self(.error, "file", message) }
+    /// The arguments are well-formed, but cannot be carried out.
+    static func badRequest(_ message: String) -> Self { Self(.error, "bad_request", message) }
+    static func usage(_ message: String) -> Self { Self(.usage, "bad_request", message) }
+    /// kvctl has stopped waiting for a change that continues without it.
+    static func unfinished(_ message: String) -> Self { Self(.partial, "timeout", message) }
+
+    /// Lists what a result lacks; nil if it lacks nothing.
+    static func partial(ifAny gaps: [String]) -> Self? { gaps.isEmpty ? nil : partial(gaps.joined(separator: "; ")) }
 
     /// The advice for connection errors.
     static let connectRemedy = "start a node there, or pass other addresses with --endpoints and --http-endpoints"
@@ -137,18 +101,6 @@ func write(_ bytes: [UInt8], to file: FileDescriptor = .standardOutput) {
     } catch {
         exit(CtlExit.error.rawValue)
     }
-}
-
-/// Writes the envelope as JSON or YAML, depending on `--output`.
-func writeJSON<Payload: Encodable>(_ payload: Payload, ok: Bool = true, error: Envelope<Payload>.Failure? = nil) throws
-{
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    let data = try encoder.encode(Envelope(ok: ok, data: payload, error: error))
-    guard OutputChoice.current == .yaml else {
-        return write(Array(EscapedText.line(String(decoding: data, as: UTF8.self)).utf8) + [UInt8(ascii: "\n")])
-    }
-    write(Array(YAMLText.text(try JSONDecoder().decode(DataNode.self, from: data)).utf8))
 }
 
 /// Prints a table; the columns named in `right` are right-aligned.

@@ -21,8 +21,7 @@ struct LocateCommand: AsyncParsableCommand {
 
     func run() async throws {
         let keys = try keys.map(global.keyFormat.parse)
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             let shards = try await session.client.shards().shards
             let groups = try await session.client.placement().groups
             let locations = try keys.map { key in
@@ -39,9 +38,7 @@ struct LocateCommand: AsyncParsableCommand {
                     nodes: group.nodes
                 )
             }
-            switch global.output {
-            case .json: try writeJSON(locations)
-            case .table:
+            try present(locations) {
                 let rows = zip(keys, locations).map { key, found in
                     [
                         global.keyFormat.show(key), String(found.slot), found.shard, found.group, found.leader ?? "?",
@@ -51,7 +48,6 @@ struct LocateCommand: AsyncParsableCommand {
                 let titles = ["KEY", "SLOT", "SHARD", "GROUP", "LEADER", "NODES"]
                 writeTable(titles, rows, right: Set(titles).subtracting(["KEY", "NODES"]))
             }
-            return .ok
         }
     }
 }

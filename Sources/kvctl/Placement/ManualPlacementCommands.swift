@@ -28,7 +28,7 @@ struct GroupMoveCommand: AsyncParsableCommand {
                 waiting,
                 for: .moved(group: String(group), from: from, to: to)
             )
-            if !order.dryRun, order.global.output == .table {
+            if !order.dryRun, printsTable {
                 write("the group is pinned; 'kvctl group unpin \(group)' lets balancing move it again\n")
             }
         }

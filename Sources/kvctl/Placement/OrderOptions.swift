@@ -9,10 +9,8 @@ struct OrderOptions: ParsableArguments {
 
     /// Runs a placement command, which is treated as changing the cluster unless `--dry-run` is set.
     func perform(_ body: (Session) async throws -> Void) async throws {
-        try await global.perform(changing: dryRun ? nil : .administration) { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP(changing: dryRun ? nil : .administration) { session in
             try await body(session)
-            return .ok
         }
     }
 
@@ -35,7 +33,7 @@ struct OrderOptions: ParsableArguments {
     ) async throws {
         if dryRun { return try await preview(change, session) }
         var plan = try await session.client.changePlacement(change)
-        if global.output == .table, change == .resume || change == .agreeToDivide {
+        if printsTable, change == .resume || change == .agreeToDivide {
             // These orders complete a growth, whose costs `member add` and the prompt have already shown.
             plan.notes.removeAll { $0 == DividingCosts.text }
         }
@@ -54,8 +52,7 @@ struct OrderOptions: ParsableArguments {
             for: target,
             subject,
             session.client,
-            within: waiting.limit(global),
-            isQuiet: global.output == .json
+            within: waiting.limit(global)
         )
         plan.result = placement
         try report(plan, plan.isChanged || hasWaited ? "\(subject): done" : unchanged)
@@ -63,13 +60,13 @@ struct OrderOptions: ParsableArguments {
 
     private func preview(_ change: PlacementChange, _ session: Session) async throws {
         let plan = try await session.client.changePlacement(change, isDryRun: true)
-        guard global.output == .table else { return try writeJSON(plan) }
+        guard printsTable else { return try writeJSON(plan) }
         write(PlacementText.plan(plan, from: try? await session.client.placement()))
         write("dry run: \(plan.isChanged ? "the change is possible" : "already done"), nothing was changed\n")
     }
 
     private func report(_ plan: PlacementPlan, _ outcome: String) throws {
-        guard global.output == .table else { return try writeJSON(plan) }
+        guard printsTable else { return try writeJSON(plan) }
         var plan = plan
         plan.result.waiting.removeAll { !$0.isBlocked }
         write(outcome + "\n" + PlacementText.remarks(plan))

@@ -32,8 +32,7 @@ private struct PlacementStatus: AsyncParsableCommand {
     @OptionGroup var waiting: WaitOptions
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             // The first request is not repeated, so that a wrong address or password is reported immediately.
             var placement = try await session.client.placement()
             if waiting.wait {
@@ -41,22 +40,12 @@ private struct PlacementStatus: AsyncParsableCommand {
                     for: .rest,
                     "wait for rest",
                     session.client,
-                    within: waiting.limit(global),
-                    isQuiet: global.output == .json
+                    within: waiting.limit(global)
                 )
             }
             let isCurrent = placement.driver != nil || !placement.isEnabled
-            switch global.output {
-            case .json:
-                let message = "no leader of group 0 answers, so this view may be outdated"
-                try writeJSON(
-                    placement,
-                    ok: isCurrent,
-                    error: isCurrent ? nil : .init(code: "partial", message: message)
-                )
-            case .table: write(PlacementText.status(placement))
-            }
-            return isCurrent ? .ok : .partial
+            let outdated = CtlFailure.partial("no leader of group 0 answers, so this view may be outdated")
+            try present(placement, failure: isCurrent ? nil : outdated, text: PlacementText.status(placement))
         }
     }
 }
@@ -69,15 +58,10 @@ private struct PlacementPlanCommand: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             let before = try await session.client.placement()
             let plan = try await session.client.placementPlan()
-            switch global.output {
-            case .json: try writeJSON(plan)
-            case .table: write(PlacementText.plan(plan, from: before))
-            }
-            return .ok
+            try present(plan, text: PlacementText.plan(plan, from: before))
         }
     }
 }

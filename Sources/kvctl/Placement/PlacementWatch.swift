@@ -10,13 +10,11 @@ enum PlacementWatch {
 
     /// Waits until the target is reached; `hasWaited` is false if it was reached from the start.
     /// - Throws: `CtlFailure` if the time is up or the target is blocked.
-    @discardableResult
     static func wait(
         for target: PlacementTarget,
         _ subject: String,
         _ client: KVClient,
-        within limit: Duration,
-        isQuiet: Bool
+        within limit: Duration
     ) async throws -> (placement: ClusterPlacement, hasWaited: Bool) {
         let deadline = ContinuousClock.now + limit
         var progress = PlacementProgress(target)
@@ -44,16 +42,14 @@ enum PlacementWatch {
                     let pauseMax = Duration.milliseconds(min(placement.groups.count * 20, 10_000))
                     nextPlan = .now + min((.now - asked) * 10, pauseMax)
                 }
-                if !isQuiet {
+                if printsTable {
                     line.insert(progress.news(placement))
                     line.show(share: progress.share, progress.text)
                 }
             }
             try await Task.sleep(for: pollInterval)
         } while ContinuousClock.now < deadline
-        throw CtlFailure(
-            .partial,
-            "timeout",
+        throw CtlFailure.unfinished(
             "\(subject): not done within \(limit): \(progress.text); the change continues; run the same command again to keep waiting"
         )
     }

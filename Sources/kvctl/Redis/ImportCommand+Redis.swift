@@ -39,7 +39,7 @@ extension ImportCommand {
     }
 
     /// Imports from the Redis source given with `--from`, or else from the RDB file.
-    func importFromRedis(_ session: Session, file: FileSource? = nil) async throws -> CtlExit {
+    func importFromRedis(_ session: Session, file: FileSource? = nil) async throws {
         let settings = try redisSettings()
         if cluster.deleteOthers { try session.requireHTTP() }
         // Check that the cluster is reachable before Redis creates a costly snapshot.
@@ -75,17 +75,17 @@ extension ImportCommand {
             return (writer.summary(leftOut: job.leftOut, incompleteKey: job.incompleteKey.map(job.shown)), failure)
         }
         await client.shutdown()
-        return try report(summary, failure)
+        try report(summary, failure)
     }
 
     /// Runs `--check` or `--verify`.
-    func inspectRedis(_ session: Session) async throws -> CtlExit {
-        guard let settings = try redisSettings() else { return .usage }
+    func inspectRedis(_ session: Session) async throws {
+        guard let settings = try redisSettings() else { throw CtlExit.usage }
         if redis.verify { try session.requireHTTP() }
         _ = try await session.client.execute([Array("PING".utf8)], isRead: true)
         let target = BlockingTarget(client: KVClient(patientConfiguration(session)))
         let room = redis.check ? await ClusterRoom(asking: session) : nil
-        let (keyFormat, isTable) = (global.keyFormat, global.output == .table)
+        let (keyFormat, isTable) = (global.keyFormat, printsTable)
         let outcome = await onOwnThread {
             Result<any InspectionReport, any Error> {
                 let source = try RedisSource(RedisConnector(settings: settings, whileWaiting: {}))
@@ -101,7 +101,7 @@ extension ImportCommand {
             }
         }
         await target.client.shutdown()
-        return try outcome.get().show(as: global.output)
+        try outcome.get().show()
     }
 }
 

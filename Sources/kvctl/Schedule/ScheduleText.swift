@@ -24,12 +24,7 @@ struct ScheduleText {
 
     init(_ status: BackupScheduleStatus) { self.status = status }
 
-    func show(as format: OutputFormat) throws {
-        switch format {
-        case .json: try writeJSON(Payload(status: status))
-        case .table: write(text)
-        }
-    }
+    func show() throws { try present(Payload(status: status), text: text) }
 
     var text: String {
         guard let schedule = status.schedule else {

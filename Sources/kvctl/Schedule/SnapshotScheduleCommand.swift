@@ -49,8 +49,7 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
 
     func run() async throws {
         let wanted = try destination.map(schedule)
-        try await global.perform(changing: .administration) { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP(changing: .administration) { session in
             var schedule = wanted
             // Without --keep, never shorten the retention, so that a forgotten option deletes no backups.
             if let wanted, keep == nil, let present = try await session.client.backupStatus().schedule {
@@ -65,8 +64,7 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
                     try await session.client.requestBackup(full: full)
                 }
             if wait { status = try await awaitBackup(session.client, from: status) }
-            try ScheduleText(status).show(as: global.output)
-            return .ok
+            try ScheduleText(status).show()
         }
     }
 

@@ -10,11 +10,9 @@ struct SnapshotStatusCommand: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             let status = try await session.client.backupStatus()
-            try ScheduleText(status).show(as: global.output)
-            return .ok
+            try ScheduleText(status).show()
         }
     }
 }

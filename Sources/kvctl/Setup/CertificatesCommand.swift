@@ -66,16 +66,13 @@ private struct CertificatesListCommand: ParsableCommand {
             }
             let isDue = rows.contains { $0.expiry?.isNear ?? true }
             let advice = "a certificate is missing or expires soon; run 'kvctl certificates renew\(options.flag)'"
-            switch options.local.output {
-            case .json: try writeJSON(rows, ok: !isDue, error: isDue ? .init(code: "unhealthy", message: advice) : nil)
-            case .table:
+            try present(rows, failure: isDue ? .unhealthy(advice) : nil) {
                 let cells = rows.map { [$0.owner, $0.expiry?.text ?? "missing", $0.names.joined(separator: " ")] }
                 writeTable(["NODE", "EXPIRES", "NAMES"], cells, right: ["NODE"])
                 let warnings = try authorityWarnings(setup, options)
                 for warning in warnings.isEmpty && isDue ? [advice] : warnings { write("warning: \(warning)\n") }
                 write("'kvctl certificates status' shows what the running nodes use\n")
             }
-            return isDue ? .unhealthy : .ok
         }
     }
 }
@@ -90,16 +87,15 @@ private struct CertificatesStatusCommand: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
-            let answers = await session.client.pages("/metrics").map {
-                NodeAnswer(endpoint: $0.endpoint, result: $0.result.map(Self.expiry), elapsed: $0.elapsed)
+        try await global.performOverHTTP { session in
+            let answers = await session.client.pages("/metrics").map { $0.map(Self.expiry) }
+            let isDue = answers.contains { $0.value??.isNear == true }
+            let advice = "a certificate expires soon; see 'kvctl certificates renew'"
+            try showAnswers(answers, trouble: isDue ? .unhealthy(advice) : nil) {
+                "\($0): \($1?.text ?? "no TLS")\n"
+            } footer: {
+                if isDue { write("warning: \(advice)\n") }
             }
-            let isDue = answers.contains { (try? $0.result.get())?.isNear == true }
-            let trouble = isDue ? "a certificate expires soon; see 'kvctl certificates renew'" : nil
-            let exit = try showAnswers(answers, global.output, trouble: trouble) { "\($0): \($1?.text ?? "no TLS")\n" }
-            if let trouble, global.output == .table { write("warning: \(trouble)\n") }
-            return exit == .ok && isDue ? .unhealthy : exit
         }
     }
 
@@ -149,7 +145,7 @@ private struct CertificatesRenewCommand: ParsableCommand {
             report.deliver(nodes, areNew: false, of: plan, options)
             if extendCa { report.steps.append(.shareAuthorities(options, "before the old one expires")) }
             report.steps.append(.checkCertificates(setup))
-            return try report.show(options)
+            try report.show()
         }
     }
 }
@@ -187,7 +183,7 @@ private struct CertificatesRotateCommand: ParsableCommand {
             } else {
                 report.steps.append(.checkCertificates(setup))
             }
-            return try report.show(options)
+            try report.show()
         }
     }
 }

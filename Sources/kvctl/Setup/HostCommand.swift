@@ -37,7 +37,7 @@ private struct HostAddCommand: ParsableCommand {
                     commands: ["kvctl member add \(node.id) \(peer) --wait\(contexts.flag(for: setup))"]
                 )
             )
-            return try report.show(options)
+            try report.show()
         }
     }
 }
@@ -72,7 +72,7 @@ private struct HostRemoveCommand: ParsableCommand {
                     text: "Stop the node, and delete its key on the host. Its certificate is valid until it expires."
                 ),
             ]
-            return try report.show(options)
+            try report.show()
         }
     }
 }

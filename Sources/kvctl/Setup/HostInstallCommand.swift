@@ -72,16 +72,13 @@ struct HostInstallCommand: ParsableCommand {
                 certificateExpires: certificateTimeText(installation.certificate.ends),
                 notes: notes
             )
-            switch local.output {
-            case .json: try writeJSON(result)
-            case .table:
+            try present(result) {
                 write(
                     "installed \(change.isRenewal ? "the certificates of " : "")node \(result.node) of '\(result.cluster)'"
                         + " (\(node.peer.advertised.host)) in \(result.directory), valid until"
                         + " \(result.certificateExpires.prefix(10))\n" + notes.map { $0 + "\n" }.joined()
                 )
             }
-            return .ok
         }
     }
 

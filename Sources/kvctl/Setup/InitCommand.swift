@@ -62,7 +62,7 @@ struct InitCommand: ParsableCommand {
                 try setup.discard()
                 throw SetupError("cannot save the context in \(Contexts.path): \(CtlFailure(error).message)")
             }
-            return try report(setup, context: contextName, current: current).show(options)
+            try report(setup, context: contextName, current: current).show()
         }
     }
 

@@ -20,7 +20,7 @@ struct SetupOptions: ParsableArguments {
     func validate() throws { guard !dir.isEmpty else { throw ValidationError("--dir is empty; name a folder") } }
 
     /// Runs a command with the locked folder.
-    func perform(_ body: (SetupFolder) throws -> CtlExit) throws {
+    func perform(_ body: (SetupFolder) throws -> Void) throws {
         try local.perform { try body(try SetupFolder(path, PosixFileSystem())) }
     }
 }
@@ -36,7 +36,7 @@ let hostSyntax = """
 /// Reports a mistake in the operator's arguments as a usage error.
 func checkingArguments<Value>(_ body: () throws -> Value) throws -> Value {
     do { return try body() } catch let error as SetupError {
-        throw CtlFailure(.usage, "bad_request", error.description)
+        throw CtlFailure.usage(error.description)
     }
 }
 

@@ -77,13 +77,7 @@ struct SetupReport: Encodable {
         return text
     }
 
-    func show(_ options: SetupOptions) throws -> CtlExit {
-        switch options.local.output {
-        case .json: try writeJSON(self)
-        case .table: write(text)
-        }
-        return .ok
-    }
+    func show() throws { try present(self, text: text) }
 
     private static func folder(of node: ClusterPlan.Node, _ options: SetupOptions) -> String {
         options.dir + (options.dir.hasSuffix("/") ? "" : "/") + node.folder

@@ -21,7 +21,6 @@ struct ShellCommand: AsyncParsableCommand {
         var last = CtlExit.ok.rawValue
         try await global.perform { session in
             last = try await Session.$inherited.withValue(session) { try await Shell(session: session).begin() }
-            return .ok
         }
         if last != CtlExit.ok.rawValue { throw ExitCode(last) }
     }

@@ -88,9 +88,7 @@ final class DrillCluster {
         while let problem = await obstacle() {
             try checkIsRunning()
             guard ContinuousClock.now < deadline else {
-                throw CtlFailure(
-                    .unhealthy,
-                    "unhealthy",
+                throw CtlFailure.unhealthy(
                     "the restored cluster is not ready after five minutes: \(problem); see \(members[0].directory).log"
                 )
             }
@@ -102,7 +100,7 @@ final class DrillCluster {
     func keyspaces() async throws -> [Keyspace] {
         let reply = try await client.execute(["INFO", "keyspace"].map { Array($0.utf8) }, isRead: true)
         guard let text = reply.bytes else {
-            throw CtlFailure(.unhealthy, "unhealthy", "the restored cluster cannot count its keys: \(reply)")
+            throw CtlFailure.unhealthy("the restored cluster cannot count its keys: \(reply)")
         }
         return Self.keyspaces(in: String(decoding: text, as: UTF8.self))
     }
@@ -123,11 +121,7 @@ final class DrillCluster {
         let log = member.directory + ".log"
         let text = String(decoding: ((try? PosixFileSystem().readAll(log)) ?? []).suffix(2000), as: UTF8.self)
         let end = text.split(separator: "\n").suffix(3).joined(separator: "\n")
-        throw CtlFailure(
-            .unhealthy,
-            "unhealthy",
-            "node \(member.id) of the drill has exited; \(log) ends with:\n\(end)"
-        )
+        throw CtlFailure.unhealthy("node \(member.id) of the drill has exited; \(log) ends with:\n\(end)")
     }
 
     /// Stops the nodes, and waits for them even if the task is cancelled.

@@ -36,8 +36,8 @@ struct DrillReport: Encodable {
         passwordFile = keepsRunning && restored.hasUsers ? restored.folder.administrator : nil
     }
 
-    func show(_ output: OutputFormat) throws {
-        guard case .table = output else { return try writeJSON(self) }
+    func show() throws {
+        guard printsTable else { return try writeJSON(self) }
         write("restored \(source) to \(until), from the backup of \(backup) of cluster \(sourceCluster)\n")
         if databases.isEmpty, etcdKeyspaces == nil { write("no keys\n") }
         for space in databases {

@@ -82,7 +82,7 @@ struct DrillRestore {
         source: String
     ) throws -> Outcome {
         guard let cluster = ClusterID(note.cluster) else {
-            throw CtlFailure(.error, "file", "the note of the interrupted drill is damaged; delete \(path)")
+            throw CtlFailure.file("the note of the interrupted drill is damaged; delete \(path)")
         }
         let members = note.peers.enumerated().map {
             (NodeID(UInt64($0 + 1)), RestorePlan.Member(peer: $1, directory: folder.node($0 + 1)))

@@ -16,7 +16,7 @@ final class NodeProcess {
         let candidates = given.map { [$0] } ?? folders.map { $0 + "/kvnode" }
         guard let found = candidates.first(where: { access($0, X_OK) == 0 }) else {
             let problem = given.map { "\($0) is not a program" } ?? "kvnode is neither next to kvctl nor on the PATH"
-            throw CtlFailure(.error, "file", "\(problem); give the path of kvnode with --kvnode")
+            throw CtlFailure.file("\(problem); give the path of kvnode with --kvnode")
         }
         return found
     }
@@ -80,6 +80,6 @@ final class NodeProcess {
     }
 
     private static func failure(_ program: String, _ code: Int32) -> CtlFailure {
-        CtlFailure(.error, "file", "cannot start \(program): \(String(cString: strerror(code))); check --kvnode")
+        CtlFailure.file("cannot start \(program): \(String(cString: strerror(code))); check --kvnode")
     }
 }

@@ -25,13 +25,11 @@ struct ScheduledRestore {
     let members: [NodeID]
     let end: WALReplay.ReplayEnd?
 
-    func run(in workDirectory: String, _ output: OutputFormat) async throws -> CtlExit {
+    func run(in workDirectory: String) async throws {
         let wanted = try ScheduledSource.time(of: end)
         let reader = try await source.reader()
         if wanted == nil, members.count < plan.members.count {
-            throw CtlFailure(
-                .error,
-                "bad_request",
+            throw CtlFailure.badRequest(
                 "all members must be restored to the same time, and the latest time keeps moving; give every host the same"
                     + " --until, such as \(backupTimeText(try await reader.point(at: nil).untilMs))"
             )
@@ -64,20 +62,19 @@ struct ScheduledRestore {
         }
         let restore = RestoreRun(backup: folder.download, plan: plan, members: members, end: .time(fetched.untilMs))
         let restored = try restore.run()
-        if case .table = output {
+        if printsTable {
             write(
                 "restored to \(backupTimeText(fetched.untilMs)),"
                     + " from the backup of \(backupTimeText(fetched.manifest.createdAtMs))\n"
             )
         }
-        try restore.show(restored, output)
+        try restore.show(restored)
         try folder.removeDownload()
         try folder.removeIfEmpty()
-        return .ok
     }
 
     /// Prints the time that a restore reaches, and what each member downloads.
-    func rehearse(_ output: OutputFormat) async throws -> CtlExit {
+    func rehearse() async throws {
         if let unknown = members.first(where: { plan.members[$0] == nil }) {
             throw BackupError(.usage, "the plan has no member \(unknown)")
         }
@@ -94,14 +91,10 @@ struct ScheduledRestore {
                 bytes: point.bytes - min(point.bytes, unneeded)
             )
         }
-        guard case .table = output else {
-            try writeJSON(shares)
-            return .ok
-        }
+        guard printsTable else { return try writeJSON(shares) }
         write("would restore to \(until), from the backup of \(backup)\n")
         for share in shares { write("member \(share.member) needs \(share.bytes) bytes\n") }
         write("dry run: nothing was changed\n")
-        return .ok
     }
 
     private func checkDirectories(besides workPath: String) throws {

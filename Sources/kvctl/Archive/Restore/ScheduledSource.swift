@@ -22,7 +22,7 @@ struct ScheduledSource {
     func reader() async throws -> ArchiveReader { ArchiveReader(try await destination.open()) }
 
     func list(_ local: OutputOptions) async throws {
-        try await local.performAsync { try show(await reader().contents(), isVerified: false, local.output) }
+        try await local.performAsync { try show(await reader().contents(), isVerified: false) }
     }
 
     func verify(_ local: OutputOptions) async throws {
@@ -31,7 +31,7 @@ struct ScheduledSource {
             defer { progress.end() }
             let contents = try await reader().verify(progress: progress.show)
             progress.end()
-            return try show(contents, isVerified: true, local.output)
+            try show(contents, isVerified: true)
         }
     }
 
@@ -73,32 +73,19 @@ struct ScheduledSource {
         return fetched
     }
 
-    private func show(_ contents: ArchiveContents, isVerified: Bool, _ output: OutputFormat) throws -> CtlExit {
+    private func show(_ contents: ArchiveContents, isVerified: Bool) throws {
         let damage = contents.forkedAt == nil ? "missing or damaged objects" : "the backups of two clusters"
         let failure: CtlFailure? =
             if !contents.problems.isEmpty {
-                CtlFailure(
-                    .corruption,
-                    "corruption",
-                    "\(destination.location) has \(damage); only the times shown can be restored"
-                )
+                CtlFailure.corruption("\(destination.location) has \(damage); only the times shown can be restored")
             } else if contents.spans.isEmpty, isVerified || contents.cluster == nil {
-                CtlFailure(
-                    .notFound,
-                    "not_found",
+                CtlFailure.notFound(
                     "\(destination) has no complete scheduled backup; check the destination, and 'kvctl snapshot status'"
                 )
             } else {
                 nil
             }
-        guard case .table = output else {
-            try writeJSON(
-                contents,
-                ok: failure == nil,
-                error: failure.map { .init(code: $0.code, message: $0.message) }
-            )
-            return failure?.exit ?? .ok
-        }
+        guard printsTable else { return try present(contents, failure: failure) {} }
         if let cluster = contents.cluster {
             let state = isVerified && failure == nil ? "intact, " : ""
             write("\(destination.location): \(state)\(sizeText(contents.storedBytes)) of cluster \(cluster)\n")
@@ -110,7 +97,6 @@ struct ScheduledSource {
         for problem in contents.problems { write("damage      \(problem)\n") }
         if !isVerified, !contents.backups.isEmpty { write("\n" + backupTable(contents.backups)) }
         if let failure { throw failure }
-        return .ok
     }
 }
 

@@ -55,16 +55,15 @@ struct SnapshotDrillCommand: AsyncParsableCommand {
             if check {
                 try restored.folder.clear()
                 try restored.folder.removeIfEmpty()
-            } else if case .table = local.output {
+            } else if printsTable {
                 write("the nodes have stopped; the restored data is still in \(restored.folder.path)\n")
             }
-            return .ok
         }
     }
 
     private func serve(_ restored: DrillRestore.Outcome, _ program: String) async throws {
         let signals = StopSignals()
-        let (settings, check, choice) = (set, check, local.outputChoice)
+        let (settings, check) = (set, check)
         let isSignalled: @Sendable () async -> Bool = { signals.count > 0 }
         try await signals.run(cancellingIf: isSignalled) {
             let cluster = try DrillCluster(restored)
@@ -78,7 +77,7 @@ struct SnapshotDrillCommand: AsyncParsableCommand {
                     etcd: try await cluster.etcdKeyspaces(),
                     keepsRunning: !check
                 )
-                try report.show(choice.format)
+                try report.show()
                 while !check {
                     try await Task.sleep(for: .milliseconds(200))
                     try cluster.checkIsRunning()

@@ -18,12 +18,12 @@ struct WorkFolder: Sendable {
     init(_ given: String, flag: String, outside source: String?) throws {
         path = Self.resolved(given)
         if let source, Self.isInside(path, source) {
-            throw CtlFailure(.error, "bad_request", "\(path) is inside the backups; choose another folder with \(flag)")
+            throw CtlFailure.badRequest("\(path) is inside the backups; choose another folder with \(flag)")
         }
         try files.createDurableDirectory(path)
         let names = try files.list(path).filter { $0 != Self.lockName && $0 != "lost+found" }
         guard names.contains(Self.noteName) || names.allSatisfy({ $0.hasPrefix(Self.noteName) }) else {
-            throw CtlFailure(.error, "bad_request", "\(path) is not empty; choose another folder with \(flag)")
+            throw CtlFailure.badRequest("\(path) is not empty; choose another folder with \(flag)")
         }
         lock = try Self.lock(path, advice: "stop that kvctl, or choose another folder with \(flag)")
     }
@@ -86,7 +86,7 @@ struct WorkFolder: Sendable {
     private static func lock(_ folder: String, advice: String) throws -> any FileLock {
         do { return try PosixFileSystem().lock("\(folder)/\(lockName)") } catch {
             guard error.reason == .locked else { throw error }
-            throw CtlFailure(.error, "bad_request", "\(folder) is in use by another process; \(advice)")
+            throw CtlFailure.badRequest("\(folder) is in use by another process; \(advice)")
         }
     }
 

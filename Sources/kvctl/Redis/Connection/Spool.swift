@@ -29,7 +29,7 @@ final class Spool {
             try file?.writeAll(toAbsoluteOffset: fileBytes, memory)
         } catch {
             let problem = "cannot write a temporary file in \(folder): \(error)"
-            throw CtlFailure(.error, "file", "\(problem); set $TMPDIR to a folder with room for it")
+            throw CtlFailure.file("\(problem); set $TMPDIR to a folder with room for it")
         }
         fileBytes += Int64(memory.count)
         memory.removeAll(keepingCapacity: true)

@@ -95,9 +95,7 @@ final class ServerImport {
         outageStart = start
         guard .now - start < options.giveUpAfter else {
             let remedy = "repair the source and import again; to wait longer, raise --give-up-after"
-            throw CtlFailure.outage(
-                "\(problem). Gave up after \((.now - start).components.seconds) s; \(remedy)"
-            )
+            throw CtlFailure.outage("\(problem). Gave up after \((.now - start).components.seconds) s; \(remedy)")
         }
         job.note = ", reconnecting"
         forgetMarks()

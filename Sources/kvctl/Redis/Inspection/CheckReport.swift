@@ -91,18 +91,14 @@ struct CheckReport: InspectionReport {
     var failure: CtlFailure? {
         if !obstacles.isEmpty {
             let problem = "an import would stop at \(counted(obstacles.count, "limit")) of the cluster"
-            return CtlFailure(.partial, "partial", "\(problem); see docs/operations/from-redis.md")
+            return CtlFailure.partial("\(problem); see docs/operations/from-redis.md")
         }
         let counts = [
             (leftOut.reduce(0) { $0 + $1.count }, "item"), (refusedCommands.count { !$0.isAdministrative }, "command"),
         ]
         let problems = counts.filter { $0.0 > 0 }.map { counted($0.0, $0.1) }.joined(separator: " and ")
         guard !problems.isEmpty else { return nil }
-        return CtlFailure(
-            .partial,
-            "partial",
-            "the cluster would refuse \(problems); see docs/operations/from-redis.md"
-        )
+        return CtlFailure.partial("the cluster would refuse \(problems); see docs/operations/from-redis.md")
     }
 
     var text: String {

@@ -9,14 +9,10 @@ protocol InspectionReport: Encodable, Sendable {
 }
 
 extension InspectionReport {
-    func show(as format: OutputFormat) throws -> CtlExit {
-        switch format {
-        case .json:
-            try writeJSON(self, ok: failure == nil, error: failure.map { .init(code: $0.code, message: $0.message) })
-        case .table:
+    func show() throws {
+        try present(self, failure: failure) {
             write(text)
             if let failure { write("kvctl: \(failure.message)\n", to: .standardError) }
         }
-        return failure?.exit ?? .ok
     }
 }

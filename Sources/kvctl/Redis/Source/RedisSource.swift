@@ -43,7 +43,7 @@ final class RedisSource {
             if case .error("NOAUTH", _) = masters { try link.accepted(masters, "SENTINEL") }
             guard settings.masterName == nil, settings.sentinelLogin == nil else {
                 let problem = "\(link.endpoint) does not answer SENTINEL MASTERS"
-                throw CtlFailure(.usage, "bad_request", "\(problem); name a sentinel in --from, or omit its options")
+                throw CtlFailure.usage("\(problem); name a sentinel in --from, or omit its options")
             }
             kind = staysAtNode ? .server(isPartial: true) : try Self.kind(of: link, connector)
             links.keep(link)

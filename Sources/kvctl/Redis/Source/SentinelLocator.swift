@@ -29,7 +29,7 @@ final class SentinelLocator {
         let known = names.isEmpty ? "no master" : names.ordered().joined(separator: ", ")
         let problem = wanted.map { "the sentinel knows no master named '\($0)'" } ?? "--from names a sentinel"
         let message = "\(problem); it monitors \(known). Choose a master with --from-master"
-        throw wanted == nil ? CtlFailure(.usage, "bad_request", message) : CtlFailure(.notFound, "not_found", message)
+        throw wanted == nil ? CtlFailure.usage(message) : CtlFailure.notFound(message)
     }
 
     func layout() throws -> SourceLayout {

@@ -53,7 +53,7 @@ struct BlockingTarget {
     ) throws {
         if let database = scope.onlyDatabase, try !source.has(database) {
             let problem = "the source has no database \(database.number)"
-            throw CtlFailure(.notFound, "not_found", "\(problem); correct or omit the number at the end of --from")
+            throw CtlFailure.notFound("\(problem); correct or omit the number at the end of --from")
         }
         let query = ScanQuery(prefix: scope.onlyDatabase?.prefix ?? [], keysOnly: keysOnly)
         var cursor: String?
