@@ -54,14 +54,12 @@ struct GroupRecoverCommand: AsyncParsableCommand {
     private func waitForLeader(_ recovery: GroupRecovery, _ client: KVClient) async throws {
         let deadline = ContinuousClock.now + waiting.limit(global)
         write("waiting about 16 seconds, until the lost replicas can no longer be serving\n", to: .standardError)
-        while ContinuousClock.now < deadline {
+        try await awaitChange(every: .milliseconds(250), until: deadline) {
             let nodes = await client.status(within: .seconds(1)).compactMap(\.value)
             let replica = nodes.first { $0.node == recovery.survivor }?.groups.first { $0.id == "\(group)" }
-            if let replica, replica.leader != nil, replica.appliedIndex > recovery.lastIndex { return }
-            try await Task.sleep(for: .milliseconds(250))
-        }
-        throw CtlFailure.unfinished(
+            return replica.map { $0.leader != nil && $0.appliedIndex > recovery.lastIndex } == true
+        } otherwise: {
             "group \(group) has no leader yet, and the recovery continues; check node \(recovery.survivor) with 'kvctl status'"
-        )
+        }
     }
 }

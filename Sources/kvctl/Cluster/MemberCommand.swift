@@ -22,22 +22,6 @@ struct MemberCommand: AsyncParsableCommand {
     )
 }
 
-/// The options for waiting until a change is complete.
-struct WaitOptions: ParsableArguments {
-    @Flag(name: .long, help: "Wait until the change is complete.")
-    var wait = false
-    @Option(
-        name: .long,
-        help: ArgumentHelp(
-            "Stop waiting after this time and exit with 7. Default: --timeout if given, otherwise 600s.",
-            valueName: "duration"
-        )
-    )
-    var waitTimeout: TimeSpan?
-
-    func limit(_ global: GlobalOptions) -> Duration { (waitTimeout ?? global.givenTimeout)?.duration ?? .seconds(600) }
-}
-
 /// Shared code of the commands that change members.
 enum MemberChanges {
     /// Whether a membership change makes the placement driver move data onto a node or off it.
@@ -56,15 +40,13 @@ enum MemberChanges {
         member name: String? = nil,
         causing consequence: Consequence? = nil,
         replacedBy successor: String? = nil,
-        _ change: @escaping @Sendable (KVClient, String) async throws(ClientError) -> Bool,
-        isDone: @escaping @Sendable (ClusterMembers, String, KVClient) async -> Bool
+        _ change: (KVClient, String) async throws -> Bool,
+        isDone: (ClusterMembers, String, KVClient) async -> Bool
     ) async throws {
         try await global.perform(changing: .administration) { session in
-            var id = ""
+            var member = ""
             // A number is used as the id directly, even if that member no longer exists.
-            if let name { id = UInt64(name) != nil ? name : try await session.client.memberID(like: name) }
-            let member = id
-            let isDone = { @Sendable (members: ClusterMembers) async in await isDone(members, member, session.client) }
+            if let name { member = UInt64(name) != nil ? name : try await session.client.memberID(like: name) }
             var formerZone: String?
             if successor != nil, printsTable {
                 formerZone = try? await session.client.placement().nodes.first { $0.id == member }?.zone
@@ -85,13 +67,9 @@ enum MemberChanges {
                     isChanged = isChanged || hasWaited
                 }
                 // If the command had to wait, report a change, even if an earlier command had already requested it.
-                let hasWaited = try await wait(
-                    session.client,
-                    options.limit(global),
-                    until: deadline,
-                    what,
-                    isDone
-                )
+                let hasWaited = try await wait(session.client, options.limit(global), until: deadline, what) {
+                    await isDone($0, member, session.client)
+                }
                 isChanged = isChanged || hasWaited
             }
             guard printsTable else { return try writeJSON(try await session.client.members()) }
@@ -155,29 +133,27 @@ enum MemberChanges {
         var toldAt = begun
         var last = "no node answers"
         var hasWaited = false
-        while ContinuousClock.now < deadline {
-            // The change continues without kvctl, so a failed poll is simply repeated.
-            if let members = try? await client.members() {
-                if await isDone(members) { return hasWaited }
-                hasWaited = true
-                let progress = MemberProgress(members, await snapshots(for: members, client))
-                last = progress.line
-                // Print immediately if the state has changed. If only the numbers have changed, print every two
-                // seconds.
-                let now = ContinuousClock.now
-                // A new node needs a moment to connect. Stay quiet for three seconds, instead of telling the operator
-                // to start a node that is already running.
-                let isEarly = now < begun + .seconds(3) && members.members.contains { !$0.isSteady && !$0.isReachable }
-                if printsTable, !isEarly, last != told, progress.kind != toldKind || now > toldAt + .seconds(2) {
-                    write("\(what): \(last)\n", to: .standardError)
-                    (told, toldKind, toldAt) = (last, progress.kind, now)
-                }
+        try await awaitChange(every: .milliseconds(200), until: deadline) {
+            guard let members = try? await client.members() else { return false }
+            if await isDone(members) { return true }
+            hasWaited = true
+            let progress = MemberProgress(members, await snapshots(for: members, client))
+            last = progress.line
+            // Print immediately if the state has changed. If only the numbers have changed, print every two
+            // seconds.
+            let now = ContinuousClock.now
+            // A new node needs a moment to connect. Stay quiet for three seconds, instead of telling the operator
+            // to start a node that is already running.
+            let isEarly = now < begun + .seconds(3) && members.members.contains { !$0.isSteady && !$0.isReachable }
+            if printsTable, !isEarly, last != told, progress.kind != toldKind || now > toldAt + .seconds(2) {
+                write("\(what): \(last)\n", to: .standardError)
+                (told, toldKind, toldAt) = (last, progress.kind, now)
             }
-            try await Task.sleep(for: .milliseconds(200))
-        }
-        throw CtlFailure.unfinished(
+            return false
+        } otherwise: {
             "\(what): not done within \(limit): \(last); the change continues; run the same command again to keep waiting"
-        )
+        }
+        return hasWaited
     }
 
     /// The snapshot transfers to members that are catching up.
@@ -247,10 +223,8 @@ struct MemberAddCommand: AsyncParsableCommand {
     func validate() throws { try MemberChanges.check(node) }
 
     func run() async throws {
-        let (node, peer, learner) = (node, peer, learner)
-        try await MemberChanges.carryOut(global, waiting, "add node \(node)", causing: learner ? nil : .filling) {
-            client,
-            _ throws(ClientError) in
+        let consequence = learner ? nil : MemberChanges.Consequence.filling
+        try await MemberChanges.carryOut(global, waiting, "add node \(node)", causing: consequence) { client, _ in
             try await client.addMember(node, peerAddress: peer, staysLearner: learner)
         } isDone: { members, _, client in
             guard let member = members.members.first(where: { $0.id == node }), member.isSteady, member.isReachable
@@ -273,9 +247,7 @@ struct MemberPromoteCommand: AsyncParsableCommand {
     func validate() throws { try MemberChanges.check(node) }
 
     func run() async throws {
-        try await MemberChanges.carryOut(global, waiting, "promote node \(node)", member: node) {
-            client,
-            node throws(ClientError) in
+        try await MemberChanges.carryOut(global, waiting, "promote node \(node)", member: node) { client, node in
             try await client.promoteMember(node)
         } isDone: { members, node, _ in
             members.members.first { $0.id == node }.map { $0.isSteady && $0.role == "voter" } ?? false
@@ -297,9 +269,8 @@ struct MemberRemoveCommand: AsyncParsableCommand {
     func validate() throws { try MemberChanges.check(node) }
 
     func run() async throws {
-        try await MemberChanges.carryOut(global, waiting, "remove node \(node)", member: node, causing: .emptying) {
-            client,
-            node throws(ClientError) in
+        let what = "remove node \(node)"
+        try await MemberChanges.carryOut(global, waiting, what, member: node, causing: .emptying) { client, node in
             try await client.removeMember(node)
         } isDone: { members, node, _ in
             !members.members.contains { $0.id == node }
@@ -333,17 +304,16 @@ struct MemberReplaceCommand: AsyncParsableCommand {
     func validate() throws { try MemberChanges.check(old, new) }
 
     func run() async throws {
-        let (new, peer, force) = (new, peer, force)
-        try await MemberChanges.carryOut(global, waiting, "replace node \(old) by \(new)", member: old, replacedBy: new)
-        {
-            client,
-            old throws(ClientError) in
+        let what = "replace node \(old) by \(new)"
+        try await MemberChanges.carryOut(global, waiting, what, member: old, replacedBy: new) { client, old in
             var address = peer
             if address == nil {
                 let all = try await client.members().members
                 address = (all.first { $0.id == old } ?? all.first { $0.id == new })?.addresses["peer"]
             }
-            guard let address else { throw .httpStatus(404, message: "not_found: node \(old) is not a member") }
+            guard let address else {
+                throw ClientError.httpStatus(404, message: "not_found: node \(old) is not a member")
+            }
             return try await client.replaceMember(old, by: new, peerAddress: address, force: force)
         } isDone: { members, old, _ in
             let isGone = old == new || !members.members.contains { $0.id == old }

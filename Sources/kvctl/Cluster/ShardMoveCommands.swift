@@ -41,35 +41,31 @@ private enum ShardMoves {
         from before: [ClusterShards.Shard],
         _ limit: Duration
     ) async throws {
-        let deadline = ContinuousClock.now + limit
         let attempts = Dictionary(before.map { ($0.shard, $0.epoch + 1) }) { one, _ in one }
         var left = moves.map(\.shard)
-        while ContinuousClock.now < deadline {
-            // The moves continue without kvctl, so a failed poll is simply repeated.
-            if let known = try? await client.shards() {
-                let open = moves.filter { move in
-                    known.shards.first { $0.shard == move.shard }.map { $0.group != move.to || $0.movingTo != nil }
-                        ?? true
-                }
-                if open.isEmpty, await client.haveArrived(moves) { return }
-                if let stays = open.first(where: { move in
-                    known.shards.contains {
-                        $0.shard == move.shard && $0.movingTo == nil && $0.epoch > attempts[move.shard, default: 0]
-                    }
-                }) {
-                    throw CtlFailure(
-                        .partial,
-                        "given_up",
-                        "the move of shard \(stays.shard) was aborted, and the shard stays in its group; check 'kvctl alarm list', then try again"
-                    )
-                }
-                left = (open.isEmpty ? moves : open).map(\.shard)
+        try await awaitChange(every: .milliseconds(100), until: .now + limit) {
+            guard let known = try? await client.shards() else { return false }
+            let open = moves.filter { move in
+                known.shards.first { $0.shard == move.shard }.map { $0.group != move.to || $0.movingTo != nil }
+                    ?? true
             }
-            try await Task.sleep(for: .milliseconds(100))
-        }
-        throw CtlFailure.unfinished(
+            if open.isEmpty, await client.haveArrived(moves) { return true }
+            if let stays = open.first(where: { move in
+                known.shards.contains {
+                    $0.shard == move.shard && $0.movingTo == nil && $0.epoch > attempts[move.shard, default: 0]
+                }
+            }) {
+                throw CtlFailure(
+                    .partial,
+                    "given_up",
+                    "the move of shard \(stays.shard) was aborted, and the shard stays in its group; check 'kvctl alarm list', then try again"
+                )
+            }
+            left = (open.isEmpty ? moves : open).map(\.shard)
+            return false
+        } otherwise: {
             "shards \(left.joined(separator: ", ")) have not moved within \(limit); the moves continue, and 'kvctl shard list' shows the progress"
-        )
+        }
     }
 }
 

@@ -30,16 +30,10 @@ struct ShardSplitCommand: AsyncParsableCommand {
 
     private func wait(for halves: ShardHalves, _ client: KVClient) async throws {
         let limit = waiting.limit(global)
-        let deadline = ContinuousClock.now + limit
-        while ContinuousClock.now < deadline {
-            // The split continues without kvctl, so a failed poll is simply repeated.
-            if let known = try? await client.shards(), known.shards.contains(where: { $0.shard == halves.newShard }) {
-                return
-            }
-            try await Task.sleep(for: .milliseconds(50))
-        }
-        throw CtlFailure.unfinished(
+        try await awaitChange(every: .milliseconds(50), until: .now + limit) {
+            (try? await client.shards())?.shards.contains { $0.shard == halves.newShard } == true
+        } otherwise: {
             "shard \(halves.shard) was not split within \(limit); the split continues, so do not repeat it, but check 'kvctl status'"
-        )
+        }
     }
 }
