@@ -3,6 +3,7 @@ import FoundationEssentials
 import Glibc
 import KVBase
 import KVClient
+import KVEnvironment
 import SystemPackage
 
 struct CheckCommand: AsyncParsableCommand {
@@ -119,7 +120,7 @@ private struct CheckPerf: AsyncParsableCommand {
             // Probe first, so that an unreachable cluster is reported as such and not as slow.
             _ = try await client.get(prefix)
             let start = ContinuousClock.now
-            let parts = await parts(client, from: start)
+            let parts = try await parts(client, from: start)
             let elapsed = ContinuousClock.now - start
             try await clean(client)
 
@@ -154,45 +155,36 @@ private struct CheckPerf: AsyncParsableCommand {
     /// Runs the clients.
     ///
     /// Each sends its share of the rate on schedule, with one request in flight.
-    private func parts(_ client: KVClient, from start: ContinuousClock.Instant) async -> [Part] {
+    private func parts(_ client: KVClient, from start: ContinuousClock.Instant) async throws -> [Part] {
         let (clients, length) = (load.clients, duration.duration)
         let interval = Duration.seconds(1) * clients / load.rate
         let value = [UInt8](repeating: 0x76, count: 256)
-        return await withTaskGroup(of: Part.self) { group in
-            for number in 0..<clients {
-                group.addTask { [prefix] in
-                    var part = Part()
-                    // Stagger the clients over the interval to avoid bursts.
-                    var next = start + interval * number / clients
-                    while next < start + length, !Task.isCancelled {
-                        if next > .now { try? await Task.sleep(until: next, tolerance: .zero, clock: .continuous) }
-                        let sent = ContinuousClock.now
-                        do throws(ClientError) {
-                            try await client.put(Array("\(prefix)\(number)/\(part.times.count % 16)".utf8), value)
-                            part.times.append(.now - sent)
-                        } catch {
-                            part.failures["\(error)", default: 0] += 1
-                        }
-                        next += interval
-                        // If the cluster falls behind, skip the missed requests instead of sending a burst.
-                        if .now - next > .seconds(1) { next = .now }
-                    }
-                    return part
+        return try await (0..<clients).map(inParallel: .max) { [prefix] number in
+            var part = Part()
+            // Stagger the clients over the interval to avoid bursts.
+            var next = start + interval * number / clients
+            while next < start + length, !Task.isCancelled {
+                if next > .now { try? await Task.sleep(until: next, tolerance: .zero, clock: .continuous) }
+                let sent = ContinuousClock.now
+                do throws(ClientError) {
+                    try await client.put(Array("\(prefix)\(number)/\(part.times.count % 16)".utf8), value)
+                    part.times.append(.now - sent)
+                } catch {
+                    part.failures["\(error)", default: 0] += 1
                 }
+                next += interval
+                // If the cluster falls behind, skip the missed requests instead of sending a burst.
+                if .now - next > .seconds(1) { next = .now }
             }
-            return await group.reduce(into: []) { $0.append($1) }
+            return part
         }
     }
 
     private func clean(_ client: KVClient) async throws {
-        await withTaskGroup(of: Void.self) { group in
-            for number in 0..<load.clients {
-                group.addTask { [prefix] in
-                    for index in 0..<16 {
-                        // Ignore failures; the next check overwrites leftover keys.
-                        _ = try? await client.delete(Array("\(prefix)\(number)/\(index)".utf8))
-                    }
-                }
+        try await (0..<load.clients).forEach(inParallel: .max) { [prefix] number in
+            for index in 0..<16 {
+                // Ignore failures; the next check overwrites leftover keys.
+                _ = try? await client.delete(Array("\(prefix)\(number)/\(index)".utf8))
             }
         }
     }

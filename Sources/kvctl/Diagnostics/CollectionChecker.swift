@@ -1,4 +1,5 @@
 import KVClient
+import KVEnvironment
 
 /// Checks and repairs collections over one connection, with KV.CHECK and KV.REPAIR.
 struct CollectionChecker: Sendable {
@@ -43,16 +44,8 @@ struct CollectionChecker: Sendable {
 
     /// Checks several keys together, and returns those that are damaged or got an error.
     private func suspects(among keys: ArraySlice<[UInt8]>) async throws -> [[UInt8]] {
-        try await withThrowingTaskGroup(of: Int?.self) { group in
-            for index in keys.indices {
-                group.addTask {
-                    try await connection.send(Self.words("KV.CHECK") + [keys[index]]) == .integer(0) ? nil : index
-                }
-            }
-            var found: Set<Int> = []
-            for try await case let index? in group { found.insert(index) }
-            return keys.indices.filter(found.contains).map { keys[$0] }
-        }
+        let replies = try await keys.map(inParallel: .max) { try await connection.send(Self.words("KV.CHECK") + [$0]) }
+        return zip(keys, replies).filter { $1 != .integer(0) }.map(\.0)
     }
 
     /// Checks one key, and repairs it if that is wanted; returns nil if the key is intact.

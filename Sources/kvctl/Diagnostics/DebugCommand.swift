@@ -1,6 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import KVClient
+import KVEnvironment
 import SystemPackage
 
 struct DebugCommand: AsyncParsableCommand {
@@ -57,14 +58,9 @@ private struct DebugBundle: AsyncParsableCommand {
                 entries.append(name)
             }
             // Fetch the pages in parallel, so that a hung node costs only one timeout.
-            let answers = await withTaskGroup { group in
-                for (index, page) in Self.pages.enumerated() {
-                    group.addTask { (index, await session.client.pages(page.path)) }
-                }
-                return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
-            }
-            for (index, (name, path)) in Self.pages.enumerated() {
-                for answer in answers[index] ?? [] {
+            let fetched = try await Self.pages.map(inParallel: .max) { await session.client.pages($0.path) }
+            for ((name, path), answers) in zip(Self.pages, fetched) {
+                for answer in answers {
                     let folder = answer.endpoint.description.map { $0 == ":" || $0 == "[" || $0 == "]" ? "_" : $0 }
                     switch answer.result {
                     case .success(let bytes):

@@ -1,3 +1,4 @@
+import KVEnvironment
 import KVEtcd
 
 /// Copies the state of an etcd at one revision into a keyspace.
@@ -72,22 +73,11 @@ actor EtcdImport {
 
     private func copy(leases ids: [Int64]) async throws {
         for first in stride(from: 0, to: ids.count, by: Self.stepLeasesMax) {
-            let found = try await read(leases: ids[first...].prefix(Self.stepLeasesMax))
+            let step = ids[first...].prefix(Self.stepLeasesMax)
+            let found = try await step.map(inParallel: Self.leaseReadersMax, source.lease).compactMap(\.self)
             _ = try await target(.add(leases: found, keys: []))
             leases.formUnion(found.map(\.id))
             line.show(share: Double(first) / Double(ids.count), "\(leases.count) of \(ids.count) leases")
-        }
-    }
-
-    private nonisolated func read(leases ids: ArraySlice<Int64>) async throws -> [EtcdImportStep.Lease] {
-        try await withThrowingTaskGroup(of: EtcdImportStep.Lease?.self) { [source] group in
-            var found: [EtcdImportStep.Lease] = []
-            for (number, id) in ids.enumerated() {
-                if number >= Self.leaseReadersMax, case let lease?? = try await group.next() { found.append(lease) }
-                group.addTask { try await source.lease(id) }
-            }
-            for try await case let lease? in group { found.append(lease) }
-            return found
         }
     }
 

@@ -1,6 +1,7 @@
 import Dispatch
 import KVBase
 import KVClient
+import KVEnvironment
 import Synchronization
 
 /// Reads the kv cluster on behalf of a blocking thread.
@@ -26,17 +27,7 @@ struct BlockingTarget {
         concurrencyMax: Int,
         _ body: @escaping @Sendable (KVClient, Input) async throws -> Value
     ) throws -> [Value] {
-        try wait { client in
-            var tasks: [Task<Value, any Error>] = []
-            var values: [Value] = []
-            defer { for task in tasks { task.cancel() } }
-            for input in inputs {
-                if tasks.count - values.count == concurrencyMax { values.append(try await tasks[values.count].value) }
-                tasks.append(Task { try await body(client, input) })
-            }
-            for task in tasks.dropFirst(values.count) { values.append(try await task.value) }
-            return values
-        }
+        try wait { client in try await inputs.map(inParallel: concurrencyMax) { try await body(client, $0) } }
     }
 
     /// Runs a Redis command that changes nothing; returns nil if the cluster refuses it.
