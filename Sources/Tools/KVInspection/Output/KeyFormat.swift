@@ -89,7 +89,7 @@ package enum ByteText {
         return bytes
     }
 
-    static func fromHexadecimal(_ text: [UInt8]) -> [UInt8]? {
+    package static func fromHexadecimal(_ text: [UInt8]) -> [UInt8]? {
         func value(_ digit: UInt8) -> UInt8? {
             switch digit {
             case UInt8(ascii: "0")...UInt8(ascii: "9"): digit - UInt8(ascii: "0")
