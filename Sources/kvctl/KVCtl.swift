@@ -30,6 +30,16 @@ struct KVCtl: AsyncParsableCommand {
         ]
     )
 
+    /// Parses the arguments, and runs their command.
+    static func run(_ words: [String]) async throws {
+        var command = try command(for: words)
+        if var asynchronous = command as? any AsyncParsableCommand {
+            try await asynchronous.run()
+        } else {
+            try command.run()
+        }
+    }
+
     /// Parses the arguments into a command.
     /// - Throws: a usage error.
     static func command(for words: [String]) throws -> any ParsableCommand {
@@ -50,12 +60,7 @@ struct KVCtl: AsyncParsableCommand {
     static func main() async {
         silenceDispatchLog()
         do {
-            var command = try command(for: commandFirst(Array(CommandLine.arguments.dropFirst())))
-            if var asynchronous = command as? any AsyncParsableCommand {
-                try await asynchronous.run()
-            } else {
-                try command.run()
-            }
+            try await run(commandFirst(Array(CommandLine.arguments.dropFirst())))
         } catch {
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
             write(usageMessage(for: error, in: CommandLine.arguments) + "\n", to: .standardError)

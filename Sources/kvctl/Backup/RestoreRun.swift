@@ -36,14 +36,7 @@ struct RestoreRun {
     let members: [NodeID]
     let end: WALReplay.ReplayEnd?
 
-    private var restore: BackupRestore {
-        let environment = ToolEnvironment(
-            fileSystem: PosixFileSystem(),
-            clock: PosixClock(),
-            randomness: SystemRandomness()
-        )
-        return BackupRestore(environment, from: backup)
-    }
+    private var restore: BackupRestore { BackupRestore(.system, from: backup) }
 
     /// Parses the value of `--until`.
     static func end(parsing text: String) throws -> WALReplay.ReplayEnd {
@@ -124,4 +117,8 @@ struct RestoreRun {
         case .copying: ("bytes", ", copying to the other members")
         }
     }
+}
+
+extension ToolEnvironment {
+    static var system: Self { Self(fileSystem: PosixFileSystem(), clock: PosixClock(), randomness: SystemRandomness()) }
 }

@@ -66,15 +66,14 @@ struct RDBExportRun: Sendable {
     }
 
     private func export(checkSignals: @escaping () throws -> Void) async throws -> Summary {
-        let fileSystem = PosixFileSystem()
         // Open the output first, so that a wrong path is reported before the download.
         let output = try ExportTarget(file)
         defer { output.close() }
         let name = (file == "-" ? "stdout" : fileName(of: file)) + ".kvctl-snapshot"
-        let scratch = try ScratchFolder(fileSystem, (workDirectory ?? output.directory ?? ".") + "/" + name)
+        let scratch = try ScratchFolder(PosixFileSystem(), (workDirectory ?? output.directory ?? ".") + "/" + name)
         defer { scratch.remove() }
         let export = try RDBExport(
-            ToolEnvironment(fileSystem: fileSystem, clock: PosixClock(), randomness: SystemRandomness()),
+            .system,
             from: try await backupPath(savingIn: scratch),
             scratch: scratch.path + "/shards",
             for: target,

@@ -2,6 +2,7 @@ public import ArgumentParser
 import FoundationEssentials
 import KVBase
 public import KVClient
+import KVInspection
 
 /// The encoding of keys in arguments and output.
 enum KeyFormat: String, ExpressibleByArgument, CaseIterable {
@@ -17,14 +18,8 @@ enum KeyFormat: String, ExpressibleByArgument, CaseIterable {
             guard let data = Data(base64Encoded: text) else { throw ValidationError("'\(text)' is not base64") }
             return Array(data)
         case .hex:
-            let digits = Array(text.utf8)
-            var bytes: [UInt8] = []
-            for index in stride(from: 0, to: digits.count, by: 2) {
-                let pair = String(decoding: digits[index..<min(index + 2, digits.count)], as: UTF8.self)
-                guard pair.utf8.count == 2, pair.utf8.first != UInt8(ascii: "+"), pair.utf8.first != UInt8(ascii: "-"),
-                    let byte = UInt8(pair, radix: 16)
-                else { throw ValidationError("'\(text)' is not hexadecimal; expected two digits per byte") }
-                bytes.append(byte)
+            guard let bytes = ByteText.fromHexadecimal(Array(text.utf8)) else {
+                throw ValidationError("'\(text)' is not hexadecimal; expected two digits per byte")
             }
             return bytes
         }
@@ -34,7 +29,7 @@ enum KeyFormat: String, ExpressibleByArgument, CaseIterable {
     func show(_ key: [UInt8]) -> String {
         switch self {
         case .utf8: shownText(key)
-        case .hex: key.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        case .hex: ByteText.hexadecimal(key)
         case .base64: Data(key).base64EncodedString()
         }
     }

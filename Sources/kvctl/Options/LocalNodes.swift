@@ -14,7 +14,13 @@ enum LocalNodes {
     ///
     /// No reply is awaited, because a node at `limits.connections` closes the connection but still serves
     /// administrators over HTTP.
-    static func isListening(on port: UInt16) -> Bool {
+    static func isListening(on port: UInt16) -> Bool { succeeds(on: port) { connect($0, $1, $2) } }
+
+    static func isFree(_ port: UInt16) -> Bool { succeeds(on: port) { bind($0, $1, $2) } }
+
+    /// Tries a system call with a new socket and a loopback address.
+    private static func succeeds(on port: UInt16, _ call: (Int32, UnsafePointer<sockaddr>, socklen_t) -> Int32) -> Bool
+    {
         let socket = Glibc.socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         guard socket >= 0 else { return false }
         defer { close(socket) }
@@ -23,10 +29,10 @@ enum LocalNodes {
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
         (address.sin_port, address.sin_addr.s_addr) = (port.bigEndian, INADDR_LOOPBACK.bigEndian)
-        // SAFETY: `connect` reads only the given number of bytes, and only during the call.
+        // SAFETY: `connect` and `bind` read only the given number of bytes, and only during the call.
         return withUnsafePointer(to: &address) {
             $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                connect(socket, $0, socklen_t(MemoryLayout<sockaddr_in>.size)) == 0
+                call(socket, $0, socklen_t(MemoryLayout<sockaddr_in>.size)) == 0
             }
         }
     }

@@ -90,28 +90,19 @@ struct NodeService {
     private static func spawn(_ words: [String], log: Int32?) throws -> pid_t {
         // glibc declares POSIX_SPAWN_SETSID only for _GNU_SOURCE.
         let newSession: Int32 = 0x80
-        var (actions, attributes) = (posix_spawn_file_actions_t(), posix_spawnattr_t())
-        posix_spawn_file_actions_init(&actions)
-        posix_spawnattr_init(&attributes)
-        let search = ProcessInfo.processInfo.environment["PATH"] ?? "/usr/local/bin:/usr/bin:/bin"
-        let (arguments, environment) = (words.map { strdup($0) }, [strdup("PATH=\(search)")])
-        defer {
-            posix_spawn_file_actions_destroy(&actions)
-            posix_spawnattr_destroy(&attributes)
-            for text in arguments + environment { free(text) }
-        }
-        posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
-        for output in [STDOUT_FILENO, STDERR_FILENO] {
-            posix_spawn_file_actions_adddup2(&actions, log ?? STDERR_FILENO, output)
-        }
-        // Swift's worker threads block all signals, and a child would inherit that.
-        var none = sigset_t()
-        sigemptyset(&none)
-        posix_spawnattr_setsigmask(&attributes, &none)
-        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK | (log == nil ? 0 : newSession)))
-        var child: pid_t = 0
-        let code = posix_spawnp(&child, words[0], &actions, &attributes, arguments + [nil], environment + [nil])
-        guard code == 0 else { throw SetupError("cannot run \(words[0]): \(String(cString: strerror(code)))") }
-        return child
+        let environment = ["PATH": ProcessInfo.processInfo.environment["PATH"] ?? "/usr/local/bin:/usr/bin:/bin"]
+        do {
+            return try spawnChild(
+                words,
+                searchesPath: true,
+                environment: environment,
+                flags: log == nil ? 0 : newSession
+            ) {
+                posix_spawn_file_actions_addopen(&$0, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
+                for output in [STDOUT_FILENO, STDERR_FILENO] {
+                    posix_spawn_file_actions_adddup2(&$0, log ?? STDERR_FILENO, output)
+                }
+            }
+        } catch { throw SetupError("cannot run \(words[0]): \(error)") }
     }
 }

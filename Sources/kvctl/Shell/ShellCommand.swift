@@ -81,12 +81,7 @@ private struct Shell {
             return CtlExit.usage.rawValue
         }
         do {
-            var command = try KVCtl.command(for: words)
-            if var asynchronous = command as? any AsyncParsableCommand {
-                try await asynchronous.run()
-            } else {
-                try command.run()
-            }
+            try await KVCtl.run(words)
             return CtlExit.ok.rawValue
         } catch {
             if let code = error as? ExitCode { return code.rawValue }
@@ -206,12 +201,6 @@ struct ShellHistory {
         // Start empty if the file is missing or unreadable.
         let text = path.flatMap { try? String(contentsOfFile: $0, encoding: .utf8) } ?? ""
         lines = text.split(separator: "\n").suffix(Self.linesMax).map(String.init)
-    }
-
-    /// Creates an in-memory history for tests.
-    init(lines: [String]) {
-        path = nil
-        self.lines = lines
     }
 
     mutating func add(_ line: String) {

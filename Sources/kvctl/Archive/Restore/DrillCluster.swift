@@ -151,26 +151,13 @@ final class DrillCluster {
         var found: [String] = []
         for _ in 0..<1000 where found.count < count {
             let port = UInt16.random(in: 10_000..<20_000)
-            if !(taken + found).contains("127.0.0.1:\(port)"), isFree(port) { found.append("127.0.0.1:\(port)") }
+            if !(taken + found).contains("127.0.0.1:\(port)"), LocalNodes.isFree(port) {
+                found.append("127.0.0.1:\(port)")
+            }
         }
         guard found.count == count else {
             throw CtlFailure(.error, "error", "cannot listen on 127.0.0.1; check that the loopback interface is up")
         }
         return found
-    }
-
-    private static func isFree(_ port: UInt16) -> Bool {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-        defer { close(descriptor) }
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        address.sin_port = port.bigEndian
-        address.sin_addr.s_addr = UInt32(0x7f00_0001).bigEndian
-        // SAFETY: `bind` reads only the given size, and `sockaddr` has the size of `sockaddr_in`.
-        return withUnsafePointer(to: address) {
-            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                bind(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size)) == 0
-            }
-        }
     }
 }

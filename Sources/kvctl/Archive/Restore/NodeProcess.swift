@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import KVEnvironment
+import SystemPackage
 
 /// A kvnode that kvctl has started, and that cannot outlive it.
 final class NodeProcess {
@@ -28,43 +29,25 @@ final class NodeProcess {
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
         defer { close(ends[0]) }
 
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        posix_spawn_file_actions_adddup2(&actions, ends[0], STDIN_FILENO)
-        posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, log, O_WRONLY | O_CREAT | O_APPEND, 0o600)
-        posix_spawn_file_actions_adddup2(&actions, STDOUT_FILENO, STDERR_FILENO)
-
-        // Swift's threads block most signals, and a child would inherit that. With a process group of its own, the node
-        // does not get the terminal's Ctrl-C, so its end is never mistaken for a failure.
-        var attributes = posix_spawnattr_t()
-        posix_spawnattr_init(&attributes)
-        defer { posix_spawnattr_destroy(&attributes) }
-        var (none, all) = (sigset_t(), sigset_t())
-        sigemptyset(&none)
-        sigfillset(&all)
-        posix_spawnattr_setsigmask(&attributes, &none)
-        posix_spawnattr_setsigdefault(&attributes, &all)
-        posix_spawnattr_setflags(
-            &attributes,
-            Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP)
-        )
-
         // A variable such as KVNODE_NODE_DATA_DIR could lead the node to the host's real data.
         let environment = ProcessInfo.processInfo.environment.filter { name, _ in
             !["KVNODE_", "KVCTL_", "AWS_", "NOTIFY_SOCKET"].contains(where: name.hasPrefix)
         }
-        let words = ([program] + arguments).map { strdup($0) } + [nil]
-        let variables = environment.map { strdup("\($0)=\($1)") } + [nil]
-        defer { for text in words + variables { free(text) } }
-        var child: pid_t = 0
-        let code = posix_spawn(&child, program, &actions, &attributes, words, variables)
-        guard code == 0 else {
+        // With a process group of its own, the node does not get the terminal's Ctrl-C, so its end is never mistaken
+        // for a failure.
+        let flags = POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP
+        do {
+            pid = try spawnChild([program] + arguments, searchesPath: false, environment: environment, flags: flags) {
+                posix_spawn_file_actions_adddup2(&$0, ends[0], STDIN_FILENO)
+                posix_spawn_file_actions_addopen(&$0, STDOUT_FILENO, log, O_WRONLY | O_CREAT | O_APPEND, 0o600)
+                posix_spawn_file_actions_adddup2(&$0, STDOUT_FILENO, STDERR_FILENO)
+            }
+        } catch {
             close(ends[1])
-            throw Self.failure(program, code)
+            throw Self.failure(program, error.rawValue)
         }
-        (pid, lifeline) = (child, ends[1])
-        _ = fcntl(ends[0], F_SETOWN, child)
+        lifeline = ends[1]
+        _ = fcntl(ends[0], F_SETOWN, pid)
         _ = fcntl(ends[0], F_SETFL, O_ASYNC)
     }
 
