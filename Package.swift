@@ -420,7 +420,11 @@ let tree: [[Module]] = [
         ),
         Module("KVBaseTests", .test, ["CCRC32C", "KVBase"]),
         Module("KVBenchTests", .test, ["kvbench"]),
-        Module("KVClientTests", .test, ["KVBase", "KVClient", "KVRESPReader", "KVSimulation", "NIOCore", "NIOPosix"]),
+        Module(
+            "KVClientTests",
+            .test,
+            ["KVBase", "KVClient", "KVJSON", "KVRESPReader", "KVSimulation", "NIOCore", "NIOPosix"]
+        ),
         Module("KVCollectionsTests", .test, ["KVBase", "KVCollections", "KVFakeService", "KVRequests"]),
         Module("KVConfigurationTests", .test, ["KVBase", "KVConfiguration", "KVTestSupport"]),
         Module("KVControllerTests", .test, ["KVBase", "KVController"]),
@@ -613,7 +617,7 @@ let tree: [[Module]] = [
             [
                 "KVAccess", "KVAdminHTTP", "KVAdminModel", "KVArchive", "KVBase", "KVCollections", "KVConfiguration",
                 "KVController", "KVEnvironment", "KVEtcd", "KVEtcdServer", "KVFakeService", "KVFakeStream", "KVHTTP",
-                "KVLog", "KVNodeCore", "KVObjectStore", "KVOperations", "KVPeer", "KVPlacement", "KVRESP",
+                "KVJSON", "KVLog", "KVNodeCore", "KVObjectStore", "KVOperations", "KVPeer", "KVPlacement", "KVRESP",
                 "KVRESPReader", "KVRaft", "KVRedisCommands", "KVRedisFormat", "KVReplication", "KVRequests",
                 "KVRouting", "KVScript", "KVService", "KVSetup", "KVShard", "KVSimulation", "KVStandalone", "KVStorage",
                 "KVTelemetry", "KVTransport", "Logging", "NIOCore", "NIOEmbedded",

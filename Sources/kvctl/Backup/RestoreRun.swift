@@ -36,14 +36,7 @@ struct RestoreRun {
     let members: [NodeID]
     let end: WALReplay.ReplayEnd?
 
-    private var restore: BackupRestore {
-        let environment = ToolEnvironment(
-            fileSystem: PosixFileSystem(),
-            clock: PosixClock(),
-            randomness: SystemRandomness()
-        )
-        return BackupRestore(environment, from: backup)
-    }
+    private var restore: BackupRestore { BackupRestore(.system, from: backup) }
 
     /// Parses the value of `--until`.
     static func end(parsing text: String) throws -> WALReplay.ReplayEnd {
@@ -89,8 +82,8 @@ struct RestoreRun {
     }
 
     /// Prints the result of `run`.
-    func show(_ restored: Restored, _ output: OutputFormat) throws {
-        guard case .table = output else { return try writeJSON(restored.rows) }
+    func show(_ restored: Restored) throws {
+        guard printsTable else { return try writeJSON(restored.rows) }
         for row in restored.rows {
             write(
                 "member \(row.member): \(row.directory), index \(row.index), \(row.entriesApplied) log entries applied"
@@ -102,13 +95,13 @@ struct RestoreRun {
     }
 
     /// Makes the checks of a restore, and prints the folders that each member needs.
-    func rehearse(_ output: OutputFormat) throws {
+    func rehearse() throws {
         let shares = try members.map { node in
             let folders = try restore.folders(for: node, of: plan)
             return Share(member: "\(node)", bytes: folders.reduce(0) { $0 + $1.bytes }, folders: folders.map(\.path))
         }
         write(Self.text(of: try restore.check(plan, until: end)), to: .standardError)
-        guard case .table = output else { return try writeJSON(shares) }
+        guard printsTable else { return try writeJSON(shares) }
         for share in shares {
             write("member \(share.member) needs \(share.bytes) bytes\n" + share.folders.map { "  \($0)\n" }.joined())
         }
@@ -124,4 +117,8 @@ struct RestoreRun {
         case .copying: ("bytes", ", copying to the other members")
         }
     }
+}
+
+extension ToolEnvironment {
+    static var system: Self { Self(fileSystem: PosixFileSystem(), clock: PosixClock(), randomness: SystemRandomness()) }
 }

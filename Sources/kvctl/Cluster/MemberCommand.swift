@@ -22,22 +22,6 @@ struct MemberCommand: AsyncParsableCommand {
     )
 }
 
-/// The options for waiting until a change is complete.
-struct WaitOptions: ParsableArguments {
-    @Flag(name: .long, help: "Wait until the change is complete.")
-    var wait = false
-    @Option(
-        name: .long,
-        help: ArgumentHelp(
-            "Stop waiting after this time and exit with 7. Default: --timeout if given, otherwise 600s.",
-            valueName: "duration"
-        )
-    )
-    var waitTimeout: TimeSpan?
-
-    func limit(_ global: GlobalOptions) -> Duration { (waitTimeout ?? global.givenTimeout)?.duration ?? .seconds(600) }
-}
-
 /// Shared code of the commands that change members.
 enum MemberChanges {
     /// Whether a membership change makes the placement driver move data onto a node or off it.
@@ -56,21 +40,19 @@ enum MemberChanges {
         member name: String? = nil,
         causing consequence: Consequence? = nil,
         replacedBy successor: String? = nil,
-        _ change: @escaping @Sendable (KVClient, String) async throws(ClientError) -> Bool,
-        isDone: @escaping @Sendable (ClusterMembers, String, KVClient) async -> Bool
+        _ change: (KVClient, String) async throws -> Bool,
+        isDone: (ClusterMembers, String, KVClient) async -> Bool
     ) async throws {
         try await global.perform(changing: .administration) { session in
-            var id = ""
+            var member = ""
             // A number is used as the id directly, even if that member no longer exists.
-            if let name { id = UInt64(name) != nil ? name : try await session.client.memberID(like: name) }
-            let member = id
-            let isDone = { @Sendable (members: ClusterMembers) async in await isDone(members, member, session.client) }
+            if let name { member = UInt64(name) != nil ? name : try await session.client.memberID(like: name) }
             var formerZone: String?
-            if successor != nil, global.output == .table {
+            if successor != nil, printsTable {
                 formerZone = try? await session.client.placement().nodes.first { $0.id == member }?.zone
             }
             var isChanged = try await change(session.client, member)
-            if isChanged, consequence == .emptying, global.output == .table {
+            if isChanged, consequence == .emptying, printsTable {
                 for warning in await ZoneWarnings.ask(session.client) { write("note: \(warning)\n") }
             }
             if options.wait {
@@ -80,40 +62,27 @@ enum MemberChanges {
                         for: .emptied(node: member),
                         what,
                         session.client,
-                        within: options.limit(global),
-                        isQuiet: global.output == .json
+                        within: options.limit(global)
                     )
                     isChanged = isChanged || hasWaited
                 }
                 // If the command had to wait, report a change, even if an earlier command had already requested it.
-                let hasWaited = try await wait(
-                    session.client,
-                    options.limit(global),
-                    until: deadline,
-                    what,
-                    isDone,
-                    isQuiet: global.output == .json
-                )
+                let hasWaited = try await wait(session.client, options.limit(global), until: deadline, what) {
+                    await isDone($0, member, session.client)
+                }
                 isChanged = isChanged || hasWaited
             }
-            switch global.output {
-            case .json: try writeJSON(try await session.client.members())
-            case .table:
-                guard isChanged else {
-                    write("\(what): already done, nothing was changed\n")
-                    break
-                }
-                write(options.wait ? "\(what): done\n" : "\(what): accepted; 'kvctl member list' shows the progress\n")
-                if let successor, let formerZone {
-                    let warnings = await ZoneWarnings.ask(session.client, replacing: formerZone, by: successor)
-                    for warning in warnings { write("note: \(warning)\n") }
-                }
-                if let consequence, let placement = await spreadPlacement(session.client) {
-                    let warnings = consequence == .filling ? (try? await session.client.members().notes) ?? [] : []
-                    write(notes(on: consequence, placement, warnings: warnings, hasWaited: options.wait))
-                }
+            guard printsTable else { return try writeJSON(try await session.client.members()) }
+            guard isChanged else { return write("\(what): already done, nothing was changed\n") }
+            write(options.wait ? "\(what): done\n" : "\(what): accepted; 'kvctl member list' shows the progress\n")
+            if let successor, let formerZone {
+                let warnings = await ZoneWarnings.ask(session.client, replacing: formerZone, by: successor)
+                for warning in warnings { write("note: \(warning)\n") }
             }
-            return .ok
+            if let consequence, let placement = await spreadPlacement(session.client) {
+                let warnings = consequence == .filling ? (try? await session.client.members().notes) ?? [] : []
+                write(notes(on: consequence, placement, warnings: warnings, hasWaited: options.wait))
+            }
         }
     }
 
@@ -157,45 +126,40 @@ enum MemberChanges {
         _ limit: Duration,
         until deadline: ContinuousClock.Instant,
         _ what: String,
-        _ isDone: (ClusterMembers) async -> Bool,
-        isQuiet: Bool
+        _ isDone: (ClusterMembers) async -> Bool
     ) async throws -> Bool {
         var (told, toldKind) = ("", "")
         let begun = ContinuousClock.now
         var toldAt = begun
         var last = "no node answers"
         var hasWaited = false
-        while ContinuousClock.now < deadline {
-            // The change continues without kvctl, so a failed poll is simply repeated.
-            if let members = try? await client.members() {
-                if await isDone(members) { return hasWaited }
-                hasWaited = true
-                let progress = MemberProgress(members, await snapshots(for: members, client))
-                last = progress.line
-                // Print immediately if the state has changed. If only the numbers have changed, print every two
-                // seconds.
-                let now = ContinuousClock.now
-                // A new node needs a moment to connect. Stay quiet for three seconds, instead of telling the operator
-                // to start a node that is already running.
-                let isEarly = now < begun + .seconds(3) && members.members.contains { !$0.isSteady && !$0.isReachable }
-                if !isQuiet, !isEarly, last != told, progress.kind != toldKind || now > toldAt + .seconds(2) {
-                    write("\(what): \(last)\n", to: .standardError)
-                    (told, toldKind, toldAt) = (last, progress.kind, now)
-                }
+        try await awaitChange(every: .milliseconds(200), until: deadline) {
+            guard let members = try? await client.members() else { return false }
+            if await isDone(members) { return true }
+            hasWaited = true
+            let progress = MemberProgress(members, await snapshots(for: members, client))
+            last = progress.line
+            // Print immediately if the state has changed. If only the numbers have changed, print every two
+            // seconds.
+            let now = ContinuousClock.now
+            // A new node needs a moment to connect. Stay quiet for three seconds, instead of telling the operator
+            // to start a node that is already running.
+            let isEarly = now < begun + .seconds(3) && members.members.contains { !$0.isSteady && !$0.isReachable }
+            if printsTable, !isEarly, last != told, progress.kind != toldKind || now > toldAt + .seconds(2) {
+                write("\(what): \(last)\n", to: .standardError)
+                (told, toldKind, toldAt) = (last, progress.kind, now)
             }
-            try await Task.sleep(for: .milliseconds(200))
-        }
-        throw CtlFailure(
-            .partial,
-            "timeout",
+            return false
+        } otherwise: {
             "\(what): not done within \(limit): \(last); the change continues; run the same command again to keep waiting"
-        )
+        }
+        return hasWaited
     }
 
     /// The snapshot transfers to members that are catching up.
     private static func snapshots(for members: ClusterMembers, _ client: KVClient) async -> [NodeStatus.Snapshot] {
         guard MemberProgress.needsSnapshots(members) else { return [] }
-        return await client.status(within: .seconds(1)).compactMap { try? $0.result.get() }.flatMap(\.snapshots)
+        return await client.status(within: .seconds(1)).compactMap(\.value).flatMap(\.snapshots)
     }
 }
 
@@ -210,11 +174,7 @@ struct MemberListCommand: AsyncParsableCommand {
     func run() async throws {
         try await global.perform { session in
             let members = try await session.client.members()
-            switch global.output {
-            case .json: try writeJSON(members)
-            case .table: show(members)
-            }
-            return .ok
+            try present(members) { show(members) }
         }
     }
 
@@ -263,10 +223,8 @@ struct MemberAddCommand: AsyncParsableCommand {
     func validate() throws { try MemberChanges.check(node) }
 
     func run() async throws {
-        let (node, peer, learner) = (node, peer, learner)
-        try await MemberChanges.carryOut(global, waiting, "add node \(node)", causing: learner ? nil : .filling) {
-            client,
-            _ throws(ClientError) in
+        let consequence = learner ? nil : MemberChanges.Consequence.filling
+        try await MemberChanges.carryOut(global, waiting, "add node \(node)", causing: consequence) { client, _ in
             try await client.addMember(node, peerAddress: peer, staysLearner: learner)
         } isDone: { members, _, client in
             guard let member = members.members.first(where: { $0.id == node }), member.isSteady, member.isReachable
@@ -289,9 +247,7 @@ struct MemberPromoteCommand: AsyncParsableCommand {
     func validate() throws { try MemberChanges.check(node) }
 
     func run() async throws {
-        try await MemberChanges.carryOut(global, waiting, "promote node \(node)", member: node) {
-            client,
-            node throws(ClientError) in
+        try await MemberChanges.carryOut(global, waiting, "promote node \(node)", member: node) { client, node in
             try await client.promoteMember(node)
         } isDone: { members, node, _ in
             members.members.first { $0.id == node }.map { $0.isSteady && $0.role == "voter" } ?? false
@@ -313,9 +269,8 @@ struct MemberRemoveCommand: AsyncParsableCommand {
     func validate() throws { try MemberChanges.check(node) }
 
     func run() async throws {
-        try await MemberChanges.carryOut(global, waiting, "remove node \(node)", member: node, causing: .emptying) {
-            client,
-            node throws(ClientError) in
+        let what = "remove node \(node)"
+        try await MemberChanges.carryOut(global, waiting, what, member: node, causing: .emptying) { client, node in
             try await client.removeMember(node)
         } isDone: { members, node, _ in
             !members.members.contains { $0.id == node }
@@ -349,17 +304,16 @@ struct MemberReplaceCommand: AsyncParsableCommand {
     func validate() throws { try MemberChanges.check(old, new) }
 
     func run() async throws {
-        let (new, peer, force) = (new, peer, force)
-        try await MemberChanges.carryOut(global, waiting, "replace node \(old) by \(new)", member: old, replacedBy: new)
-        {
-            client,
-            old throws(ClientError) in
+        let what = "replace node \(old) by \(new)"
+        try await MemberChanges.carryOut(global, waiting, what, member: old, replacedBy: new) { client, old in
             var address = peer
             if address == nil {
                 let all = try await client.members().members
                 address = (all.first { $0.id == old } ?? all.first { $0.id == new })?.addresses["peer"]
             }
-            guard let address else { throw .httpStatus(404, message: "not_found: node \(old) is not a member") }
+            guard let address else {
+                throw ClientError.httpStatus(404, message: "not_found: node \(old) is not a member")
+            }
             return try await client.replaceMember(old, by: new, peerAddress: address, force: force)
         } isDone: { members, old, _ in
             let isGone = old == new || !members.members.contains { $0.id == old }
@@ -384,15 +338,8 @@ struct MemberTransferCommand: AsyncParsableCommand {
             if let to { target = try await session.client.memberID(like: to) }
             let transfers = try await session.client.transferLeadership(of: group, to: target)
             let failed = transfers.filter { $0.leader != $0.target }
-            switch global.output {
-            case .json:
-                try writeJSON(
-                    transfers,
-                    ok: failed.isEmpty,
-                    error: failed.isEmpty
-                        ? nil : .init(code: "not_transferred", message: "leadership was not transferred; try again")
-                )
-            case .table:
+            let failure = CtlFailure(.partial, "not_transferred", "leadership was not transferred; try again")
+            try present(transfers, failure: failed.isEmpty ? nil : failure) {
                 for transfer in transfers {
                     write(
                         "group \(transfer.group): asked node \(transfer.target), now led by node \(transfer.leader ?? "?")\n"
@@ -400,7 +347,6 @@ struct MemberTransferCommand: AsyncParsableCommand {
                 }
                 if transfers.isEmpty { write("nothing to hand over: no leader needs to change\n") }
             }
-            return failed.isEmpty ? .ok : .partial
         }
     }
 }
@@ -436,13 +382,9 @@ struct MemberStopCommand: AsyncParsableCommand {
             }
             guard !isRunning else {
                 let problem = "node \(node) is still running \(Self.endsWithin) after it was asked to stop"
-                throw CtlFailure(.partial, "timeout", "\(problem); check its log before you stop another node")
+                throw CtlFailure.unfinished("\(problem); check its log before you stop another node")
             }
-            switch global.output {
-            case .json: try writeJSON(Nothing())
-            case .table: write(hasEnded && !isAlone ? "node \(node) has stopped\n" : "node \(node) is stopping\n")
-            }
-            return .ok
+            try present(Nothing(), text: "node \(node) \(hasEnded && !isAlone ? "has stopped" : "is stopping")\n")
         }
     }
 }

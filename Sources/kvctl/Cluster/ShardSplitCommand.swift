@@ -13,13 +13,10 @@ struct ShardSplitCommand: AsyncParsableCommand {
     @Flag(name: .long, help: "Show the planned halves without splitting.") var dryRun = false
 
     func run() async throws {
-        try await global.perform(changing: dryRun ? nil : .administration) { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP(changing: dryRun ? nil : .administration) { session in
             let halves = try await session.client.splitShard(shard, isDryRun: dryRun)
             if waiting.wait, !dryRun { try await wait(for: halves, session.client) }
-            switch global.output {
-            case .json: try writeJSON(halves)
-            case .table:
+            try present(halves) {
                 write("shard \(halves.shard): keeps slots \(halves.firstSlot)-\(halves.cut - 1)\n")
                 write("shard \(halves.newShard): takes slots \(halves.cut)-\(halves.lastSlot)\n")
                 if dryRun {
@@ -28,24 +25,15 @@ struct ShardSplitCommand: AsyncParsableCommand {
                     write(waiting.wait ? "done\n" : "accepted; 'kvctl shard list' shows the new shard when it exists\n")
                 }
             }
-            return .ok
         }
     }
 
     private func wait(for halves: ShardHalves, _ client: KVClient) async throws {
         let limit = waiting.limit(global)
-        let deadline = ContinuousClock.now + limit
-        while ContinuousClock.now < deadline {
-            // The split continues without kvctl, so a failed poll is simply repeated.
-            if let known = try? await client.shards(), known.shards.contains(where: { $0.shard == halves.newShard }) {
-                return
-            }
-            try await Task.sleep(for: .milliseconds(50))
-        }
-        throw CtlFailure(
-            .partial,
-            "timeout",
+        try await awaitChange(every: .milliseconds(50), until: .now + limit) {
+            (try? await client.shards())?.shards.contains { $0.shard == halves.newShard } == true
+        } otherwise: {
             "shard \(halves.shard) was not split within \(limit); the split continues, so do not repeat it, but check 'kvctl status'"
-        )
+        }
     }
 }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import KVClient
+import KVEnvironment
 import SystemPackage
 
 struct DebugCommand: AsyncParsableCommand {
@@ -48,8 +49,7 @@ private struct DebugBundle: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await global.perform { session in
-            try session.requireHTTP()
+        try await global.performOverHTTP { session in
             var tar = TarWriter()
             var entries: [String] = []
             var missing: [String] = []
@@ -58,14 +58,9 @@ private struct DebugBundle: AsyncParsableCommand {
                 entries.append(name)
             }
             // Fetch the pages in parallel, so that a hung node costs only one timeout.
-            let answers = await withTaskGroup { group in
-                for (index, page) in Self.pages.enumerated() {
-                    group.addTask { (index, await session.client.pages(page.path)) }
-                }
-                return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
-            }
-            for (index, (name, path)) in Self.pages.enumerated() {
-                for answer in answers[index] ?? [] {
+            let fetched = try await Self.pages.map(inParallel: .max) { await session.client.pages($0.path) }
+            for ((name, path), answers) in zip(Self.pages, fetched) {
+                for answer in answers {
                     let folder = answer.endpoint.description.map { $0 == ":" || $0 == "[" || $0 == "]" ? "_" : $0 }
                     switch answer.result {
                     case .success(let bytes):
@@ -97,19 +92,12 @@ private struct DebugBundle: AsyncParsableCommand {
                     contents: Data(bytes),
                     attributes: [.posixPermissions: 0o600]
                 )
-            else { throw CtlFailure(.error, "file", "\(target) cannot be written") }
-            switch global.output {
-            case .json:
-                try writeJSON(
-                    Payload(file: target, bytes: bytes.count, entries: entries, missing: missing),
-                    ok: missing.isEmpty,
-                    error: missing.isEmpty ? nil : .init(code: "partial", message: missing.joined(separator: "; "))
-                )
-            case .table:
+            else { throw CtlFailure.file("\(target) cannot be written") }
+            let payload = Payload(file: target, bytes: bytes.count, entries: entries, missing: missing)
+            try present(payload, failure: .partial(ifAny: missing)) {
                 write("\(target): \(entries.count) files, \(sizeText(UInt64(bytes.count)))\n")
                 for text in missing { write("missing: \(text)\n", to: .standardError) }
             }
-            return missing.isEmpty ? .ok : .partial
         }
     }
 

@@ -66,15 +66,14 @@ struct RDBExportRun: Sendable {
     }
 
     private func export(checkSignals: @escaping () throws -> Void) async throws -> Summary {
-        let fileSystem = PosixFileSystem()
         // Open the output first, so that a wrong path is reported before the download.
         let output = try ExportTarget(file)
         defer { output.close() }
         let name = (file == "-" ? "stdout" : fileName(of: file)) + ".kvctl-snapshot"
-        let scratch = try ScratchFolder(fileSystem, (workDirectory ?? output.directory ?? ".") + "/" + name)
+        let scratch = try ScratchFolder(PosixFileSystem(), (workDirectory ?? output.directory ?? ".") + "/" + name)
         defer { scratch.remove() }
         let export = try RDBExport(
-            ToolEnvironment(fileSystem: fileSystem, clock: PosixClock(), randomness: SystemRandomness()),
+            .system,
             from: try await backupPath(savingIn: scratch),
             scratch: scratch.path + "/shards",
             for: target,
@@ -136,7 +135,7 @@ struct RDBExportRun: Sendable {
         case let error as FileError where error.reason == .locked:
             CtlFailure(.error, "busy", "another export uses \(parentDirectory(of: error.path)); wait until it ends")
         case let error as BackupError where error.kind == .damage:
-            CtlFailure(.corruption, "corruption", "\(error); \(loss). \(damageRemedy)")
+            CtlFailure.corruption("\(error); \(loss). \(damageRemedy)")
         case let error as BackupError where error.kind != .file: error
         case is BackupError, is FileError:
             CtlFailure(

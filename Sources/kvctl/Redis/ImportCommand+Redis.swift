@@ -39,7 +39,7 @@ extension ImportCommand {
     }
 
     /// Imports from the Redis source given with `--from`, or else from the RDB file.
-    func importFromRedis(_ session: Session, file: FileSource? = nil) async throws -> CtlExit {
+    func importFromRedis(_ session: Session, file: FileSource? = nil) async throws {
         let settings = try redisSettings()
         if cluster.deleteOthers { try session.requireHTTP() }
         // Check that the cluster is reachable before Redis creates a costly snapshot.
@@ -55,7 +55,6 @@ extension ImportCommand {
             giveUpAfter: giveUpAfter.duration
         )
         let (summary, failure) = await onOwnThread { () -> (KeyImportSummary, CtlFailure?) in
-            let start = ContinuousClock.now
             let job = RedisImport(writer, keyFormat: keyFormat, signals: StopSignals(), fileBytes: file?.size)
             job.scope.onlyDatabase = settings?.address.database
             job.expectsPartialSource = isPartial
@@ -73,27 +72,20 @@ extension ImportCommand {
                     return CtlFailure(error)
                 }
             }
-            let summary = KeyImportSummary(
-                keysWritten: writer.counts.written,
-                keysDeleted: writer.counts.deleted,
-                seconds: (.now - start) / .seconds(1),
-                leftOut: job.leftOut.entries,
-                incompleteKey: job.incompleteKey.map(job.shown)
-            )
-            return (summary, failure)
+            return (writer.summary(leftOut: job.leftOut, incompleteKey: job.incompleteKey.map(job.shown)), failure)
         }
         await client.shutdown()
-        return try report(summary, failure)
+        try report(summary, failure)
     }
 
     /// Runs `--check` or `--verify`.
-    func inspectRedis(_ session: Session) async throws -> CtlExit {
-        guard let settings = try redisSettings() else { return .usage }
+    func inspectRedis(_ session: Session) async throws {
+        guard let settings = try redisSettings() else { throw CtlExit.usage }
         if redis.verify { try session.requireHTTP() }
         _ = try await session.client.execute([Array("PING".utf8)], isRead: true)
         let target = BlockingTarget(client: KVClient(patientConfiguration(session)))
         let room = redis.check ? await ClusterRoom(asking: session) : nil
-        let (keyFormat, isTable) = (global.keyFormat, global.output == .table)
+        let (keyFormat, isTable) = (global.keyFormat, printsTable)
         let outcome = await onOwnThread {
             Result<any InspectionReport, any Error> {
                 let source = try RedisSource(RedisConnector(settings: settings, whileWaiting: {}))
@@ -109,7 +101,7 @@ extension ImportCommand {
             }
         }
         await target.client.shutdown()
-        return try outcome.get().show(as: global.output)
+        try outcome.get().show()
     }
 }
 
