@@ -1,6 +1,7 @@
 /// A condition that needs an operator's attention.
 ///
-/// Dashboards and runbooks use these names; see docs/operations/alarms.md.
+/// Dashboards and runbooks use these names; see docs/operations/alarms.md. The comment of each case is its entry in
+/// docs/reference/alarms.md.
 package enum NodeAlarm: String, Sendable, CaseIterable {
     /// The node has not yet connected to every founding member since its data directory was created.
     case notFormed = "not_formed"
@@ -34,7 +35,9 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case cleaningPaused = "cleaning_paused"
     /// The disk is nearly full.
     case diskLow = "disk_low"
+    /// The process uses more than `alarms.memory_percent` of the memory that it may use.
     case memoryHigh = "memory_high"
+    /// Clients use at least `alarms.descriptors_percent` of the file descriptors available to them.
     case descriptorsLow = "descriptors_low"
     /// A certificate expires soon, or has expired.
     case certificateExpiring = "certificate_expiring"
