@@ -523,7 +523,15 @@ let tree: [[Module]] = [
             ]
         ),
         Module("KVTelemetryTests", .test, ["KVBase", "KVTelemetry", "KVTestSupport", "Logging"]),
-        Module("LayeringTests", .test, ["KVTestSupport"])
+        Module("LayeringTests", .test, ["KVTestSupport"]),
+        Module(
+            "ReferenceTests",
+            .test,
+            [
+                "KVConfiguration", "KVRedisCommands", "KVTelemetry", "KVTestSupport", "kvbench", "kvctl",
+                "ArgumentParser",
+            ]
+        )
     ),
     folder(
         "Tests/Simulation",

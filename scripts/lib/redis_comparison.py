@@ -42,7 +42,7 @@ Difference = collections.namedtuple("Difference", "words ours theirs")
 
 
 class KnownDifference(Exception):
-    """The servers' keys may differ from here on, in a way that docs/use/redis-compatibility.md describes."""
+    """The servers' keys may differ from here on, in a way that docs/reference/redis-commands.md describes."""
 
 
 def flat(reply):

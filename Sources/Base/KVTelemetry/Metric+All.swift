@@ -8,7 +8,7 @@ extension Metric {
 
     /// Every metric that kv defines.
     ///
-    /// A test compares this list with docs/operations/metrics.md.
+    /// A test compares this list with docs/reference/metrics.md.
     package static let all: [Metric] = [
         .operationsTotal, .operationsLatency, .requestsTotal, .requestsSeconds, .httpRequestDuration, .connections,
         .connectionsTotal, .rejectedTotal, .receivedBytesTotal, .sentBytesTotal, .raftState, .raftTerm,

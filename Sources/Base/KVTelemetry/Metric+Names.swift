@@ -1,4 +1,4 @@
-// The basic metrics. docs/operations/metrics.md lists their names in other systems.
+// The basic metrics. docs/operations/monitoring.md lists their names in other systems.
 
 extension Metric {
     // MARK: Protocol servers

@@ -127,8 +127,8 @@ extension EndToEnd {
             }
         }
 
-        @Test(.thorough) func `has every command in docs/use/kvctl.md, and its output in the fixture`() throws {
-            let page = try String(contentsOf: Programs.root.appending(path: "docs/use/kvctl.md"), encoding: .utf8)
+        @Test(.thorough) func `has every command in the reference, and its output in the fixture`() throws {
+            let page = try String(contentsOf: Programs.root.appending(path: "docs/reference/kvctl.md"), encoding: .utf8)
             let fixture = try String(contentsOf: Self.file, encoding: .utf8)
             let dump = try Command.run(Programs.kvctl, ["--experimental-dump-help"])
             let tool = try JSONSerialization.jsonObject(with: Data(dump.output)) as? [String: Any]

@@ -94,13 +94,13 @@ extension EndToEnd {
                 try JSONSerialization.jsonObject(with: Data(command.output)) as? [String: [String: Any]]
             )
             let page = try String(
-                contentsOf: Programs.root.appending(path: "docs/use/redis-compatibility.md"),
+                contentsOf: Programs.root.appending(path: "docs/reference/redis-commands.md"),
                 encoding: .utf8
             )
             let groups: Set = ["string", "generic", "connection"]
             let names = docs.filter { groups.contains($0.value["group"] as? String ?? "") }.keys.map { $0.uppercased() }
             #expect(names.count >= 55)
-            for name in names { #expect(page.contains("\n| \(name) | "), "\(name)") }
+            for name in names { #expect(page.contains("\n| `\(name)` | "), "\(name)") }
         }
 
         @Test(.thorough, .needs("redis-cli"))

@@ -4,15 +4,6 @@ import KVConfiguration
 import Testing
 
 struct ConfigurationFileTests {
-    @Test func `the reference file is what the code says`() throws {
-        let path = packageRoot.appending(path: "config/kvnode.yaml")
-        if ProcessInfo.processInfo.environment["WRITE_REFERENCE"] == "1" {
-            try ConfigurationWriter.reference.write(to: path, atomically: true, encoding: .utf8)
-        }
-        let written = try String(contentsOf: path, encoding: .utf8)
-        #expect(written == ConfigurationWriter.reference, "run the tests once with WRITE_REFERENCE=1")
-    }
-
     @Test func `each optional setting has its own example`() {
         let text = ConfigurationWriter.reference
         #expect(text.contains(#"# notify_keyspace_events: "Ex""#))

@@ -14,6 +14,14 @@ struct AlarmsPageTests {
         #expect(Set(sections).count == sections.count)
     }
 
+    @Test func `the reference gives the meaning of every alarm`() throws {
+        let page = try Project.text(of: "docs/reference/alarms.md")
+        for name in NodeAlarm.allCases.map(\.rawValue) {
+            #expect(page.contains("#\(name)) | "), "run make reference")
+            #expect(!page.contains("#\(name)) |  |"), "give the case \(name) a comment, and run make reference")
+        }
+    }
+
     @Test func `every alert has a test`() throws {
         let tests = try Project.text(of: "deploy/prometheus/rules_test.yml")
         let rules = try Project.text(of: "deploy/prometheus/rules.yml")

@@ -4,28 +4,20 @@ import Testing
 
 @testable import KVRedisCommands
 
-/// A row of a table of docs/use/redis-compatibility.md.
+/// A row of a table of docs/reference/redis-commands.md.
 struct CompatibilityRow: Sendable, CustomTestStringConvertible {
     var command: String
     var says: String
 
     var testDescription: String { command }
 
-    /// The rows of the tables of string, generic and connection commands.
+    /// The rows of Redis's string, generic and connection commands.
     static let all: [CompatibilityRow] = {
-        let page = Project.file("docs/use/redis-compatibility.md")
+        let page = Project.file("docs/reference/redis-commands.md")
         guard let text = try? String(contentsOf: page, encoding: .utf8) else { return [] }
-        var rows: [CompatibilityRow] = []
-        var isTable = false
-        for line in text.split(separator: "\n") {
-            if line.hasPrefix("## ") {
-                isTable = ["String", "Generic", "Connection"].contains { line.hasSuffix("\($0) commands") }
-            }
-            let cells = line.split(separator: "|").map { $0.trimmingCharacters(in: .whitespaces) }
-            guard isTable, cells.count == 2, let first = cells[0].first, first.isUppercase else { continue }
-            rows.append(CompatibilityRow(command: cells[0], says: cells[1]))
-        }
-        return rows
+        return text.matches(of: #/\n\| `(\S+)` \| .*? \| (.*) \|/#)
+            .map { CompatibilityRow(command: String($0.output.1), says: String($0.output.2)) }
+            .filter { expected.contains($0.command) }
     }()
 }
 
