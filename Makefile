@@ -7,7 +7,7 @@ TEST_PROGRAMS = $(PRODUCTS) kvcrash kvchaos kvquickstart kvwatchexamples
 .DEFAULT_GOAL := help
 # Builds would wait for each other's lock, and tests would disturb each other.
 .NOTPARALLEL:
-.PHONY: bench dist check-deploy help run run-single run-sharded test check build build-test-programs build-tests demo clean setup setup-run
+.PHONY: bench dist check-deploy docs reference help run run-single run-sharded test check build build-test-programs build-tests demo clean setup setup-run
 
 help:
 	@echo 'make run            Build and run three nodes on this machine. Ctrl-C stops them; the data stays.'
@@ -17,7 +17,9 @@ help:
 	@echo 'make test ALL=1     Run the thorough tests too. LONG=1 also adds the longest.'
 	@echo 'make test M=KVLog   Run the tests of one module. F=REGEX selects tests by name.'
 	@echo 'make check          Lint the Swift, Python and shell files, and check that generated code is up to date.'
-	@echo '.ci/run             Run make check, make test, the packaging and a third of the other checks. ALL=1 runs them all.'
+	@echo '.ci/run             Run make check, docs and test, the packaging and a third of the other checks. ALL=1 runs them all.'
+	@echo 'make docs           Build the manual as a website with search, in build/site, and check its links.'
+	@echo 'make reference      Generate docs/reference and config/kvnode.yaml from the code.'
 	@echo 'make demo           Import a real data set while the leader is killed, and verify every record.'
 	@echo 'make bench          Compare with Redis and etcd for 12 minutes, and write build/bench.html. ARGS=--quick is shorter.'
 	@echo 'make build          Build all five programs, optimized, in .build/release.'
@@ -74,6 +76,12 @@ check:
 	@git ls-files -z '*.swift' | grep -zv '/Generated/' | xargs -0 swift format lint --strict
 	@sha256sum --check --strict --quiet Protos/generated.sha256 || { echo 'The generated code does not match Protos/. Run scripts/generate-protos.' >&2; exit 1; }
 	@scripts/lint-scripts
+
+docs:
+	@exec scripts/site
+
+reference:
+	@WRITE_REFERENCE=1 $(MAKE) --no-print-directory test M=Reference
 
 demo: setup
 	@$(if $(KV_BUILT),,scripts/build-release kvnode kvctl)
