@@ -1,6 +1,6 @@
 import KVBase
 
-// Redis's format for snapshots (RDB) and for DUMP. docs/operations/from-redis.md says which parts are supported.
+// Redis's format for snapshots (RDB) and for DUMP. docs/use/import.md says which parts are supported.
 //
 //   file      header · records · 0xff · u64 CRC-64 (from version 5; 0 if not computed)
 //   header    "REDIS" · 4 digits of version, or "VALKEY" · 3 digits

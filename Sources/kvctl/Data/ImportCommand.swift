@@ -17,7 +17,7 @@ struct ImportCommand: AsyncParsableCommand {
 
             Records are resent until a node acknowledges them, so a record may be stored twice. Do not write the same \
             keys from elsewhere during the import. Records with the same key are sent in file order. If a node freezes \
-            during an import, read docs/use/kvctl.md before you let it resume.
+            during an import, read docs/use/import.md before you let it resume.
 
             If records remain unacknowledged, the exit code is 7. Their lines are listed on standard error and in \
             FILE.unacknowledged. Progress is saved in FILE.kvimport, so you can continue with --resume. For example:
@@ -25,7 +25,7 @@ struct ImportCommand: AsyncParsableCommand {
             kvctl import Unihan_Readings.txt --comment '#' --key-column 1,2 --value-column 3
 
             An RDB file is recognized by its content. For RDB files and --from redis://, see \
-            docs/operations/from-redis.md. For --from kv://, see docs/use/kvctl.md.
+            docs/use/import.md, which also covers --from kv://.
             """
     )
 

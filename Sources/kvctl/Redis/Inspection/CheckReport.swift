@@ -91,7 +91,7 @@ struct CheckReport: InspectionReport {
     var failure: CtlFailure? {
         if !obstacles.isEmpty {
             let problem = "an import would stop at \(counted(obstacles.count, "limit")) of the cluster"
-            return CtlFailure(.partial, "partial", "\(problem); see docs/operations/from-redis.md")
+            return CtlFailure(.partial, "partial", "\(problem); see docs/use/import.md")
         }
         let counts = [
             (leftOut.reduce(0) { $0 + $1.count }, "item"), (refusedCommands.count { !$0.isAdministrative }, "command"),
@@ -101,7 +101,7 @@ struct CheckReport: InspectionReport {
         return CtlFailure(
             .partial,
             "partial",
-            "the cluster would refuse \(problems); see docs/operations/from-redis.md"
+            "the cluster would refuse \(problems); see docs/use/import.md"
         )
     }
 
