@@ -5,7 +5,7 @@ import KVBase
 import KVJSON
 import KVService
 
-// The routes for the cluster's recent past. docs/use/console.md
+// The routes for the cluster's recent past. docs/formats/console.md
 //
 //     GET /v1/traffic?since=         requests, failures and latencies of the last hour
 //     GET /v1/events?kind=&limit=    elections, moves, members, alarms and administrators' changes
