@@ -3,7 +3,7 @@ import Hummingbird
 import KVRequests
 import NIOCore
 
-/// Keeps other sites from reading or changing data through a visitor's browser (docs/operations/threat-model.md).
+/// Keeps other sites from reading or changing data through a visitor's browser (docs/design/threats.md).
 ///
 /// Non-browser clients and the origins in `http.cors_origins` are not checked. A browser sends `Sec-Fetch-Site` only
 /// over HTTPS and to loopback addresses, so each rule has a fallback for requests without that header.

@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 extension EndToEnd {
-    /// Tests the threats in docs/operations/threat-model.md that need a secured cluster.
+    /// Tests the threats in docs/design/threats.md that need a secured cluster.
     ///
     /// The cluster uses config/secure, with certificates from scripts/certificates.
     @Suite(.needs("openssl", "curl", "redis-cli"))

@@ -5,7 +5,7 @@ import Testing
 @testable import KVPeer
 
 extension EndToEnd {
-    /// Tests the rows of docs/operations/threat-model.md that need a whole node.
+    /// Tests the rows of docs/design/threats.md that need a whole node.
     ///
     /// Under attack, a node must limit its memory and descriptors, and keep serving other clients. The limits are
     /// several times the usage of a debug build, and far below unbounded growth.

@@ -73,7 +73,7 @@ import Testing
         let targets = Set(try Manifest.shared.get().targets.map(\.name))
         var wrong: [String] = []
         var rows = 0
-        for cells in try Page.read("docs/operations/threat-model.md").rows {
+        for cells in try Page.read("docs/design/threats.md").rows {
             guard cells.count == 3, cells[0] != "attack" else { continue }
             rows += 1
             let tests = cells[2].matches(of: #/`([A-Za-z]+)`/#).map { String($0.output.1) }

@@ -4,7 +4,7 @@ import KVAccess
 import KVRequests
 import KVService
 
-// The console's login, which survives a page reload. See docs/operations/threat-model.md
+// The console's login, which survives a page reload. See docs/design/threats.md
 //
 //     POST   /v1/login    exchanges Basic or Bearer credentials for a cookie
 //     DELETE /v1/login    ends the login on all nodes

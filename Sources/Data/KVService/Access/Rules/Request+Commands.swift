@@ -1,7 +1,7 @@
 package import KVRequests
 
 // ACL rules name Redis commands, so each request of HTTP and gRPC counts as one or more of them.
-// docs/operations/acl.md has the table.
+// docs/design/core.md has the table.
 
 extension Request {
     /// Why a user with selectors may not send this request over HTTP or gRPC; nil if it may.
