@@ -3,7 +3,7 @@ import FoundationEssentials
 import Glibc
 import SystemPackage
 
-/// Turns one data directory into a new cluster after a majority is permanently lost (docs/operations/members.md).
+/// Turns one data directory into a new cluster after a majority is permanently lost (docs/operations/emergency.md).
 struct RecoverCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
