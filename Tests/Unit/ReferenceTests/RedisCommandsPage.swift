@@ -38,7 +38,8 @@ struct RedisCommandsPage {
             - **extra**: only kv has the command.
 
             Every command with subcommands also has HELP. The listener `resp_sentinel` has
-            [commands of its own](../use/sentinel.md).
+            [commands of its own](../use/sentinel.md). If a purpose says that keys are in one slot, that applies only to
+            the listener `resp_cluster` and to `KV.SESSION`.
             """
         )
         let groups = Dictionary(grouping: CommandGroup.all) { $0.commands.first?.group ?? "" }
