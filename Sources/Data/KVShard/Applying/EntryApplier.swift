@@ -38,7 +38,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     /// The work done for the last entry: bytes written, plus bytes read by collection commands.
     package private(set) var workBytes = 0
 
-    /// For tests: with `PlantedBugs.expiresByLocalClock`, this clock is used instead of the entries' timestamps.
+    /// For tests: with `PlantedBug.expiresByLocalClock`, this clock is used instead of the entries' timestamps.
     package var localClock: (any Clock)?
     /// The keyspace events to record for the next entries.
     package var demand: EventDemand = []

@@ -22,7 +22,7 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// The outcome of `applyAhead`, which the next `apply` returns.
     private var ahead: (index: LogIndex, outcome: Result<EntryApplier<Tablet>.Progress, ApplyError>)?
 
-    /// The first entry that `PlantedBugs.losesAnEntry` may skip.
+    /// The first entry that `PlantedBug.losesAnEntry` may skip.
     private static let lostEntryMin: LogIndex = 100
     /// How long an entry waits for memtables to be flushed before it is tried again.
     static let stallNanoseconds: UInt64 = 5_000_000

@@ -206,7 +206,7 @@ extension GroupReplica {
         for fetch in exchange(&lockFetches, with: []) { fetch.answer(from: self) }
     }
 
-    /// For `PlantedBugs.checksLockOnArrival`: whether a read's slot is locked now.
+    /// For `PlantedBug.checksLockOnArrival`: whether a read's slot is locked now.
     func meetsLockOnArrival(_ read: RoutedRequest) -> Bool {
         let place = LockQueue.Place(shard: read.shard, slot: read.item.slot)
         return mayHaveLocks && (lockKeeper?.mustWait(.write, at: [place]) ?? shards?.isLocked(place)) == true

@@ -8,12 +8,12 @@ import Testing
 /// Tests which of a leader's state ends with its term, and which outlives it.
 struct LeaderTermTests {
     private static let group = GroupID(1)
-    private let placed: PlacedCluster
+    private let placed: ScriptedCluster
     private let leader: NodeID
     private let follower: NodeID
 
     init() throws {
-        placed = try PlacedCluster(seed: 1, nodes: 3, spares: 0, usesApplications: true)
+        placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0, usesApplications: true)
         leader = try placed.leader(of: Self.group)
         follower = placed.running.filter { [leader] in $0 != leader }[0]
         try placed.put("key", "value", at: leader)
