@@ -46,7 +46,6 @@ final class HostWatch: Sendable {
         sayWhatDoesNotFit(configuration, log)
     }
 
-    /// The latest sample.
     var readings: HostReadings { state.withLock { $0.readings } }
 
     /// Samples the host's resources on a worker, because the disk may be slow.

@@ -30,7 +30,6 @@ struct SSTDumpTool: OfflineTool {
     static func main() { parseAndRun() }
 }
 
-/// The options that the subcommands share.
 struct CommonOptions: ParsableArguments {
     @OptionGroup var options: OutputOptions
 

@@ -31,7 +31,6 @@ struct WALReplayTool: OfflineTool {
     static func main() { parseAndRun() }
 }
 
-/// The options that the subcommands share.
 struct CommonOptions: ParsableArguments {
     @OptionGroup var options: OutputOptions
 

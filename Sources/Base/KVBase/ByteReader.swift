@@ -1,4 +1,3 @@
-/// An error from decoding malformed bytes.
 @usableFromInline
 package enum DecodingError: Error, Equatable, Sendable {
     /// The input ends in the middle of the field at `offset`.

@@ -15,7 +15,6 @@ extension [UInt8] {
         }
     }
 
-    /// Appends the little-endian bytes of a fixed-width number.
     @inlinable
     package mutating func append<T: FixedWidthInteger>(littleEndian value: T) {
         append(byteCount: MemoryLayout<T>.size) { memory in

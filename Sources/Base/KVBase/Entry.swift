@@ -10,7 +10,6 @@ package enum EntryKind: UInt8, Sendable {
     case configuration = 2
 }
 
-/// One entry of a group's log.
 package struct Entry: Sendable, Equatable {
     package var index: LogIndex
     /// The term of the leader that created the entry.

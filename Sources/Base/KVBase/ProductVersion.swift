@@ -1,4 +1,3 @@
-/// The version shared by all kv programs.
 package enum ProductVersion {
     /// The version in the form major.minor.patch, as printed by `--version`.
     package static let text = "1.0.0"

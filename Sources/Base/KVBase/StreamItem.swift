@@ -82,7 +82,6 @@ package enum StreamItem: Equatable, Sendable {
         }
     }
 
-    /// Encodes the item as a member and a value.
     package var encoded: (member: [UInt8], value: [UInt8]) {
         func word(_ value: some CustomStringConvertible) -> ArraySlice<UInt8> { ArraySlice(value.description.utf8) }
         let (member, words): (String, [ArraySlice<UInt8>]) =

@@ -58,13 +58,11 @@ package enum ConfigurationLoader {
     }
 }
 
-/// A setting's value and where it came from.
 struct FoundSetting: Sendable, Equatable {
     let value: SettingValue
     let origin: Origin
 }
 
-/// A configuration together with where each value came from.
 package struct LoadedConfiguration: Sendable {
     /// The configuration, complete and free of contradictions.
     package internal(set) var configuration: NodeConfiguration

@@ -18,7 +18,6 @@ extension LoadedConfiguration {
         "storage.threads.background", "storage.threads.read",
     ]
 
-    /// Why a setting cannot be changed at run time.
     package enum ChangeError: Error, Sendable, Equatable {
         /// There is no such setting; `nearest` suggests a similar name.
         case unknown(nearest: String?)

@@ -15,13 +15,10 @@ package struct SourcePosition: Hashable, Comparable, Sendable {
     package static func < (a: Self, b: Self) -> Bool { (a.line, a.column) < (b.line, b.column) }
 }
 
-/// Where a value came from.
 package enum Origin: Hashable, Sendable, CustomStringConvertible {
-    /// The built-in default.
     case byDefault
     /// A configuration file, with the position of the value.
     case file(String, SourcePosition)
-    /// The named environment variable.
     case environment(String)
     /// A `--set` flag for the given path.
     case flag(String)
@@ -43,7 +40,6 @@ package enum Origin: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// One thing that is wrong with a configuration.
 package struct ConfigurationProblem: Hashable, Sendable, CustomStringConvertible {
     package let origin: Origin
     /// One line with the mistake, the expected value and, if there is one, the nearest valid name.

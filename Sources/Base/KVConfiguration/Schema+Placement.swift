@@ -16,17 +16,13 @@ package enum DivideChoice: String, CaseIterable, Sendable {
 extension NodeConfiguration {
     /// The settings under `placement`.
     package struct Placement: Sendable, Equatable {
-        /// The value of `placement.replicas`.
         package var replicas = ReplicaChoice.auto
-        /// The value of `placement.repair_after`.
         package var repairAfter = Duration.zero
-        /// The value of `placement.divide`.
         package var divide = DivideChoice.ask
         /// The value of `placement.shards_per_group`; 0 lets the cluster choose.
         package var shardsPerGroup = 0
         /// The value of `placement.split_size`; 0 turns automatic splits off.
         package var splitBytes = 0
-        /// The value of `placement.rest_after_move`.
         package var restAfterMove = Duration.zero
         /// The value of `placement.capacity`; 0 means the size of the disk.
         package var capacityBytes = 0

@@ -27,7 +27,6 @@ struct Setting: Sendable {
     var variable: String { Schema.variablePrefix + path.uppercased().split(separator: ".").joined(separator: "_") }
 }
 
-/// A settable field of the configuration.
 typealias Field<Value> = WritableKeyPath<NodeConfiguration, Value> & Sendable
 
 extension Setting {

@@ -24,7 +24,6 @@ struct SettingGatherer {
 
     // MARK: The file
 
-    /// Collects the settings from a YAML document.
     mutating func gather(_ root: YAMLNode, file: String) {
         guard case .mapping = root.content else {
             report(.file(file, root.position), "the file holds \(root.kindName); expected a mapping of settings")

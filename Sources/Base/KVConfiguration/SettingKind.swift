@@ -7,7 +7,6 @@ enum Parsed<Value> {
     case wrong(String, nearest: String?)
 }
 
-/// A value of a setting.
 enum SettingValue: Equatable, Sendable {
     case flag(Bool)
     case count(Int)

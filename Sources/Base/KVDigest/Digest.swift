@@ -1,6 +1,5 @@
 import CDigest
 
-/// Cryptographic hash functions.
 package enum Digest {
     /// SHA-1 is broken, so use it only if a protocol requires it.
     package static func sha1(_ bytes: [UInt8]) -> [UInt8] {

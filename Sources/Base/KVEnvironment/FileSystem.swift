@@ -51,9 +51,7 @@ package struct FileError: Error, Equatable, Sendable, CustomStringConvertible {
 }
 
 package enum OpenMode: Sendable {
-    /// Opens an existing file for reading only.
     case read
-    /// Opens an existing file for reading and writing.
     case readWrite
     /// Creates an empty file, and fails if the file already exists.
     ///
@@ -133,7 +131,6 @@ package protocol FileSystem: Sendable {
     func synchronizeDirectory(_ path: String) throws(FileError)
     /// The names in a directory, sorted.
     func list(_ path: String) throws(FileError) -> [String]
-    /// Whether a file or directory exists.
     func exists(_ path: String) -> Bool
     /// The size of a file in bytes.
     func size(_ path: String) throws(FileError) -> UInt64
@@ -172,7 +169,6 @@ extension FileSystem {
     /// Free bytes on the disk that holds `path`.
     package func freeSpace(_ path: String) throws(FileError) -> UInt64 { try space(path).freeBytes }
 
-    /// The whole content of a file.
     package func readAll(_ path: String) throws(FileError) -> [UInt8] {
         let file = try open(path, .read)
         defer { file.close() }

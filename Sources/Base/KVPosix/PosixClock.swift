@@ -1,7 +1,6 @@
 import Glibc
 import KVEnvironment
 
-/// The host's clocks.
 package final class PosixClock: Clock {
     package init() {}
 

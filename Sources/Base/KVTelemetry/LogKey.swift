@@ -10,7 +10,6 @@ package enum LogKey: String, CaseIterable, Sendable {
     case address
     /// A client's number, as CLIENT LIST shows it.
     case client
-    /// The description of a failure.
     case error
     case group
     /// A log index.
@@ -39,7 +38,6 @@ extension Logger {
 }
 
 extension Dictionary where Key == String, Value == Logger.MetadataValue {
-    /// Metadata with typed keys.
     package static func keys(_ pairs: KeyValuePairs<LogKey, String>) -> Logger.Metadata {
         Logger.Metadata(uniqueKeysWithValues: pairs.map { ($0.key.rawValue, .string($0.value)) })
     }

@@ -1,6 +1,5 @@
 import KVBase
 
-/// The name of a metric label.
 package struct LabelName: Hashable, Sendable, RawRepresentable {
     /// The name as it is exposed.
     package let rawValue: String
@@ -13,11 +12,9 @@ package struct LabelName: Hashable, Sendable, RawRepresentable {
     package static let operation = LabelName("operation")
     /// How the operation ended.
     package static let outcome = LabelName("outcome")
-    /// An HTTP method.
     package static let method = LabelName("method")
     /// The route's pattern, which never includes a client's key.
     package static let endpoint = LabelName("endpoint")
-    /// A status code.
     package static let code = LabelName("code")
     package static let group = LabelName("group")
     /// The number of a thread that does work for Raft groups.
@@ -44,7 +41,6 @@ package struct LabelName: Hashable, Sendable, RawRepresentable {
     package static let version = LabelName("version")
 }
 
-/// The definition of a metric: its name, kind, unit, labels and help text.
 package struct Metric: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
         /// Only grows.

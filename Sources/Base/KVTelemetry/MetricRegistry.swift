@@ -97,7 +97,6 @@ package final class MetricRegistry: Sendable {
         }
     }
 
-    /// The instruments of one metric.
     func series(of metric: Metric) -> [MetricFamily.Series] {
         state.withLock { $0.families[metric.name]?.series ?? [] }
     }

@@ -1,10 +1,7 @@
 /// The values of the `outcome` label.
 package enum OperationOutcome: Int, Sendable, CaseIterable {
-    /// The operation succeeded.
     case ok
-    /// There was no such key.
     case notFound
-    /// The condition did not hold.
     case conditionFailed
     /// The operation had no effect, because it was refused or failed.
     case failed
@@ -33,12 +30,10 @@ package struct OperationMetrics: Sendable {
         latency = registry.histogram(.operationsLatency, transport, operation)
     }
 
-    /// Counts operations that ended in this way.
     package func count(_ outcome: OperationOutcome, _ times: UInt64 = 1) {
         totals[outcome.rawValue].add(times)
     }
 
-    /// The number of operations with this outcome.
     package func total(_ outcome: OperationOutcome) -> UInt64 { totals[outcome.rawValue].value }
 
     /// Counts one operation and its latency in nanoseconds.

@@ -11,7 +11,6 @@ package enum ControllerCommand: Sendable, Equatable {
         package var nodes: [NodeID: [String: String]]
         /// The replicas of each group; this must include group 0 and every group that owns a shard.
         package var groups: [GroupID: [ReplicaID: NodeID]]
-        /// The owner of each shard.
         package var shardMap: ShardMap
         /// The number of replicas of each group, if placement is on from the start.
         package var placedReplicas: Int?
@@ -150,7 +149,6 @@ package enum ControllerCommand: Sendable, Equatable {
         }
     }
 
-    /// A shard and its target group.
     package struct PlannedMove: Sendable, Equatable {
         package var shard: ShardID
         package var target: GroupID

@@ -3,21 +3,16 @@
 /// The layouts are in docs/formats/controller.md. Lists are sorted and have no duplicates, so equal states have equal
 /// bytes.
 package enum ControllerFormat {
-    /// The maximum number of nodes in a cluster.
     package static let nodesMax = 1024
-    /// The maximum number of groups in a cluster.
     package static let groupsMax = 4096
-    /// The maximum number of replicas in a group.
     package static let replicasMax = 1024
     /// The maximum number of replicas in a group while placement is off.
     ///
     /// Earlier releases cannot decode a group with more replicas.
     package static let unplacedReplicasMax = 64
-    /// The maximum number of addresses that a node can have.
     package static let addressesMax = 16
     /// The maximum length of a protocol name or an address, in bytes.
     package static let textBytesMax = 512
-    /// The maximum number of records.
     package static let recordsMax = 16
     /// The maximum size of a record; it is small because all records are written again with every command of group 0.
     package static let recordBytesMax = 64 << 10

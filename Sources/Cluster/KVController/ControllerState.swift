@@ -36,7 +36,6 @@ package struct ControllerState: Sendable, Equatable {
         }
     }
 
-    /// Where a replica lives.
     package struct Placement: Sendable, Equatable {
         package var node: NodeID
         /// The incarnation of the node's data directory; nil for a founding node that has not announced itself.
@@ -77,7 +76,6 @@ package struct ControllerState: Sendable, Equatable {
     package internal(set) var shardMap: ShardMap?
     /// The initial voters of each group added after initialization; nodes create the group with this configuration.
     package internal(set) var founders: [GroupID: [ReplicaID: NodeID]] = [:]
-    /// The planned shard moves.
     package internal(set) var moves: [ShardID: Move] = [:]
     /// The latest completed move of each shard that has moved.
     package internal(set) var arrivals: [ShardID: Arrival] = [:]
@@ -123,7 +121,6 @@ package struct ControllerState: Sendable, Equatable {
     /// Creates the state of a cluster that has not been initialized.
     package init() {}
 
-    /// Creates a state from decoded fields.
     init(
         cluster: ClusterID?,
         nodes: [NodeID: Node],

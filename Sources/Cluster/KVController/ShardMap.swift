@@ -96,7 +96,6 @@ package struct ShardMap: Sendable, Equatable {
     }
 }
 
-/// The reason why a shard map or a move is invalid.
 package enum ShardMapError: Error, Equatable, Sendable {
     /// The count is not in `1...ShardMapFormat.shardsMax`.
     case badShardCount(Int)

@@ -7,7 +7,6 @@ package import KVBase
 // The splits have a row of their own, so that an older release can still read the feature level, and name it.
 
 package enum ShardMapFormat {
-    /// The greatest number of shards that a cluster can have.
     package static let shardsMax = ShardRanges.countMax
 }
 

@@ -2,7 +2,6 @@ package import KVBase
 
 /// Balances the number of shards over groups with the fewest possible moves.
 package enum ShardPlacement {
-    /// The move of one shard.
     package struct Step: Sendable, Equatable {
         package var shard: ShardID
         package var source: GroupID

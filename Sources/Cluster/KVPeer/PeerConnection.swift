@@ -8,7 +8,6 @@ import NIOCore
 struct PeerClosure {
     /// The peer's end was closed because its process died or stopped.
     let closedByPeer: Bool
-    /// The text to log.
     let reason: String
     /// Whether either side refused the other, so that an immediate retry would fail too.
     var isRefusal = false

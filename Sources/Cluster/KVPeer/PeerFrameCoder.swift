@@ -15,7 +15,6 @@ struct PeerFrame {
     var messages: [PeerMessage]?
 }
 
-/// Writes frames into buffers.
 enum PeerFrameEncoder {
     /// Appends one frame: the envelope, then the payloads in order, each copied once.
     /// - Throws: `invalid` if the envelope or the frame is too large for its length field.

@@ -23,7 +23,6 @@ enum PeerFrameFormat {
     static let reasonBytesMax = 2048
 }
 
-/// Why the bytes of a peer connection are refused.
 package enum PeerFrameError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The connection did not begin with the protocol's magic bytes; the associated value holds the bytes that were
     /// received.

@@ -28,7 +28,6 @@ package struct PeerAddress: Hashable, Sendable, CustomStringConvertible {
     package var description: String { host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }
 
-/// Timeouts and limits of peer connections.
 package struct PeerSettings: Sendable {
     /// How long a connection may take to open, handshake included.
     package var connectTimeout = Duration.seconds(1)
@@ -38,7 +37,6 @@ package struct PeerSettings: Sendable {
     package var idleTimeout = Duration.seconds(2)
     /// The first redial delay, which doubles up to `backOffMax`; jitter shortens each delay by up to half.
     package var backOffMin = Duration.milliseconds(50)
-    /// The longest wait between attempts to connect.
     package var backOffMax = Duration.seconds(1)
     /// The maximum number of bytes queued for one peer; further messages to that peer are dropped.
     package var queueBytesMax = 64 * 1024 * 1024

@@ -1,6 +1,5 @@
 package import KVBase
 
-/// Counters for the link to one peer.
 package struct PeerStatistics: Sendable, Equatable {
     package var isConnected: Bool
     /// Bytes not yet written to the socket.

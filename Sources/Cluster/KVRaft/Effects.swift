@@ -83,7 +83,6 @@ package enum Role: UInt8, Sendable {
     case leader
 }
 
-/// A replica's new role, term and leader.
 package struct RoleChange: Sendable, Equatable {
     package var role: Role
     package var term: Term
@@ -157,7 +156,6 @@ package enum RaftEvent: Sendable, Equatable {
     case appendRefused(by: ReplicaID, index: LogIndex, hint: LogIndex)
     /// A follower lost entries that it had acknowledged.
     case acknowledgedLogMissing(at: ReplicaID, match: LogIndex, last: LogIndex)
-    /// A follower needs a snapshot.
     case snapshotNeeded(by: ReplicaID, atLeast: LogIndex)
     case switched(to: Configuration)
 }

@@ -3,13 +3,10 @@ package import KVRaft
 
 /// A message between two nodes.
 package enum PeerMessage: Sendable, Equatable {
-    /// A Raft message of a group.
     case raft(GroupID, Message)
-    /// Requests forwarded to a group's leader.
     case requests(ProxiedRequests)
     /// Answers to proxied requests.
     case replies(ProxiedReplies)
-    /// Part of a group's snapshot.
     case snapshotChunk(SnapshotChunk)
     /// The receiver's response to snapshot chunks.
     case snapshotProgress(SnapshotProgress)
@@ -56,11 +53,8 @@ package struct SnapshotChunk: Sendable, Equatable {
     package var term: Term
     /// The file's path, as `<shard>/<name>`; the first chunk of a transfer carries the manifest.
     package var file: String
-    /// Where in the file the bytes belong.
     package var offset: UInt64
-    /// Whether this is the last chunk of its file.
     package var endsFile: Bool
-    /// Whether this is the last chunk of the snapshot.
     package var endsSnapshot: Bool
     /// CRC32C of `bytes`.
     package var checksum: UInt32
@@ -118,7 +112,6 @@ package struct SnapshotProgress: Sendable, Equatable {
     package var state: State
     /// The number of chunks that have arrived in order.
     package var chunks: UInt64
-    /// Why the snapshot was refused.
     package var reason: String
     /// In response to the manifest: the indexes of the files that the receiver already has.
     ///

@@ -18,7 +18,6 @@ package protocol PeerTransport: AnyObject, Sendable {
     func removePeer(_ node: NodeID)
     /// The nodes to which the transport maintains connections.
     var peers: [NodeID] { get }
-    /// How many bytes wait to be sent to a node.
     func queuedBytes(to node: NodeID) -> Int
 }
 
@@ -103,7 +102,6 @@ package struct PeerHello: Sendable, Equatable {
     }
 }
 
-/// The decision on whether a peer may connect to this node.
 package enum PeerVerdict: Sendable, Equatable {
     case admitted
     /// The peer is refused; the string gives the reason and the remedy.

@@ -1,11 +1,9 @@
 import KVEnvironment
 
-/// Why a backup cannot be made, read or restored.
 package struct BackupError: Error, Equatable, Sendable, CustomStringConvertible {
     package enum Kind: Sendable, Equatable {
         /// The request is invalid or impossible.
         case usage
-        /// A file operation failed.
         case file
         /// The backup is corrupt.
         case damage

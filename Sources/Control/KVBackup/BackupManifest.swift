@@ -4,7 +4,6 @@ import KVController
 
 /// A backup's `manifest.json`, which lists its contents and is written last (docs/formats/backup.md).
 package struct BackupManifest: Codable, Equatable, Sendable {
-    /// A file of a tablet.
     package struct File: Codable, Equatable, Sendable {
         package var name: String
         /// In bytes.

@@ -91,7 +91,6 @@ package struct BackupWriter: Sendable {
         "\(group)/\(shard)/\(directory)/\(name)"
     }
 
-    /// Makes the folder of a tablet.
     package func begin(group: UInt32, shard: UInt32) throws(BackupError) {
         do throws(FileError) {
             try fileSystem.createDirectory(folder.path + "/data/\(group)")

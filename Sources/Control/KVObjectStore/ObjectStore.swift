@@ -56,7 +56,6 @@ package protocol ObjectStore: Sendable {
     ) async throws(ObjectStoreError) -> Int
 }
 
-/// An entry of a listing.
 package struct StoredObject: Sendable, Equatable {
     package var name: String
     /// The number of bytes that a download yields.
@@ -71,7 +70,6 @@ package struct StoredObject: Sendable, Equatable {
     }
 }
 
-/// A part of a listing.
 package struct ObjectPage: Sendable, Equatable {
     /// The most objects that S3 returns for one request.
     package static let countMax = 1000

@@ -1,4 +1,3 @@
-/// Why a destination cannot be opened, read or written.
 package struct ObjectStoreError: Error, Equatable, Sendable, CustomStringConvertible {
     package enum Kind: String, Sendable, Codable, CaseIterable {
         /// The object does not exist, although its folder or bucket does.
@@ -25,7 +24,6 @@ package struct ObjectStoreError: Error, Equatable, Sendable, CustomStringConvert
         case invalid
         /// A file on this host cannot be read or written.
         case localFile
-        /// The calling task was cancelled.
         case cancelled
     }
 

@@ -29,7 +29,6 @@ package struct PlacementDriver: Sendable {
         package init() {}
     }
 
-    /// A reason for an alarm.
     package enum Problem: Sendable, CaseIterable {
         case noMajority
         case underReplicated

@@ -41,7 +41,6 @@ public struct ClusterMembers: Sendable, Equatable, Codable {
         public var isSteady: Bool { state == State.steady.rawValue }
     }
 
-    /// The values of `Member.state`.
     package enum State: String, Sendable {
         /// No change is in progress.
         case steady

@@ -1,4 +1,3 @@
-/// The counters of an etcd keyspace.
 package struct EtcdKeyspaceStatus: Codable, Equatable, Sendable {
     package var keyspace: Int
     /// Whether an unfinished import makes the keyspace refuse clients.

@@ -131,7 +131,6 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         package var dataBytes: UInt64 = 0
         /// How many expired keys were removed or replaced.
         package var expiredKeys: UInt64 = 0
-        /// How many keys were evicted.
         package var evictedKeys: UInt64 = 0
 
         private enum CodingKeys: String, LenientKey {

@@ -21,7 +21,6 @@ extension KeyValueService {
         }
     }
 
-    /// Reads a page of keys.
     package func scan(_ request: ScanRequest) async throws(ServiceError) -> ScanPage {
         try await withCheckedContinuation { continuation in
             scan(request) { continuation.resume(returning: $0) }

@@ -69,7 +69,6 @@ package final class ClientSession: KeyValueService {
         state.withLock { $0 = State(principal: principal, generation: 0, password: password) }
     }
 
-    /// The client's level of access.
     package enum Standing: Sendable {
         case free
         case locked

@@ -3,7 +3,6 @@ package import KVGRPC
 package import KVService
 package import NIOCore
 
-/// The limits of an etcd listener.
 package struct EtcdSettings: Sendable {
     /// As in etcd, a message may exceed `requestBytesMax` by this much before the transport refuses it.
     package static let overheadBytes = 512 << 10

@@ -2,7 +2,6 @@ import KVListening
 package import KVRequests
 package import NIOCore
 
-/// The limits and timeouts of a gRPC listener.
 package struct GRPCSettings: Sendable {
     /// The maximum number of open connections; further connections wait in the listen queue.
     package var connectionsMax = 10_000

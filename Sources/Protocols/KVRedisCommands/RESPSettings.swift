@@ -25,10 +25,8 @@ package struct ProcessUsage: Sendable {
     }
 }
 
-/// The limits and the identity of a Redis listener.
 package struct RESPSettings: Sendable {
     package var node: NodeID
-    /// The program's version, for INFO.
     package var softwareVersion: String
     /// Whether clients are redirected to the leader of a key's shard, as in Redis Cluster, instead of being proxied.
     package var isRedirecting = false
@@ -42,7 +40,6 @@ package struct RESPSettings: Sendable {
     ///
     /// A client that pushes the total over this limit is disconnected.
     package var inputBytesTotalMax = 512 << 20
-    /// How many keys a client may watch.
     package var watchedKeysMax = 65_536
     /// How many slow commands are remembered unless CONFIG SET says otherwise.
     package var slowLogLengthDefault = 128
@@ -51,7 +48,6 @@ package struct RESPSettings: Sendable {
     /// Commands that take at least this long are added to the node's slow log; 0 disables this.
     package var slowNanoseconds: UInt64 = 0
     package var connectionsMax = 10_000
-    /// How many arguments a command may have.
     package var argumentsMax = 1 << 20
     /// The size limit of one command, which leaves room for two values of the maximum size.
     package var commandBytesMax = 2 * Limits.valueBytesMax + (1 << 20)

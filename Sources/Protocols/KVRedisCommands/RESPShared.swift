@@ -394,6 +394,5 @@ package final class RESPShared: Sendable {
         return sessions
     }
 
-    /// Whether `beginStop` was called.
     package var isStopping: Bool { state.withLock { $0.isStopping } }
 }

@@ -2,7 +2,6 @@ import KVBase
 
 /// A whole value as DUMP returns it and RESTORE takes it.
 package struct DumpPayload: Equatable, Sendable {
-    /// Why a payload is refused.
     package enum Failure: Error, Equatable {
         case wrongVersionOrChecksum
         case badData

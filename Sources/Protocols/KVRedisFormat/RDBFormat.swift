@@ -9,7 +9,6 @@ import KVBase
 //   length    00 + 6 bits, 01 + 14 bits, 0x80 + u32, 0x81 + u64, all big-endian
 //   string    length · bytes, or 0xc0 + i8, 0xc1 + i16, 0xc2 + i32, or 0xc3 · packed length · length · LZF
 
-/// The constants of the RDB format, and the limits of its reader.
 package enum RDBFormat {
     /// The length of the signature and the version.
     package static let headerBytes = 9

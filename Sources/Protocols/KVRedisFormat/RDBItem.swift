@@ -110,7 +110,6 @@ package struct RDBOrigin: Equatable, Sendable {
     }
 }
 
-/// Why an RDB file or a DUMP payload cannot be read.
 package enum RDBError: Error, CustomStringConvertible {
     case notRDB
     /// An unsupported record, which cannot be skipped because its length is unknown.

@@ -76,7 +76,6 @@ package enum ScriptResult: Equatable, Sendable {
     case exceeded(ScriptResource, line: Int)
 }
 
-/// A resource that `ScriptLimits` restricts.
 package enum ScriptResource: Sendable {
     case steps
     case time

@@ -4,7 +4,6 @@ import KVListening
 package struct CertificateExpiry: Sendable, Equatable {
     private static let day: Int64 = 86_400
 
-    /// The certificate's file.
     package let path: String
     /// The start of the validity period, in seconds since 1970.
     let begins: Int64

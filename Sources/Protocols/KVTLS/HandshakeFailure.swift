@@ -1,4 +1,3 @@
-/// Why a client's TLS handshake failed.
 enum HandshakeFailure {
     case plaintext
     case timedOut

@@ -1,4 +1,3 @@
-/// The paths of a node's TLS files.
 package struct TLSFiles: Sendable, Equatable {
     /// The node's certificate and any intermediate certificates, in PEM.
     package var certificate: String

@@ -1,6 +1,5 @@
 package import KVEnvironment
 
-/// Why a log cannot be written or opened.
 package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A file operation failed; a failed write or sync also poisons the writer.
     case file(FileError)
@@ -37,7 +36,6 @@ package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
     }
 }
 
-/// A location in a log.
 package struct LogLocation: Equatable, Sendable, CustomStringConvertible {
     package var path: String
     /// The byte offset within the file.

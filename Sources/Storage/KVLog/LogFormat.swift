@@ -45,7 +45,6 @@ package enum LogFormat {
         size >= paddedBytesMin && size & (size - 1) == 0
     }
 
-    /// The name of the segment with this number.
     package static func segmentName(_ number: UInt32) -> String { paddedNumber(UInt64(number)) + segmentSuffix }
 
     /// Parses a segment's file name; nil for any other name.

@@ -1,7 +1,6 @@
 import KVBase
 package import KVEnvironment
 
-/// One record of a log as it is read.
 package struct LogRecord {
     package let kind: LogRecordKind
     /// The record's bytes after its kind field; valid only during the callback.
@@ -45,7 +44,6 @@ package struct LogContents: Equatable, Sendable {
     }
 }
 
-/// Reads whole logs.
 package enum LogReader {
     /// Reads a single-file log and passes each record to `body`, in order.
     ///

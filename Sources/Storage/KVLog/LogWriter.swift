@@ -14,7 +14,6 @@ package import KVEnvironment
 package final class LogWriter {
     /// The number of the current segment, or of the single file.
     package private(set) var number: UInt32
-    /// The path of the file that is written now.
     package private(set) var path: String
     /// The end of the appended data, as an offset from the start of the whole log.
     package var position: UInt64 { start + fileOffset }
@@ -72,7 +71,6 @@ package final class LogWriter {
     /// Whether this single-file log is padded, so that its size reveals truncation.
     private let isPadded: Bool
 
-    /// The settings for creating new segments.
     struct SegmentPlan {
         let directory: String
         let segmentBytes: UInt64

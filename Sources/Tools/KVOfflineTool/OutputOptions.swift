@@ -18,7 +18,6 @@ package struct OutputOptions: ParsableArguments {
     }
 }
 
-/// Writes a line to standard error.
 package func printError(_ line: String) { writeOut(Array((line + "\n").utf8), to: STDERR_FILENO) }
 
 /// Writes all bytes, or exits without a message if the reader has gone away.

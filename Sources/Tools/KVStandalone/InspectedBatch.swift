@@ -1,7 +1,6 @@
 package import KVBase
 package import KVStorage
 
-/// One operation of a batch.
 package struct InspectedOperation: Equatable, Sendable {
     package enum Kind: Equatable, Sendable {
         case put

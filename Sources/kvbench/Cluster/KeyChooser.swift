@@ -13,7 +13,6 @@ struct KeyChooser {
 
     struct Settings: Sendable {
         var order: Order
-        /// How many different keys there are.
         var count: UInt64
         /// The key length; a key is longer if its number does not fit.
         var bytes: Int

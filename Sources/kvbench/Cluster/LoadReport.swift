@@ -1,6 +1,5 @@
 import Histogram
 
-/// The results of a load run.
 struct LoadReport: Codable {
     /// Latencies in microseconds, measured from the time at which each request was scheduled to be sent.
     struct Latency: Codable {

@@ -30,7 +30,6 @@ struct LoadSettings: Sendable {
     func random(thread: Int) -> SplitMix { SplitMix(seed: seed &+ UInt64(thread) &* 0x5851_f42d_4c95_7f2d) }
 }
 
-/// The relative weight of each kind of request.
 struct OperationMix: Sendable, Equatable {
     enum Kind: UInt8, CaseIterable, Sendable {
         case put

@@ -4,7 +4,6 @@ import KVPosix
 import KVStandalone
 import KVStorage
 
-/// A failure that ends the benchmark.
 struct BenchmarkError: Error, CustomStringConvertible {
     let description: String
 

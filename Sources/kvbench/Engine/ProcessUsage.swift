@@ -28,7 +28,6 @@ struct ProcessUsage {
     /// The peak resident memory since the last call to `restartPeak`.
     static var peakBytes: UInt64 { (field("VmHWM:", of: "/proc/self/status") ?? 0) * 1024 }
 
-    /// The resident memory now.
     static var residentBytes: UInt64 { (field("VmRSS:", of: "/proc/self/status") ?? 0) * 1024 }
 
     private static func field(_ name: String, of path: String) -> UInt64? {

@@ -1,4 +1,3 @@
-/// The results of one workload.
 struct WorkloadReport: Codable, BenchmarkReport {
     var workload: String
     var threads: Int

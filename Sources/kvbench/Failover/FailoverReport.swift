@@ -1,4 +1,3 @@
-/// The results of a failover run.
 struct FailoverReport: Codable, BenchmarkReport {
     struct Trial: Codable {
         var round: Int

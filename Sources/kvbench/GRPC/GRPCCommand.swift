@@ -58,7 +58,6 @@ struct GRPCCommand: Benchmark {
     }
 }
 
-/// The results of a gRPC load run.
 struct GRPCReport: BenchmarkReport {
     var call: String
     var connections: Int

@@ -61,7 +61,6 @@ final class ByteQueue {
         end += count
     }
 
-    /// The result of a read or write on a socket.
     enum Transfer {
         case moved(Int)
         case wouldBlock

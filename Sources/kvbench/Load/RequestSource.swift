@@ -10,7 +10,6 @@ struct IssuedRequest {
 
 /// Why a request got no reply; the server may still have executed the request.
 enum RequestFailure {
-    /// The connection closed before the reply.
     case connectionLost
     case timedOut
     /// The server sent an invalid reply.

@@ -65,7 +65,6 @@ struct RaftCommand: Benchmark {
     }
 }
 
-/// The results of the Raft benchmark.
 struct RaftReport: BenchmarkReport {
     var requests: UInt64
     var inFlight: Int

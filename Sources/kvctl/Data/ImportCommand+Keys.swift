@@ -28,7 +28,6 @@ struct ServerSourceOptions: ParsableArguments {
     }
 }
 
-/// The outcome of an import from Redis or from another cluster.
 struct KeyImportSummary: Encodable {
     let keysWritten: Int
     let keysDeleted: Int

@@ -14,7 +14,6 @@ struct CheckCommand: AsyncParsableCommand {
     )
 }
 
-/// Summary statistics of measured latencies.
 struct Latencies: Encodable {
     let count: Int
     let meanMs: Double

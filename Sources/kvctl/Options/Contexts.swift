@@ -9,7 +9,6 @@ import SystemPackage
 /// The file holds no secrets; it only names the files or variables that contain them. It must still be private, because
 /// anyone who can change an address in it could capture the password.
 struct Contexts: Codable, Equatable {
-    /// How one cluster is reached.
     struct Context: Codable, Equatable {
         /// RESP addresses, as `--endpoints` takes them.
         var endpoints: String?

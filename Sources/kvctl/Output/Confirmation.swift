@@ -1,6 +1,5 @@
 import Glibc
 
-/// Asks the user to confirm an irreversible action.
 enum Confirmation {
     /// Whether there is a terminal to ask on.
     static var isPossible: Bool { isatty(STDIN_FILENO) == 1 && isatty(STDERR_FILENO) == 1 }

@@ -1,6 +1,5 @@
 import KVClient
 
-/// Formats placement status and plans as text.
 enum PlacementText {
     private static let barWidth = 16
 

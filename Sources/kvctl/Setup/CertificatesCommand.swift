@@ -14,7 +14,6 @@ struct CertificatesCommand: AsyncParsableCommand {
     )
 }
 
-/// When a certificate expires.
 private struct Expiry: Encodable {
     /// The nodes raise `certificate_expiring` at 14 days, so a weekly check sees this limit first.
     static let daysMin: Int64 = 30

@@ -1,6 +1,5 @@
 /// A blocking Redis client.
 package struct RESPConnection {
-    /// A RESP reply.
     package enum Answer: Hashable, CustomStringConvertible {
         case simple(String)
         case error(String)
@@ -35,10 +34,8 @@ package struct RESPConnection {
         socket = try Socket(port: port, within: seconds)
     }
 
-    /// Sends a command with text arguments, and reads its reply.
     package func ask(_ words: String...) throws -> Answer { try ask(words.map { Array($0.utf8) }) }
 
-    /// Sends a command with binary arguments, and reads its reply.
     package func ask(_ words: [[UInt8]]) throws -> Answer {
         try send(words)
         return try answer()
@@ -51,7 +48,6 @@ package struct RESPConnection {
         try socket.send(bytes)
     }
 
-    /// Reads the next answer.
     package func answer() throws -> Answer {
         let line = try socket.readLine()
         let text = String(decoding: line.dropFirst(), as: UTF8.self)

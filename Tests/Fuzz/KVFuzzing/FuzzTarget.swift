@@ -45,7 +45,6 @@ struct FuzzInput {
     /// A length-prefixed byte string, truncated at the end of the input.
     mutating func piece() -> [UInt8] { take(number()) }
 
-    /// Returns all remaining bytes.
     mutating func remainder() -> [UInt8] { take(rest.count) }
 
     private mutating func take(_ count: Int) -> [UInt8] {

@@ -160,7 +160,6 @@ enum NetworkTargets {
 
     // MARK: Configuration
 
-    /// Loads the input as a configuration file.
     static func readConfiguration(_ bytes: UnsafeRawBufferPointer) {
         do throws(ConfigurationError) {
             consume(

@@ -74,7 +74,6 @@ enum StorageTargets {
         }
     }
 
-    /// Reads the input as an SSTable file.
     static func readTable(_ bytes: [UInt8]) {
         let disk = SimulatedFileSystem()
         disk.setContent(bytes, of: "t/00000001.sst")

@@ -1,7 +1,6 @@
 package import KVBase
 
 package struct SimulationOptions: Sendable {
-    /// Kinds of faults that a run may inject.
     package struct Faults: OptionSet, Sendable {
         package let rawValue: Int
         package init(rawValue: Int) { self.rawValue = rawValue }
@@ -121,7 +120,6 @@ package struct SimulationOptions: Sendable {
     package var groups = 3
     /// The minimum number of client operations in a run.
     package var operations = 500
-    /// The number of concurrent clients.
     package var clients = 8
     /// The number of extra clients that repeatedly write a key and let it expire.
     package var expiringClients = 2

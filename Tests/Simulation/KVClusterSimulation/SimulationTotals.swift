@@ -3,9 +3,7 @@ import KVSimulation
 
 /// The counts of one run, or of many.
 package struct SimulationTotals: Sendable {
-    /// The number of runs in these totals.
     package var runs = 0
-    /// Operations that succeeded.
     package var ok = 0
     /// Operations refused without effect.
     package var refused = 0
@@ -63,7 +61,6 @@ package struct SimulationTotals: Sendable {
     package var powerLosses = 0
     /// Logs whose torn tail was truncated on opening.
     package var tornTails = 0
-    /// Memtables flushed.
     package var flushes = 0
     /// Log segments dropped.
     package var logCuts = 0
@@ -99,7 +96,6 @@ package struct SimulationTotals: Sendable {
 
     package init() {}
 
-    /// Adds another run's numbers.
     package mutating func add(_ other: SimulationTotals) {
         runs += other.runs
         ok += other.ok

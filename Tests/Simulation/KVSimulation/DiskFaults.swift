@@ -55,7 +55,6 @@ package struct DiskFaults: Sendable {
     package init() {}
 }
 
-/// The event counts of a simulated disk.
 package struct DiskStatistics: Sendable, Equatable {
     /// Syncs of files that succeeded.
     package var fileSyncs = 0
@@ -76,7 +75,6 @@ package struct DiskStatistics: Sendable, Equatable {
     package var readErrors = 0
     /// The number of writes, file creations and space reservations that failed because the disk was full.
     package var roomRefusals = 0
-    /// The number of bits that were flipped in stored data.
     package var bitsFlipped = 0
 
     package init() {}

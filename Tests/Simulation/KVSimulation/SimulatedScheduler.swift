@@ -6,7 +6,6 @@ package final class SimulatedScheduler: Scheduler, @unchecked Sendable {
     package let name: String
     /// The delay before each job starts, in virtual nanoseconds, which simulates a busy or slow thread.
     package var jobCost: () -> UInt64 = { 0 }
-    /// How many jobs ran.
     package private(set) var jobCount = 0
 
     private let world: SimulatedWorld

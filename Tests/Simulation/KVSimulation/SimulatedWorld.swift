@@ -11,7 +11,6 @@ package final class SimulatedWorld: @unchecked Sendable {
     /// The virtual time in nanoseconds since the start of the world.
     package private(set) var now: UInt64 = 0
     package let randomness: SeededRandomness
-    /// How many events ran.
     package private(set) var stepCount = 0
     /// The scheduler or pool whose job runs now.
     fileprivate(set) var current: AnyObject?
@@ -24,7 +23,6 @@ package final class SimulatedWorld: @unchecked Sendable {
         randomness = SeededRandomness(seed: seed)
     }
 
-    /// How many events wait.
     package var pendingCount: Int { heap.count }
 
     /// When the next event is due, or nil if none waits.

@@ -49,10 +49,8 @@ extension FakeService {
     /// If `fail(with:)` has set an error, they get that error.
     package func endWaits() { answerWaiters { _ in true } }
 
-    /// The number of queries that are waiting for changes.
     package var waitingQueryCount: Int { state.withLock { $0.changes.waiters.count } }
 
-    /// All queries so far.
     package var changeQueries: [ChangeQuery] { state.withLock { $0.changes.queries } }
 
     // MARK: The service's side

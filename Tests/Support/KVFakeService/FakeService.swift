@@ -137,7 +137,6 @@ package final class FakeService: KeyValueService {
         set { level.store(newValue, ordering: .relaxed) }
     }
 
-    /// Sets whether `status` reports the node as ready.
     package func setReady(_ isReady: Bool) {
         state.withLock { $0.isReady = isReady }
     }
@@ -147,7 +146,6 @@ package final class FakeService: KeyValueService {
         state.withLock { $0.isHolding = true }
     }
 
-    /// The number of replies that are being held.
     package var heldCount: Int { state.withLock { $0.held.count } }
 
     /// Delivers the held replies, optionally in reverse order, and stops holding unless `keepHolding` is set.
@@ -167,7 +165,6 @@ package final class FakeService: KeyValueService {
     /// The number of requests that a real node would log.
     package var writeCount: Int { state.withLock { $0.writes } }
 
-    /// A key's value.
     package func value(_ key: String) -> [UInt8]? { state.withLock { $0.rows[Array(key.utf8)]?.value } }
 
     // MARK: The service's side

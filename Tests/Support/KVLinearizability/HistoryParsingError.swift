@@ -1,4 +1,3 @@
-/// A malformed line in a recorded history.
 package struct HistoryParsingError: Error, CustomStringConvertible {
     /// The line number, starting at 1.
     package let line: Int

@@ -25,7 +25,6 @@ package final class HistoryRecorder<Call: Hashable & Sendable, Result: Sendable>
         }
     }
 
-    /// Notes the answer to operation `number`.
     package func complete(_ number: Int, _ result: Result) {
         state.withLock { state in
             state.clock += 1

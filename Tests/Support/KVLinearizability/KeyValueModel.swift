@@ -33,7 +33,6 @@ package struct KeyValueModel: SequentialModel {
         case notANumber
     }
 
-    /// The state of the key between two operations.
     package struct State: Hashable, Sendable, CustomStringConvertible {
         /// The key's value; nil if the key is absent.
         package var value: [UInt8]?

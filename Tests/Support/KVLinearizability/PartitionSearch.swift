@@ -59,7 +59,6 @@ struct PartitionSearch<Model: SequentialModel> {
         }
     }
 
-    /// Runs the search to its end.
     mutating func run(configurationsMax: Int) -> Verdict {
         var state = 0
         var position = events.after(EventList.head)

@@ -15,7 +15,6 @@ package struct RegisterModel: SequentialModel {
         case differed
     }
 
-    /// The register before any write.
     package let initial: Int? = nil
 
     package init() {}

@@ -2,14 +2,10 @@
 ///
 /// The checker works on one key at a time, so a state is the state of one key.
 package protocol SequentialModel: Sendable {
-    /// The object's state between two calls.
     associatedtype State: Hashable & Sendable
-    /// A client's request.
     associatedtype Call: Hashable & Sendable
-    /// The reply that a client received.
     associatedtype Result: Sendable
 
-    /// The state before the first call.
     var initial: State { get }
 
     /// The state after `call`, or nil if a correct object in `state` could not have returned `result`.

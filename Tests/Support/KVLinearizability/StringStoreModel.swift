@@ -13,7 +13,6 @@ package struct StringStoreModel: SequentialModel {
         case done
     }
 
-    /// The string before any write.
     package let initial = ""
 
     package init() {}

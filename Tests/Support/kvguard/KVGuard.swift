@@ -67,7 +67,6 @@ enum KVGuard {
     }
 }
 
-/// Why a scenario did not run as intended.
 struct GuardError: Error, CustomStringConvertible {
     let description: String
 

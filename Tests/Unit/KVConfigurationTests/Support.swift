@@ -9,7 +9,6 @@ func packageFile(_ path: String) throws -> [UInt8] {
     [UInt8](try Data(contentsOf: packageRoot.appending(path: path)))
 }
 
-/// Loads a configuration from text.
 func load(
     _ text: String,
     environment: [String: String] = [:],

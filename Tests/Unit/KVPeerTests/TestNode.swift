@@ -49,7 +49,6 @@ final class Journal: Sendable {
         }
     }
 
-    /// Waits until the event is recorded.
     func wait(for event: Event) async { await wait { $0.contains(event) } }
 
     /// Returns once a log line with this text was written.

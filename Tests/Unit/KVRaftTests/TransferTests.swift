@@ -3,7 +3,6 @@ import Testing
 
 @testable import KVRaft
 
-/// Tests leadership transfers.
 struct TransferTests {
     private func sent(_ kind: MessageKind, by host: TestHost) throws -> [Message] {
         try host.run()

@@ -1,4 +1,3 @@
-/// Reads the import lines of a Swift file.
 enum ImportScanner {
     /// The module that `line` imports; nil if the line is not an import.
     static func module(in line: Substring) -> String? {

@@ -13,19 +13,16 @@ enum SourceTree {
 
     static let root = Project.root
 
-    /// Whether the project has a file or folder at this path.
     static func exists(_ path: String) -> Bool {
         FileManager.default.fileExists(atPath: root.appending(path: path).path)
     }
 
-    /// The paths of all files under `folder`.
     static func paths(in folder: String) throws -> [String] {
         try FileManager.default.subpathsOfDirectory(atPath: root.appending(path: folder).path)
             .map { folder + "/" + $0 }
             .sorted()
     }
 
-    /// The Swift files under `folder`.
     static func swiftFiles(in folder: String) throws -> [File] {
         try paths(in: folder).filter { $0.hasSuffix(".swift") }.map { path in
             let text = try String(contentsOf: root.appending(path: path), encoding: .utf8)

@@ -6,7 +6,6 @@ package enum EvictionPolicy: UInt8, Sendable, CaseIterable {
     case allKeysLRU, allKeysLFU, allKeysRandom, allKeysLRM
     case volatileLRU, volatileLFU, volatileRandom, volatileLRM, volatileTTL
 
-    /// The order in which keys are evicted.
     package enum Order: Sendable {
         case leastRecentlyUsed
         case leastFrequentlyUsed

@@ -1,7 +1,6 @@
 // Collection and change pages are decoded leniently, to support nodes of other versions. A missing field gets its
 // empty value, and numbers and strings are interchangeable.
 
-/// The name of a JSON member.
 struct MemberName: CodingKey {
     let stringValue: String
     var intValue: Int? { nil }

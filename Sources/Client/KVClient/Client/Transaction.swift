@@ -39,7 +39,6 @@ public struct Transaction: Sendable, Encodable {
     /// A transaction that does nothing yet.
     public init() {}
 
-    /// Whether the transaction only reads.
     var isRead: Bool { operations.allSatisfy { $0.op == "get" } }
 
     /// How many results `KVClient.commit` returns: one for each operation.

@@ -77,6 +77,5 @@ struct CollectionReply {
 }
 
 extension LosslessStringConvertible {
-    /// A number as an argument of a command.
     var argument: [UInt8] { Array(description.utf8) }
 }

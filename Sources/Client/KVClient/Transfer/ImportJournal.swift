@@ -4,7 +4,6 @@ import SystemPackage
 
 /// An import's checkpoint, which is saved in a state file for resuming.
 struct ImportJournal: Codable, Equatable {
-    /// The version of the file format.
     var version = 1
     /// How many records from the start of the input are settled: either acknowledged, or listed in `refused`.
     var records: UInt64

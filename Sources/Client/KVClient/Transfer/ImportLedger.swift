@@ -83,7 +83,6 @@ struct ImportLedger {
     /// Whether another record may be admitted.
     var hasRoom: Bool { unsettled < inFlightMax && entries.count < spanMax }
 
-    /// Whether a record is ready to send.
     var hasReady: Bool { !ready.isEmpty }
 
     /// When the next delayed record is due.

@@ -33,7 +33,6 @@ final class ImportOutputs: @unchecked Sendable {
         for file in [acknowledgedFile, unacknowledgedFile] { try? file?.close() }
     }
 
-    /// Notes that a record is acknowledged.
     func acknowledged(_ record: Record) {
         guard options.acknowledgedFile != nil else { return }
         buffer += Array("\(record.line)\t\(escapedText(record.key))\n".utf8)

@@ -3,7 +3,6 @@
 /// Time without outstanding records does not count, because the input may be a pipe that pauses.
 struct ImportPatience {
     private var waitingSince: ContinuousClock.Instant
-    /// When the last record was acknowledged.
     private(set) var lastAcknowledgement: ContinuousClock.Instant?
     /// The longest time between two acknowledgements while records waited.
     private(set) var longestGap = Duration.zero

@@ -188,12 +188,9 @@ package enum DataDirectory {
     }
 }
 
-/// The progress of a node in joining a cluster.
 package enum JoinProgress: Sendable, Equatable {
-    /// The node has not started to join.
     case fresh
     /// The node has started to join, and has stored its incarnation.
     case begun(NodeIdentity)
-    /// The node is a member.
     case done
 }

@@ -7,7 +7,6 @@ import KVTransport
 // Finds, opens and creates the groups' directories and manifests.
 
 extension NodeOpener {
-    /// The groups of a data directory.
     struct FoundGroups {
         /// The groups to open, including any initial groups that a new node has yet to create.
         var live: Set<GroupID> = [.controller]

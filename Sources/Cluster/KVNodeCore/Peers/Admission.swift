@@ -3,7 +3,6 @@ package import KVController
 package import KVReplication
 package import KVTransport
 
-/// Whether a peer's data directory may take part in this node's cluster.
 package enum Admission: Equatable {
     case admitted
     case refused(Refusal)
@@ -33,7 +32,6 @@ package enum Admission: Equatable {
         var identity: NodeIdentity
         var participation: Participation
         var controller: ControllerState
-        /// Whether the peer's id belongs to a member.
         var isMember: Bool
         /// Whether another connection already uses the peer's node id.
         var isConnected: Bool

@@ -8,7 +8,6 @@ import KVTransport
 ///
 /// A copy is refused for as long as it keeps connecting, so it cannot replace the original during a restart.
 package struct DuplicateProcesses {
-    /// The decision about a connecting process.
     enum Judgement: Equatable {
         /// No other process is connected as this node.
         case alone

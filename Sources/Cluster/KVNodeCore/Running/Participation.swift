@@ -6,7 +6,6 @@ package struct Participation {
     private(set) var isFormed: Bool
     /// Whether `node.yaml` is being updated to say that the node is formed.
     package private(set) var isForming = false
-    /// Whether the cluster removed this node.
     private(set) var isRemoved = false
     /// Whether this process is a duplicate: another process has the same node identity, and the cluster uses that other
     /// process.

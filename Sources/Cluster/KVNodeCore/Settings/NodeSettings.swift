@@ -5,9 +5,7 @@ package import KVRequests
 package import KVService
 package import KVTransport
 
-/// The settings with which a node is opened.
 package struct NodeSettings: Sendable {
-    /// A member of the cluster as the configuration names it.
     package struct Member: Sendable, Equatable {
         package var id: NodeID
         /// The address for peer connections, as `host:port`.
@@ -19,7 +17,6 @@ package struct NodeSettings: Sendable {
         }
     }
 
-    /// This node's id.
     package var node: NodeID
     /// A name that distinguishes this cluster from others on the same hosts; it is one input to the cluster id.
     package var clusterName = "kv"
@@ -31,7 +28,6 @@ package struct NodeSettings: Sendable {
     package var shardCount = Limits.shardCountDefault
     /// The failure zone of this node; empty if it has none.
     package var zone = ""
-    /// The placement settings that the node starts with.
     package var placement = PlacementSettings()
     package var dataDirectory: String
     /// The directory of the Raft log; nil selects the subdirectory `log` of the data directory.

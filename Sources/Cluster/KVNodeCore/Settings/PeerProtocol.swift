@@ -1,4 +1,3 @@
-/// The versions of the protocol between nodes.
 package enum PeerProtocol {
     package static let supported: ClosedRange<UInt32> = 1...1
     /// The highest feature level that this version supports.

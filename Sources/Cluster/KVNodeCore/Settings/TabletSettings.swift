@@ -19,7 +19,6 @@ package struct TabletSettings: Sendable {
     package var levelZeroSlowAt = 8
     /// The number of level 0 tables at which writes stop.
     package var levelZeroStopAt = 20
-    /// How many tables may be open.
     package var tablesOpenMax = 512
 
     package init() {}

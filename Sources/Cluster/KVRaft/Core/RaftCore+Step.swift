@@ -194,7 +194,6 @@ extension RaftCore {
         heartbeatElapsed = max(heartbeatElapsed, heartbeatInterval - ticks)
     }
 
-    /// The current number of ticks between heartbeats.
     private var heartbeatInterval: Int {
         isAtRest ? max(settings.heartbeatTicks, settings.restingHeartbeatTicks) : settings.heartbeatTicks
     }

@@ -64,7 +64,6 @@ extension [ReplicaID] {
         return result
     }
 
-    /// Adds a replica to a sorted set.
     mutating func insertSorted(_ replica: ReplicaID) {
         let position = firstIndex { $0 >= replica } ?? count
         if position == count || self[position] != replica { insert(replica, at: position) }

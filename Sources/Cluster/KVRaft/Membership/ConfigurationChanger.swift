@@ -1,6 +1,5 @@
 package import KVBase
 
-/// Why a change of the configuration is refused.
 package enum ConfigurationRefusal: Error, Sendable, Equatable, CustomStringConvertible {
     /// The change enters a joint configuration, but the group is already in one.
     case alreadyJoint
@@ -16,7 +15,6 @@ package enum ConfigurationRefusal: Error, Sendable, Equatable, CustomStringConve
     case changesSeveralVoters
     /// An earlier change, at this index, is not applied yet.
     case pending(LogIndex)
-    /// The payload of the entry cannot be decoded.
     case undecodable
 
     package var description: String {

@@ -1,6 +1,5 @@
 package import KVBase
 
-/// A message between two replicas of a group.
 package struct Message: Sendable, Equatable {
     package enum Payload: Sendable, Equatable {
         /// "Would you vote for me in `term`?"

@@ -56,7 +56,6 @@ package struct GroupMembership: Sendable, Equatable {
 
     /// Voters and learners.
     package var configuration: Configuration
-    /// Where each replica lives.
     package private(set) var nodes: [ReplicaID: NodeID]
     /// The stamp of the latest configuration change; nil if the configuration has never changed while placement was
     /// enabled.

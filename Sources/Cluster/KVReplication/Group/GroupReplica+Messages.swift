@@ -15,7 +15,6 @@ extension GroupReplica {
         host.outbox.add(.raft(id, message), to: node)
     }
 
-    /// A message from another replica arrived.
     package func receive(_ message: Message, from node: NodeID) {
         guard message.to == replica, message.from.rawValue >= peerReplicaMin else { return }
         guard stopReason == nil else {

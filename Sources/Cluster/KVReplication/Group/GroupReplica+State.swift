@@ -28,9 +28,7 @@ extension GroupReplica {
     package var tablets: [HostedTablet] { machine.tablets }
     /// The shards' state machine; nil in group 0, or if the replica is stopped or quarantined.
     var workingShards: ShardGroupMachine? { stopReason == nil && !isQuarantined ? shards : nil }
-    /// The node on which a replica lives.
     package func node(of replica: ReplicaID) -> NodeID? { membership.node(of: replica) }
-    /// Whether this node's disk is full.
     package var isOwnDiskFull: Bool { pressure.local.isDiskFull }
     /// Whether full disks make the group refuse writes.
     package var refusesWrites: Bool { pressure.isFull }

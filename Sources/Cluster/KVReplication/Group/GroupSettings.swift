@@ -1,7 +1,6 @@
 package import KVBase
 package import KVShard
 
-/// The limits and timeouts of a group's replica.
 package struct GroupSettings: Sendable {
     /// The length of one tick; an idle node delivers several ticks in one call.
     package var tickNanoseconds: UInt64 = 10_000_000

@@ -5,7 +5,6 @@ package import KVEnvironment
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class IdentityStore: @unchecked Sendable {
-    /// Why a data directory cannot be used.
     package enum Failure: Error, Equatable, Sendable, CustomStringConvertible {
         /// Another process has the directory open.
         case inUse(directory: String)
@@ -13,7 +12,6 @@ package final class IdentityStore: @unchecked Sendable {
         case foreign(String)
         /// The directory's identity cannot be read.
         case damaged(String)
-        /// A file operation failed.
         case file(FileError)
 
         package var description: String {

@@ -83,7 +83,6 @@ package struct NodeIdentity: Equatable, Sendable {
         return "\(text): cluster.name is not what the cluster was created with; correct it or node.data_dir"
     }
 
-    /// Why `node.yaml` cannot be parsed.
     package struct Malformed: Error, Equatable, Sendable, CustomStringConvertible {
         /// Describes the problem in the file, and names its line.
         package let description: String

@@ -3,7 +3,6 @@ package import KVEnvironment
 package import KVLog
 import KVRaft
 
-/// Why old entries could not be read.
 package enum LogReadError: Error, Equatable, Sendable {
     /// The entry with this index was already removed from the log, or has not been appended yet.
     case unavailable(LogIndex)

@@ -3,7 +3,6 @@ package import KVEnvironment
 package import KVLog
 package import KVRaft
 
-/// The settings of a node's log.
 package struct NodeLogOptions: Sendable {
     /// The size of a segment, in bytes.
     package var segmentBytes: UInt64 = 64 << 20
@@ -133,7 +132,6 @@ package final class NodeLog: @unchecked Sendable {
     package var isOutOfInodes: Bool { spaceFailure?.isOutOfInodes ?? false }
     /// The number of bytes that are queued or being written.
     package private(set) var queuedBytes = 0
-    /// How many segments were dropped.
     package private(set) var segmentsDropped = 0
     /// How many batches became durable.
     package private(set) var batchCount = 0
@@ -298,10 +296,8 @@ package final class NodeLog: @unchecked Sendable {
     /// The group's durable commit index.
     package func commit(_ group: GroupID) -> LogIndex { groups[group]?.hardState.commit ?? 0 }
 
-    /// How many bytes of log are held.
     package var retainedBytes: UInt64 { segments.bytes }
 
-    /// How many segments are held.
     package var segmentCount: Int { segments.segments.count }
 
     /// Changes how much log is kept for slow followers; `NodeLogOptions` describes the limits.

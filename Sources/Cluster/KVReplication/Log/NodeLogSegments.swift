@@ -26,7 +26,6 @@ struct NodeLogSegments {
     /// That record holds the state of all groups, so only earlier segments may be dropped.
     private(set) var openedThrough: UInt32 = 0
 
-    /// How many bytes the segments hold together.
     var bytes: UInt64 { end - (segments.first?.start ?? end) }
 
     /// The bytes written to the current segment.

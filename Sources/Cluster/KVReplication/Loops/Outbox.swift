@@ -15,7 +15,6 @@ package final class Outbox: @unchecked Sendable {
     /// An outbox that drops everything until a transport is attached.
     package init() {}
 
-    /// Messages go to `transport` from now on.
     package func attach(_ transport: any PeerTransport) {
         self.transport = transport
     }

@@ -12,11 +12,9 @@ import KVLog
 ///
 /// SENDABLE: touched on the home scheduler, except for the manifest's file, which one worker at a time writes.
 package final class GroupStore: @unchecked Sendable {
-    /// Why a group's directory cannot be opened.
     package enum Failure: Error, CustomStringConvertible {
         /// The manifest is damaged; the text says where.
         case damaged(String)
-        /// A file operation failed.
         case file(FileError)
 
         package var description: String {
@@ -36,7 +34,6 @@ package final class GroupStore: @unchecked Sendable {
     /// The latest state, including changes that are not durable yet.
     package var state: GroupManifestState { durable.state }
 
-    /// The path of something in the group's directory.
     package func path(_ name: String) -> String { directory + "/" + name }
 
     /// Opens a group's directory, or creates it with the state `initial`.

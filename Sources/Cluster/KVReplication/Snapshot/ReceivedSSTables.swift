@@ -29,7 +29,6 @@ struct ReceivedSSTables: Sendable {
     /// The file name of the table with this UID and size.
     static func name(uid: UInt64, size: UInt64) -> String { "\(hexadecimal(uid))-\(size)" }
 
-    /// The total size of the tables.
     func bytes() throws(FileError) -> UInt64 {
         guard fileSystem.exists(folder) else { return 0 }
         return try fileSystem.list(folder).reduce(0) { $0 + (Self.size($1) ?? 0) }

@@ -38,7 +38,6 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     package private(set) var sentCount: UInt64 = 0
     /// How many outgoing transfers were aborted or refused.
     package private(set) var failedCount: UInt64 = 0
-    /// How many bytes were sent to others.
     package var sentBytes: UInt64 { outgoing.values.reduce(sentBefore) { $0 + $1.sentBytes } }
     private var sentBefore: UInt64 = 0
     /// How many bytes arrived from other nodes.
@@ -311,7 +310,6 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     // MARK: Receiving
 
-    /// A piece of a snapshot arrived.
     package func receive(_ chunk: SnapshotChunk, from node: NodeID) {
         receivedBytes += UInt64(chunk.bytes.count)
         guard let group = groups[chunk.group] else { return }
@@ -430,7 +428,6 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     // MARK: Status
 
-    /// The status of an outgoing snapshot.
     package struct Delivery: Sendable {
         package let target: Target
         /// The snapshot's size; 0 until it is created.

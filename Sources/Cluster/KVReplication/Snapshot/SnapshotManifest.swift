@@ -20,7 +20,6 @@ struct SnapshotManifest: Equatable, Sendable {
         var tableUID: UInt64 = 0
     }
 
-    /// A file as it is sent.
     struct SentFile: Equatable, Sendable {
         /// `<shard>/<name>`.
         let path: String

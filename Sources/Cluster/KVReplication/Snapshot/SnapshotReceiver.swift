@@ -11,7 +11,6 @@ import KVTransport
 ///
 /// SENDABLE: touched on the home scheduler; the worker's job carries its own copies.
 final class SnapshotReceiver: @unchecked Sendable {
-    /// Why a transfer cannot go on.
     struct Refusal: Error, CustomStringConvertible {
         let reason: String
         var description: String { reason }

@@ -6,7 +6,6 @@
 ///   a flush.
 /// - A transient problem, such as a group that cannot be checkpointed yet, raises an alarm only if it persists.
 struct SnapshotRetries {
-    /// The reason why a transfer failed or could not start.
     enum Setback: Equatable {
         /// The snapshot could not be created, or the receiver refused it.
         case refused(String)
@@ -20,7 +19,6 @@ struct SnapshotRetries {
 
     /// The earliest time for the next attempt, in monotonic nanoseconds.
     private(set) var restsUntil: UInt64 = 0
-    /// The reason for the last failure.
     private(set) var reason = ""
     /// Whether the problem is unlikely to clear soon by itself.
     private(set) var isAlarming = false

@@ -58,7 +58,6 @@ final class SnapshotSender: @unchecked Sendable {
     private var total: UInt64?
     /// When the transfer began.
     let began: UInt64
-    /// How many bytes the snapshot has.
     let totalBytes: UInt64
     /// The bytes that the receiver already had from earlier transfers.
     private(set) var heldBytes: UInt64 = 0
@@ -210,7 +209,6 @@ final class SnapshotSender: @unchecked Sendable {
         sendMore()
     }
 
-    /// Stops sending.
     func end() {
         isOver = true
     }

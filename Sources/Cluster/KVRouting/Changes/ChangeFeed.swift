@@ -36,7 +36,6 @@ final class ChangeFeed {
     }
 }
 
-/// The metrics of a node's change feed.
 package struct ChangeCounts: Sendable {
     package var openQueries = 0
     package var tailBytes = 0

@@ -182,7 +182,6 @@ package final class ChangeReader: @unchecked Sendable {
 
     func resumeHeldReads() { for id in heldReads.keys.ordered() { resumeHeldRead(id) } }
 
-    /// Returns a new id for a query or a read.
     func makeID() -> UInt64 {
         lastID += 1
         return lastID

@@ -5,7 +5,6 @@ import KVRequests
 
 /// Requests that cannot be served yet, in one bounded queue for each cause.
 package struct ParkedRequests {
-    /// The event that a request waits for.
     package enum Cause: CaseIterable {
         /// The request waits until this node can reach a leader.
         case leader

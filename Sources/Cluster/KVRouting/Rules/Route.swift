@@ -31,14 +31,12 @@ enum Route: Equatable {
     /// Refuse the request, because the group has no replica on this node.
     case refuseNoReplica
 
-    /// The state of the group's replica on this node.
     enum Replica {
         case open, opening, absent
         /// Placement is on, and this node has no replica that could serve the request.
         case elsewhere
     }
 
-    /// The group's leader, as this node knows it.
     enum Leader {
         case here
         case connected(NodeID)

@@ -80,7 +80,6 @@ package struct ShardQuery: Sendable, Equatable {
     }
 }
 
-/// The result of a `ShardQuery`.
 package struct ShardFindings: Sendable, Equatable {
     /// The shards that were read, in ascending order; the caller must retry any missing shards.
     var shards: [ShardID]

@@ -31,7 +31,6 @@ struct BackupKeeper {
 
     init(_ director: Director) { (self.director, uploader) = (director, BackupUploader(director)) }
 
-    /// Does whatever is due.
     mutating func step() async {
         guard director.ledger.withLock({ $0.hasResumed && $0.report.conflict == nil }) else { return }
         await commit()

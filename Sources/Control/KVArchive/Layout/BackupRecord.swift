@@ -3,7 +3,6 @@ package import KVBackup
 
 /// The description of a backup at the destination, which is written after all its files.
 package struct BackupRecord: Document {
-    /// Why a backup is made.
     struct Cause: Codable, Equatable, Sendable {
         var reason: String
         /// Why the log before this backup is broken, if it is.

@@ -4,7 +4,6 @@ import KVEnvironment
 package import KVObjectStore
 import Synchronization
 
-/// The contents of a destination.
 package struct ArchiveContents: Encodable, Sendable {
     /// Nil if the destination is empty.
     package let cluster: String?

@@ -6,7 +6,6 @@ import KVReplication
 ///
 /// Unlisted files are ignored, and every listed file must exist.
 package struct BackupLogIndex: Codable, Equatable, Sendable {
-    /// A file of a group's entries.
     package struct File: Codable, Equatable, Sendable {
         /// The file's name in the folder `log`.
         package var name: String

@@ -1,6 +1,5 @@
 import Glibc
 
-/// A failed system call.
 struct SystemFailure: Error {
     let verb: String
     let path: String

@@ -19,7 +19,6 @@ final class S3Client: Sendable {
         let followsLostAttempt: Bool
     }
 
-    /// The attempts of one request.
     private struct Attempts {
         var count = 0
         var corrections = 0

@@ -1,4 +1,3 @@
-/// Why one attempt failed.
 struct S3Failure: Error, Sendable, Equatable {
     enum Cause: Sendable, Equatable {
         /// The server answered with an error, which may hide in an answer with status 200.

@@ -41,7 +41,6 @@ package struct NodeMeasurements: Sendable {
     /// The counters for the jobs that groups have run on each event loop.
     package var loops: [GroupLoops.Counters] = []
 
-    /// One shard's tablet.
     package struct Shard: Sendable {
         package var group: GroupID
         package var shard: ShardID
@@ -51,7 +50,6 @@ package struct NodeMeasurements: Sendable {
         package var memtableBytes: UInt64
     }
 
-    /// The lengths of this node's queues.
     package struct Queues: Sendable {
         /// Requests that wait for a leader.
         package var leader = 0
@@ -89,7 +87,6 @@ package struct NodeMeasurements: Sendable {
     /// The counters for queries of the change stream.
     package var changes = ChangeCounts()
     package var eviction = EvictionStatus()
-    /// The active alarms.
     package var alarms: Set<NodeAlarm>
     /// The measurements of each group, sorted by group id.
     package var groups: [Group] = []

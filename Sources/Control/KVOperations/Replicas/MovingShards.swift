@@ -3,7 +3,6 @@ import KVController
 
 /// Times the shard moves that this node sees, and decides when a move finishes or is aborted.
 struct MovingShards {
-    /// The source group's progress in a move.
     enum Progress {
         case notFrozen
         case frozen
@@ -11,7 +10,6 @@ struct MovingShards {
         case ready
     }
 
-    /// The decision whether to finish a move, abort it, or keep waiting.
     enum Verdict {
         case wait
         case finish

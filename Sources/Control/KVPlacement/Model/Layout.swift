@@ -6,7 +6,6 @@ import KVService
 ///
 /// Hosts and groups are sorted by id and refer to each other by index, so equal inputs give equal decisions.
 struct Layout {
-    /// A member of the cluster.
     struct Host {
         let id: NodeID
         let zoneName: String

@@ -4,9 +4,7 @@ package import KVService
 
 /// All inputs of the placement driver at one moment.
 package struct Situation: Sendable {
-    /// The state of group 0.
     package var state: ControllerState
-    /// The nodes' reports.
     package var observations: Observations
     /// The settings of the node that leads group 0.
     package var settings: PlacementSettings

@@ -74,7 +74,6 @@ package struct GroupReport: Sendable, Equatable {
     package var knowsStandings = true
     /// The group's replicas, including the leader.
     package var replicas: [Replica] = []
-    /// The size of each shard.
     package var shardBytes: [ShardID: UInt64] = [:]
     /// For each shard with an etcd keyspace, the part of `shardBytes` that the keyspace takes.
     package var keyspaceBytes: [ShardID: UInt64] = [:]

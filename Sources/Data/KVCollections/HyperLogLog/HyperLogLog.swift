@@ -8,7 +8,6 @@ struct HyperLogLog {
 
     private(set) var bytes: [UInt8]
 
-    /// An empty HyperLogLog.
     init() {
         bytes = Format.magic + repeatElement(0, count: Format.headerSize - Format.magic.count)
         bytes[Format.encodingOffset] = Format.Encoding.sparse.rawValue

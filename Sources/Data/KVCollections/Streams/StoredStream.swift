@@ -97,7 +97,6 @@ final class StoredStream {
         }
     }
 
-    /// Reads all records in a range of ranks into an array.
     func all<Record: StreamRecord>(_ ranks: Range<Int>, as type: Record.Type) throws -> [Record] {
         var found: [Record] = []
         try records.visit(ranks) { element in

@@ -38,7 +38,6 @@ final class StoredCollection {
     /// A sanity limit on the tree's height, far above that of any real tree.
     private static let heightMax = 64
 
-    /// An empty collection.
     init(_ key: Bytes, _ type: ValueType, _ workspace: Workspace) {
         self.key = key
         self.type = type

@@ -59,7 +59,6 @@ package struct ChangeEvent: Sendable, Equatable {
     package var pageBytes: Int { 32 + key.count + (value?.count ?? 0) }
 }
 
-/// The answer to a `ChangeQuery`.
 package struct ChangePage: Sendable, Equatable {
     /// The page's events.
     ///

@@ -64,7 +64,6 @@ package struct ChangeQuery: Sendable, Equatable {
     }
 }
 
-/// The bounds of the change stream.
 package enum ChangeLimits {
     package static let pageEventsDefault = 1_000
     package static let pageEventsMax = 10_000

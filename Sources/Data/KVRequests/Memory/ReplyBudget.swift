@@ -25,7 +25,6 @@ package final class ReplyBudget: Sendable {
     package var bytes: Int { charged.load(ordering: .relaxed) + unread.bytes }
     package var isHalfUsed: Bool { bytes > bytesMax / 2 }
     package var isOverrun: Bool { bytes > bytesMax + bytesMax / 2 }
-    /// How many requests wait for memory.
     package var waitingCount: Int { waiting.load(ordering: .relaxed) }
     /// Whether memory is so short that clients who have stopped reading must be disconnected before their write
     /// timeout.

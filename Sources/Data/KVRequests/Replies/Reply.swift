@@ -3,7 +3,6 @@
 /// `value` is valid only during the call that delivers the reply. A read therefore copies its bytes only once, into the
 /// protocol server's buffer.
 package struct Reply {
-    /// How a request ended.
     package enum Outcome: UInt8, Sendable {
         /// A write took effect, and `version` is the version that it produced.
         ///

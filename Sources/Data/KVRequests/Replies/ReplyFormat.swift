@@ -7,7 +7,6 @@ package import KVBase
 //   flags     1 value · 2 error · 4 leader (only with error) · 8, 16, 32 the ValueType
 //   text      varint length · UTF-8
 
-/// Encodes and decodes replies.
 package enum ReplyFormat {
     static let hasValue: UInt8 = 1
     static let hasError: UInt8 = 2

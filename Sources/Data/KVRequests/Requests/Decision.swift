@@ -22,7 +22,6 @@ import KVBase
 /// A new expiry that is not after the entry's time removes the key. A blind delete removes whatever is there.
 /// A request that computes with the old value, or returns it, fails if the key holds a collection.
 package struct Decision {
-    /// The change to the key's row.
     package enum Change {
         case none
         case remove
@@ -38,7 +37,6 @@ package struct Decision {
 
     package var change: Change
     package var outcome: Reply.Outcome
-    /// The integer to return in the reply.
     package var integer: Int64 = 0
     /// Whether the reply carries the previous value, if there was one.
     package var returnsPrevious = false

@@ -4,7 +4,6 @@ package import KVBase
 ///
 /// SAFETY: key, value and suffix are views; the caller keeps the encoded bytes alive while using them.
 package struct Request {
-    /// The fields of the operation.
     package enum Body {
         case get
         case head

@@ -1,6 +1,5 @@
 package import KVBase
 
-/// How fresh a read must be.
 package enum Consistency: UInt8, Sendable {
     /// The read sees every write that was acknowledged before the read began.
     case linearizable = 0

@@ -66,7 +66,6 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case readOn = 4
     /// Runs a command that reads the etcd keyspace of the slot.
     case etcdRead = 5
-    /// Writes a value.
     case put = 16
     /// Removes a key.
     case delete = 17
@@ -100,7 +99,6 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case openSession = 35
     /// Keeps a session from expiring.
     case keepSession = 36
-    /// Ends a session.
     case endSession = 37
     /// Runs a multi-slot request on the leader, which logs the resulting changes for each slot.
     case across = 38
@@ -170,7 +168,6 @@ package struct RequestFlags: OptionSet, Sendable {
     package static let known: RequestFlags = [.returnPrevious, .blind, .allOrNothing]
 }
 
-/// The precondition of a write.
 package enum Condition: Equatable, Sendable {
     case none
     /// The key must be absent (NX, `If-None-Match: *`).
@@ -181,7 +178,6 @@ package enum Condition: Equatable, Sendable {
     case version(UInt64)
 }
 
-/// The expiry that a write gives its key.
 package enum Expiry: Equatable, Sendable {
     /// Never expires.
     case none
@@ -279,7 +275,6 @@ package struct SessionStamp: Sendable, Equatable {
     }
 }
 
-/// The bounds of sessions, tokens and transactions.
 package enum SessionLimits {
     /// The maximum number of results that a shard stores for one session.
     package static let resultsMax = 256

@@ -1,6 +1,5 @@
 import KVBase
 
-/// The size limits that a protocol server enforces.
 package struct RequestLimits: Sendable, Equatable {
     package var keyBytesMax: Int
     package var valueBytesMax: Int

@@ -8,7 +8,6 @@ package import KVRequests
 package struct AccessState: Sendable, Equatable {
     /// Whether an administrator has turned authentication on; see also `requiresLogin`.
     package private(set) var isEnabled = false
-    /// The users by name.
     package private(set) var users: [String: AccessUser] = [:]
     /// A counter that is incremented with each change.
     ///
@@ -234,7 +233,6 @@ extension AccessUser {
     }
 }
 
-/// A command that changes the users, their credentials and grants, or whether authentication is required.
 package enum AccessCommand: Sendable, Equatable {
     case addUser(String, isAdministrator: Bool, passwordHash: String, grants: [AccessGrant])
     case setPassword(String, hash: String)

@@ -70,9 +70,7 @@ package struct AccessUser: Sendable, Equatable {
 
 package enum AccessLimits {
     package static let usersMax = 1024
-    /// How many prefixes a user may be granted.
     package static let grantsMax = 64
-    /// How many tokens a user may have.
     package static let tokensMax = 16
     package static let nameBytesMax = 64
     /// The longest hash that crypt(3) can return.
@@ -85,7 +83,6 @@ package enum AccessLimits {
     /// How many passwords ACL rules may give a user.
     static let passwordsMax = 64
     static let selectorsMax = 64
-    /// How many rules a selector may have.
     static let rulesMax = 1_024
     /// The maximum length of a command rule, in bytes.
     static let commandBytesMax = 64

@@ -22,7 +22,6 @@ package struct ClusterOverview: Sendable, Equatable {
         case down
     }
 
-    /// A node of the cluster.
     package struct Member: Sendable, Equatable {
         package var id: NodeID
         package var contact: Contact

@@ -35,7 +35,6 @@ package struct CommandSeries: Sendable {
     package init(_ commands: [[[UInt8]]]) { self.commands = commands }
 }
 
-/// The outcome of a series of commands.
 package struct CommandResults: Sendable, Equatable {
     /// One reply for each command.
     package var replies: [CommandReply]

@@ -17,7 +17,6 @@ package struct NodeSummary: Sendable, Equatable {
         package init() {}
     }
 
-    /// An alarm that is raised.
     package struct Alarm: Sendable, Equatable {
         package var name: String
         /// The problem and its remedy.

@@ -31,7 +31,6 @@ package struct TrafficSample: Sendable, Equatable {
     }
 }
 
-/// Something that happened in the cluster.
 package struct TimelineEvent: Sendable, Equatable {
     /// The topic of an event.
     ///

@@ -1,6 +1,5 @@
 package import KVRequests
 
-/// Something that a client listens to.
 package struct Subscription: Hashable, Sendable {
     /// The kind of subscription; the raw values are part of the peer protocol.
     package enum Kind: UInt8, Sendable, CaseIterable {

@@ -20,7 +20,6 @@ package import KVStorage
 ///
 // SENDABLE: owned by the group's home scheduler; nothing else touches it.
 package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
-    /// The result of one attempt to apply an entry.
     package enum Progress {
         /// The entry is applied, and its replies can be read.
         case applied
@@ -285,7 +284,6 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
 package struct MissingRows<Store: RowStore>: Sendable {
     package let shard: ShardID
     let store: Store
-    /// The keys of the rows.
     package let keys: [[UInt8]]
     /// The keys for which the row header is enough.
     let heads: Set<[UInt8]>

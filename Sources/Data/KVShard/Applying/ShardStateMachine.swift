@@ -93,7 +93,6 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         return overlay
     }
 
-    /// The result of `prepare`.
     enum Preparation {
         /// The entry is prepared, and the caller may call `commit`.
         case ready

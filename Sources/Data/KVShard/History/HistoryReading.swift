@@ -22,7 +22,6 @@ package struct HistoryBudget: Sendable, Equatable {
     package var isSpent: Bool { events <= 0 || bytes <= 0 || examinedBytes <= 0 }
 }
 
-/// The outcome of reading one shard's history.
 package enum HistoryRead: Sendable, Equatable {
     /// All matching changes in order, up to and including the given revision.
     ///

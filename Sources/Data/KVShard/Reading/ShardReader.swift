@@ -28,9 +28,7 @@ package struct ShardReader<Store: RowStore>: Sendable {
         self.store = store
     }
 
-    /// The result of one attempt to read.
     package enum Progress: Sendable, Equatable {
-        /// The reply was delivered.
         case answered
         /// A block must be read: try again on a worker without `memoryOnly`.
         case needsDisk

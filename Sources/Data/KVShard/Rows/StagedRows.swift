@@ -108,7 +108,6 @@ struct KnownRow {
     var needsValue = true
 
     enum State {
-        /// Not looked up yet.
         case unread
         /// The row must be read from disk.
         case missing

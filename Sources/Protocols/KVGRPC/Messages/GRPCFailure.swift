@@ -18,7 +18,6 @@ struct GRPCFailure: Error, Equatable {
     var isRetryable = false
     /// Whether the error advises the client to wait `retryMilliseconds` before a retry.
     var waits = false
-    /// The leader's node, if known.
     var leader: NodeID?
     /// The leader's gRPC address, if known.
     var leaderAddress: String?
@@ -35,7 +34,6 @@ struct GRPCFailure: Error, Equatable {
         GRPCFailure(ServiceError(.badRequest, message))
     }
 
-    /// Converts a service error to its gRPC form.
     init(_ error: ServiceError) {
         self.init(Self.status(of: error.code), error.code.rawValue.uppercased(), error.message)
         isRetryable = error.isRetryable

@@ -11,10 +11,8 @@ final class PipelineSink: ReplySink {
     /// Called once, on any thread, when the waiting side should try again.
     typealias Wake = @Sendable () -> Void
 
-    /// The result of asking for answers to write.
     enum Ready {
         case answers([Kv_V1_PipelineResponse.Answer])
-        /// No answer is available yet.
         case none
         /// The pipeline has ended; the error is set if it ended early.
         case over((any Error)?)

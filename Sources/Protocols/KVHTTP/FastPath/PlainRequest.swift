@@ -26,7 +26,6 @@ struct PlainRequest {
     let key: [UInt8]
     /// The client's `X-Request-Id`.
     private(set) var requestID: String?
-    /// The `Authorization` field.
     private(set) var authorization: String?
 
     private static let beginning = "/v1/kv/"

@@ -3,7 +3,6 @@ package import KVRequests
 package import KVService
 package import NIOCore
 
-/// The limits, timeouts and options of an HTTP listener.
 package struct HTTPSettings: Sendable {
     /// How long a connection may be idle between requests.
     ///

@@ -9,7 +9,6 @@ package struct HTTPFailure: Error {
     package var code: String
     var message: String
     var isRetryable = false
-    /// The leader's node, if known.
     package var leader: String?
     /// For a `compacted` error, the oldest position still available in the change stream.
     var oldest: String?
@@ -40,7 +39,6 @@ package struct HTTPFailure: Error {
         return failure
     }
 
-    /// Converts a service error to its HTTP form.
     package init(_ error: ServiceError) {
         self.init(Self.status(of: error.code), error.code.rawValue, error.message)
         if error.code == .wrongType { message += Self.wrongTypeRemedy }

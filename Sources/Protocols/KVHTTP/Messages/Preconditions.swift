@@ -49,7 +49,6 @@ private func lists(_ list: String, _ tag: String) -> Bool {
     list == "*" || list.split { $0 == "," || $0 == " " || $0 == "\t" }.contains { $0 == tag }
 }
 
-/// How fresh a read must be.
 func consistency(_ target: Target) throws(HTTPFailure) -> Consistency {
     switch target.text("consistency") {
     case nil, "linearizable": return .linearizable

@@ -31,7 +31,6 @@ private let entries: [Command] = [
     }
 ]
 
-/// The arguments of KV.CHANGES.
 private struct ChangesRequest {
     private static let usage =
         "ERR syntax error: KV.CHANGES takes position [PREFIX prefix] [KEY key] [COUNT n] [BLOCK ms] [NOVALUES] [ALLDBS]"

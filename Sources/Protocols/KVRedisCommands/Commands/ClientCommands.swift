@@ -3,7 +3,6 @@ import KVRequests
 import NIOCore
 import Synchronization
 
-/// The handlers of CLIENT.
 struct ClientCommands: CommandHandlers {
     let session: RedisSession
 

@@ -7,7 +7,6 @@ import Logging
 import NIOCore
 import Synchronization
 
-/// The handlers of CONFIG.
 struct ConfigCommands: CommandHandlers {
     let session: RedisSession
 

@@ -5,7 +5,6 @@ import KVService
 import NIOCore
 
 extension CommandGroup {
-    /// Commands that set up, inspect and close connections.
     static let connection = CommandGroup("connection", category: .connection, commands: entries, refused: refusals)
 }
 

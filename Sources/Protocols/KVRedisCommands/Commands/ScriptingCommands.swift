@@ -3,7 +3,6 @@ import KVRequests
 import NIOCore
 
 extension CommandGroup {
-    /// Commands that run and keep Lua scripts and functions.
     static let scripting = CommandGroup(
         "scripting",
         category: .scripting,

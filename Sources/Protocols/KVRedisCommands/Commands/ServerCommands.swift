@@ -8,7 +8,6 @@ import Synchronization
 let redisVersion = "7.4.0"
 
 extension CommandGroup {
-    /// Commands that inspect and administer the node.
     static let server = CommandGroup("server", commands: entries, refused: refusals)
 }
 

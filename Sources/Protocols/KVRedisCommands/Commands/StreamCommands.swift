@@ -2,7 +2,6 @@ import KVBase
 import KVRequests
 
 extension CommandGroup {
-    /// Commands on streams and their consumer groups.
     static let stream = CommandGroup("stream", category: .stream, commands: tableEntries + entries)
 }
 

@@ -3,7 +3,6 @@ import KVBase
 import KVRequests
 
 extension CommandGroup {
-    /// Commands that read and write string values.
     static let string = CommandGroup("string", category: .string, commands: entries)
 }
 

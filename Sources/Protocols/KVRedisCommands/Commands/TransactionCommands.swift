@@ -9,7 +9,6 @@ import NIOCore
 // transaction that only reads one slot needs no log entry, unless the client has earlier writes in flight.
 
 extension CommandGroup {
-    /// Commands that make several commands atomic.
     static let transactions = CommandGroup(
         "transactions",
         category: .transaction,

@@ -1,6 +1,5 @@
 import KVRequests
 
-/// The options of SCAN.
 struct ScanOptions: Sendable {
     var pattern: GlobPattern?
     var count = 10

@@ -17,7 +17,6 @@ struct Subscriptions {
         kind == .shardChannel ? count(of: kind) : all.count - count(of: .shardChannel)
     }
 
-    /// Adds or removes a subscription.
     mutating func set(_ subscription: Subscription, isOn: Bool) {
         let isChanged = isOn ? all.insert(subscription).inserted : all.remove(subscription) != nil
         if isChanged { counts[subscription.kind, default: 0] += isOn ? 1 : -1 }

@@ -4,7 +4,6 @@ import KVScript
 import KVTelemetry
 import NIOCore
 
-/// The outcome of one run of a script.
 enum ScriptOutcome {
     /// The script succeeded with this RESP reply; the actions must run after its writes have taken effect.
     case answer([UInt8], actions: [@Sendable () -> Void])

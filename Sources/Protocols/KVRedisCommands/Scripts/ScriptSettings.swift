@@ -1,6 +1,5 @@
 import KVScript
 
-/// The script limits that an operator can configure.
 package struct ScriptSettings: Sendable {
     package var stepsMax = ScriptLimits.full.stepsMax
     package var millisecondsMax = ScriptLimits.full.millisecondsMax

@@ -1,6 +1,5 @@
 import KVRequests
 
-/// The options of CLIENT TRACKING ON.
 struct TrackingOptions {
     /// The maximum number of prefixes for one client.
     ///

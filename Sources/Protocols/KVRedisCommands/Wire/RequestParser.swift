@@ -6,7 +6,6 @@ import KVRequests
 /// Each call gets all bytes from the start of the current command, and resumes where the last call stopped. The parser
 /// returns ranges instead of copying bulk strings.
 struct RequestParser {
-    /// The result of one call of `parse`.
     enum Step: Equatable {
         /// More bytes are needed.
         case incomplete

@@ -35,7 +35,6 @@ final class ContextHandle: @unchecked Sendable {
     }
 }
 
-/// Why a TLS session has failed.
 package struct SessionError: Error, CustomStringConvertible {
     static let disconnected = Self(code: nil)
 

@@ -1,7 +1,6 @@
 import KVBase
 package import KVEnvironment
 
-/// The diagnosis of an invalid chunk.
 package struct ChunkDiagnosis: Sendable {
     /// The chunk's expected offset in the file.
     package var offset: UInt64

@@ -1,7 +1,6 @@
 import KVBase
 package import KVEnvironment
 
-/// The result of inspecting one log file.
 package struct LogFileReport: Equatable, Sendable {
     package var path: String
     /// The file's number, from its name or its first chunk.

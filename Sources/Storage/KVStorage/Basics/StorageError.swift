@@ -1,8 +1,6 @@
 package import KVEnvironment
 
-/// An error of the storage engine.
 package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// A file operation failed.
     case file(FileError)
     /// Stored bytes are corrupt; they were not returned to the caller.
     case corruption(file: String, offset: UInt64 = 0, length: UInt64 = 0, what: String)

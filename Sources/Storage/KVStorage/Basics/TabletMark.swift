@@ -6,7 +6,6 @@ package import KVBase
 package struct TabletMark: Equatable, Sendable {
     /// The Raft index of the last applied entry.
     package var appliedIndex: LogIndex
-    /// The term of the last applied entry.
     package var appliedTerm: Term
     /// The shard's revision counter.
     package var revision: UInt64

@@ -1,4 +1,3 @@
-/// The inputs and the output level of a compaction.
 struct CompactionPlan {
     let inputLevel: Int
     let outputLevel: Int

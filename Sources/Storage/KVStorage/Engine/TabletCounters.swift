@@ -18,27 +18,20 @@ final class TabletCounters: Sendable {
 package struct TabletStatistics: Sendable, Equatable {
     /// Memtables written to level 0.
     package var flushes: UInt64
-    /// Bytes of tables that flushes wrote.
     package var flushedBytes: UInt64
     /// Compactions that rewrote tables.
     package var compactions: UInt64
     /// The number of tables that were moved to another level without being rewritten.
     package var trivialMoves: UInt64
-    /// Bytes that compactions read.
     package var compactionBytesRead: UInt64
-    /// Bytes that compactions wrote.
     package var compactionBytesWritten: UInt64
     /// Writes refused because memtables were full.
     package var stalls: UInt64
-    /// Background jobs that failed.
     package var failures: UInt64
-    /// Tables in each level.
     package var tablesPerLevel: [Int]
-    /// Bytes of tables in each level.
     package var bytesPerLevel: [UInt64]
     /// Memtables that wait for their flush.
     package var sealedMemtables: Int
-    /// Bytes in the active memtable.
     package var activeMemtableBytes: Int
     /// The estimated size of the other halves' rows that splits have left behind, and that are not removed yet.
     package var foreignBytes: UInt64

@@ -79,7 +79,6 @@ package struct TabletOptions: Sendable {
     package var directoryLease: (any AnyObject & Sendable)?
     /// How long to wait after a failed flush or compaction before the next attempt.
     package var retryNanoseconds: UInt64 = 1_000_000_000
-    /// Whether compactions start by themselves.
     package var compactsAutomatically = true
     /// Called on a worker after each flush, with the durable mark; must not block.
     package var onDurable: (@Sendable (TabletMark) -> Void)?
@@ -134,7 +133,6 @@ extension TabletOptions {
     var largeMemtableBytes: Int { max(memtableBytes, min(3 * memtableBytes, shared.memtableBytesMax / 8)) }
 }
 
-/// The health of a tablet's background work.
 package enum TabletState: Equatable, Sendable {
     case healthy
     /// A background job or the disk reserve is short of space.

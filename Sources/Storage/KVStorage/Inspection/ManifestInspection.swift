@@ -2,7 +2,6 @@ import KVBase
 package import KVEnvironment
 package import KVLog
 
-/// One edit of a manifest.
 package struct InspectedEdit: Equatable, Sendable {
     /// The file offset of the edit's record.
     package var offset: UInt64
@@ -15,7 +14,6 @@ package struct InspectedEdit: Equatable, Sendable {
     package var mark: TabletMark?
     /// The highest sequence number that has been flushed to tables.
     package var lastSequence: UInt64?
-    /// The number of the next file.
     package var nextFileNumber: UInt64?
     /// The oldest segment of the tablet's own log that is still needed.
     package var logNumber: UInt64?

@@ -21,7 +21,6 @@ final class ManifestStore: @unchecked Sendable {
     private let directory: String
     private var writer: LogWriter?
     private var bytesAtStart: UInt64 = 0
-    /// The number of the MANIFEST that is currently being written.
     private(set) var number: UInt64 = 0
 
     init(fileSystem: any FileSystem, directory: String) {

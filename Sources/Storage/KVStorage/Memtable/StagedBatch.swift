@@ -7,7 +7,6 @@ package import KVBase
 package struct StagedBatch {
     let bytes: ByteView
     package let count: Int
-    /// How many bytes keys and values take.
     package let payloadBytes: Int
 
     package init(_ bytes: UnsafeRawBufferPointer, count: Int, payloadBytes: Int) {
@@ -41,7 +40,6 @@ package struct StagedBatch {
 
     /// The encoded operations.
     package var buffer: UnsafeRawBufferPointer { bytes.buffer }
-    /// How many bytes the operations take.
     package var byteCount: Int { bytes.count }
     package var isEmpty: Bool { count == 0 }
     /// The maximum space that the operations can occupy in a memtable.

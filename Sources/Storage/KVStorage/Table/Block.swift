@@ -72,7 +72,6 @@ struct BlockLayout {
     }
 }
 
-/// One parsed entry.
 struct BlockEntry {
     var shared = 0
     var unshared = 0

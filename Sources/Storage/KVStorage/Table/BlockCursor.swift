@@ -14,7 +14,6 @@ struct BlockCursor {
     private var keyCapacity: Int
     private var keyLength = 0
     private(set) var isValid = false
-    /// Whether the block was found to be malformed.
     private(set) var isCorrupt = false
 
     /// If `keyCapacity` is 0, the key buffer is allocated on first use.

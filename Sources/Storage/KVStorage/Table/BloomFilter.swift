@@ -76,7 +76,6 @@ struct KeyHashes {
     var pieces: [[UInt64]] { full + [last] }
 }
 
-/// A loaded Bloom filter.
 struct BloomView {
     struct Malformed: Error { let what: String }
 

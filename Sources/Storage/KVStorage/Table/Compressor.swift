@@ -1,8 +1,6 @@
 import CLibZstd
 
-/// How a table's blocks are stored.
 package enum BlockCodec: Equatable, Sendable {
-    /// Uncompressed.
     case none
     /// zstd at this level (−7 … 19); a block that would shrink by less than 12 % is stored as it is.
     case zstd(level: Int)

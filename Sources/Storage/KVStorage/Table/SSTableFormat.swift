@@ -59,7 +59,6 @@ enum SSTableFormat {
         static let pageBytes = 2 << 10
     }
 
-    /// The name of table `number`.
     static func name(_ number: UInt64) -> String { paddedNumber(number) + ".sst" }
 }
 

@@ -23,7 +23,6 @@ final class SSTableReader: Sendable {
     private let fences: IndexFences
     private let filter: BloomView
 
-    /// The result of looking up one key.
     enum Lookup {
         case absent
         case needsDisk
@@ -207,7 +206,6 @@ final class SSTableReader: Sendable {
         return low
     }
 
-    /// The handle of data block `position`.
     @inline(__always)
     func handle(at position: Int) throws(StorageError) -> BlockHandle {
         if let handle = fences.handle(at: position) { return handle }

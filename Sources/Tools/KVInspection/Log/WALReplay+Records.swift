@@ -7,7 +7,6 @@ import KVStandalone
 import KVStorage
 
 extension WALReplay {
-    /// Which records are shown.
     package struct RecordSelection: Sendable {
         /// Shows only this group's records.
         package var group: UInt32?

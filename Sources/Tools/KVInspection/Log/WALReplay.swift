@@ -9,7 +9,6 @@ import KVStorage
 ///
 /// Only `truncate`, `salvage` and `replay` write files.
 package struct WALReplay {
-    /// The commands by name.
     package static let commands = [
         "summary", "records", "verify", "state", "truncate", "salvage", "export", "replay",
     ]

@@ -1,12 +1,10 @@
 package import KVStorage
 
-/// A tool's exit code.
 package enum ToolExit: Int32, Sendable {
     /// Everything requested was read and is intact.
     case ok = 0
     /// A file could not be read or written.
     case inputOutput = 1
-    /// The command line is invalid.
     case usage = 2
     /// Stored data is corrupt.
     case damage = 9

@@ -7,7 +7,6 @@ import KVStandalone
 import KVStorage
 
 extension SSTDump {
-    /// Which entries are shown.
     package struct EntrySelection: Sendable {
         /// The first key, as the user typed it; nil starts at the beginning.
         package var from: String?

@@ -8,7 +8,6 @@ import KVStorage
 ///
 /// Only `salvage` writes files, and only into a new directory.
 package struct SSTDump {
-    /// The commands by name.
     package static let commands = [
         "summary", "properties", "blocks", "entries", "export", "verify", "get", "find", "manifest", "stats", "salvage",
     ]
@@ -122,7 +121,6 @@ package struct SSTDump {
 
     // MARK: Properties and blocks
 
-    /// Prints each table's properties.
     package func properties(_ names: [String]) throws(ToolFailure) -> ToolExit {
         let targets = try paths.targets(names)
         let exit = conclude(targets, Self.count(targets.reduce(0) { $0 + $1.tables.count }, "table"))

@@ -18,7 +18,6 @@ struct SSTableLook {
 
     var level: Int? { expected?.level }
 
-    /// The problems found so far.
     var findings: [InspectionFinding] {
         var findings = inspector?.findings ?? []
         if let failure { findings.append(failure) }

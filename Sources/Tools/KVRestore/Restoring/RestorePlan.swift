@@ -11,11 +11,9 @@ package import KVBase
 ///
 /// The same file is used on every host.
 package struct RestorePlan: Equatable, Sendable {
-    /// A member of the new cluster.
     package struct Member: Equatable, Sendable {
         /// The member's peer address.
         package var peer: String
-        /// The member's data directory.
         package var directory: String
 
         package init(peer: String, directory: String) {

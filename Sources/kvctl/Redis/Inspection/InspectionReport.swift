@@ -2,7 +2,6 @@ import SystemPackage
 
 /// The result of `--check` or `--verify`.
 protocol InspectionReport: Encodable, Sendable {
-    /// The report for people.
     var text: String { get }
     /// The reason to exit with another code than 0, if any.
     var failure: CtlFailure? { get }

@@ -176,7 +176,6 @@ final class TestCluster: Sendable {
         return status.nodes.filter { $0.role == "leader" }.max { ($0.term ?? 0) < ($1.term ?? 0) }?.id
     }
 
-    /// Sends a signal to a node.
     func signal(_ id: Int, _ number: Int32) throws {
         kill(try process(id), number)
     }

@@ -204,7 +204,6 @@ extension EndToEnd.`the offline tools` {
         return try Command.run(question.tool == "sstdump" ? Programs.sstdump : Programs.walreplay, words)
     }
 
-    /// Every file below a folder.
     static func contents(_ folder: String) throws -> [String: Data] {
         var found: [String: Data] = [:]
         let names = FileManager.default.enumerator(atPath: folder)

@@ -16,7 +16,6 @@ final class ApplicationWorkload {
     private var random: SeededRandomness { caller.random }
     private var world: SimulatedWorld { caller.cluster.world }
 
-    /// Starts the clients.
     init(_ cluster: SimulatedCluster, report: @escaping (String, String) -> Void) {
         caller = Caller(cluster, report: report)
         transactions = TransactionWorkload(caller)

@@ -18,7 +18,6 @@ final class ChangeWorkload: @unchecked Sendable {
     private var random: SeededRandomness { caller.random }
     private var world: SimulatedWorld { caller.cluster.world }
 
-    /// Starts the clients.
     init(_ cluster: SimulatedCluster, report: @escaping (String, String) -> Void) {
         caller = Caller(cluster, report: report)
         ledger = ChangeLedger(shardCount: cluster.settings[NodeID(1)]?.shardCount ?? 1)

@@ -14,7 +14,6 @@ import KVSimulation
 final class SimulatedClient: ReplySink, @unchecked Sendable {
     typealias Recorder = HistoryRecorder<KeyValueModel.Call, KeyValueModel.Result>
 
-    /// The state that all clients share.
     struct Shared {
         let world: SimulatedWorld
         let cluster: SimulatedCluster

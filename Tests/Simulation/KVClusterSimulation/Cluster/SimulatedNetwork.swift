@@ -128,7 +128,6 @@ final class SimulatedNetwork: @unchecked Sendable {
         }
     }
 
-    /// The nodes that are up.
     var attached: [NodeID] { receivers.keys.sorted() }
 
     /// Closes a connection; both ends redial until they are accepted.

@@ -1,4 +1,3 @@
-/// The invariants of the `etcd` workload.
 package enum EtcdInvariant: String, Sendable {
     case linearizable = "etcd calls are linearizable"
     case nextRevision = "each change takes the next revision"

@@ -16,7 +16,6 @@ final class EtcdWorkload: @unchecked Sendable {
     private var world: SimulatedWorld { caller.cluster.world }
     private var source: EtcdCommandSource { EtcdCommandSource(for: ledger.model, below: random.below) }
 
-    /// Starts the clients.
     init(_ cluster: SimulatedCluster, _ ledger: EtcdLedger, report: @escaping (String, String) -> Void) {
         (caller, self.ledger) = (Caller(cluster, report: report), ledger)
         watchers = [EtcdWatcher(ledger), EtcdWatcher(ledger), EtcdWatcher(ledger)]

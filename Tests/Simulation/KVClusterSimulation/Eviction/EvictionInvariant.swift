@@ -1,4 +1,3 @@
-/// The invariants of the `eviction` workload.
 enum EvictionInvariant: String {
     case protectedKeysStay = "no key of a protected database is evicted"
     case lastingKeysStay = "a volatile policy evicts no key without an expiry"

@@ -21,7 +21,6 @@ final class EvictionWorkload: @unchecked Sendable {
     private var random: SeededRandomness { caller.random }
     private var cluster: SimulatedCluster { caller.cluster }
 
-    /// Starts the clients.
     init(_ cluster: SimulatedCluster, _ ledger: EvictionLedger, report: @escaping (String, String) -> Void) {
         (caller, self.ledger) = (Caller(cluster, report: report), ledger)
         ledger.report = report

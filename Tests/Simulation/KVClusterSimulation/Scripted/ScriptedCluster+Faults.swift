@@ -37,7 +37,6 @@ extension ScriptedCluster {
     /// Freezes a node's process, with its connections open.
     package func pause(_ id: NodeID) { cluster.host(id).domain?.pause() }
 
-    /// Resumes a frozen process.
     package func resume(_ id: NodeID) { cluster.host(id).domain?.resume() }
 
     /// Breaks the disk that holds a node's tables, while its log keeps working; nil repairs the disk.

@@ -23,7 +23,6 @@ extension ScriptedCluster {
         cluster.network.cut(other, one)
     }
 
-    /// Repairs all links.
     package func heal() { cluster.network.heal() }
 
     /// Makes the queues toward a node refuse all messages for a while.

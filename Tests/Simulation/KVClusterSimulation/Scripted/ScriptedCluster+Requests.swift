@@ -71,14 +71,12 @@ extension ScriptedCluster {
     /// Submits a batch, without letting time pass.
     func send(_ batch: RequestBatch, at id: NodeID, to sink: any ReplySink) { tell(id) { $0.submit(batch, to: sink) } }
 
-    /// Writes a key at a node.
     package func put(_ key: String, _ value: String, at id: NodeID) throws {
         var batch = RequestBatch()
         Array(key.utf8).withUnsafeBytes { key in Array(value.utf8).withUnsafeBytes { batch.put(key, $0, tag: 0) } }
         _ = try submit(batch, at: id)[0].get()
     }
 
-    /// Reads a key at a node.
     package func get(_ key: String, at id: NodeID, _ consistency: Consistency = .linearizable) throws -> String? {
         var batch = RequestBatch()
         Array(key.utf8).withUnsafeBytes { batch.get($0, tag: 0, consistency: consistency) }

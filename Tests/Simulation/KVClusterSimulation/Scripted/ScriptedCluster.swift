@@ -104,7 +104,6 @@ package final class ScriptedCluster: @unchecked Sendable {
     /// The newest state of group 0 that any node has applied.
     package var state: ControllerState { watch.state }
 
-    /// The nodes that are running.
     package var running: [NodeID] { cluster.live.map(\.id) }
 
     var runningNodes: [Node] { cluster.hosts.compactMap(\.node) }
@@ -112,7 +111,6 @@ package final class ScriptedCluster: @unchecked Sendable {
     /// The initial members, whether they run or not.
     var founders: [NodeID] { cluster.hosts.prefix(cluster.options.nodes).map(\.id) }
 
-    /// A running node.
     package func node(_ id: NodeID) throws -> Node {
         if let node = cluster.host(id).node { return node }
         throw SimulationViolation("liveness", "node \(id) is not running: \(cluster.host(id).refusal ?? "it is down")")
@@ -145,7 +143,6 @@ package final class ScriptedCluster: @unchecked Sendable {
 
     // MARK: Time
 
-    /// Lets virtual time pass.
     package func run(for duration: Duration) throws {
         _ = try advance(to: world.now + UInt64(duration / .nanoseconds(1))) { false }
     }

@@ -31,7 +31,6 @@ enum SessionCount: String, CaseIterable {
     case undecided = "histories with too many orders to judge"
 }
 
-/// The invariants of runs with Redis sessions.
 package enum SessionInvariant: String, Sendable {
     case replies = "a sequential model explains all replies"
     case wire = "each command gets one well-formed reply"

@@ -19,7 +19,6 @@ final class RaceClients: @unchecked Sendable {
         var error: ServiceError? { if case .failure(let error) = result { error } else { nil } }
     }
 
-    /// The node to which the clients are connected.
     var node: NodeID
     private let placed: ScriptedCluster
     private var recorder = HistoryRecorder<[Step], [[Int]]>()

@@ -8,7 +8,6 @@ import Testing
 @testable import KVClusterSimulation
 
 struct FullDiskTests {
-    /// Additional faults.
     struct Trouble: OptionSet, Sendable {
         let rawValue: Int
 

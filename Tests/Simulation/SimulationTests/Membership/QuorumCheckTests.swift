@@ -12,7 +12,6 @@ struct QuorumCheckTests {
         case stopLeader, stopFollower, removeFollower, replaceFollower, transferToFrozen
     }
 
-    /// The fault that the follower suffers.
     enum Trouble: Sendable {
         case nothing
         case freezes

@@ -7,7 +7,6 @@ import KVBase
 /// Outcomes must match: states, progress, logs, reads and errors. Messages may differ between implementations, and are
 /// compared only for information.
 final class InteractionScenario {
-    /// One command's result.
     struct Result {
         /// The command's output, without log lines.
         var output: [String] = []

@@ -166,7 +166,6 @@ struct ScenarioFile {
     }
 }
 
-/// Why a command of a scenario does not work.
 struct ScenarioError: Error, CustomStringConvertible {
     let description: String
 }

@@ -15,7 +15,6 @@ enum ScenarioKind: String, CaseIterable {
     }
 }
 
-/// Runs one file.
 enum ScenarioRunner {
     struct Outcome {
         /// The differences that make the file fail.

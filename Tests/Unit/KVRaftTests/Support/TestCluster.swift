@@ -114,7 +114,6 @@ extension TestHost {
     /// Reports that the connection to replica `number` has closed, and returns whether to campaign early.
     func hearsClosing(of number: UInt64) -> Bool { core.leaderConnectionClosed(ReplicaID(number)) }
 
-    /// Proposes one entry with this text.
     @discardableResult
     func propose(_ text: String) throws -> LogIndex {
         try core.propose([

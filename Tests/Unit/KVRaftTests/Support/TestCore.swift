@@ -8,7 +8,6 @@ final class TestCore {
         self.core = core
     }
 
-    /// Takes the next batch of effects.
     func next() -> Effects {
         var effects = Effects()
         core.takeEffects(into: &effects)

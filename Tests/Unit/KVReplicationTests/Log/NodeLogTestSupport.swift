@@ -76,7 +76,6 @@ final class LogNode {
         pool = world.makeWorkerPool("pool", in: domain)
     }
 
-    /// Schedules `body` on the home scheduler.
     func onHome(_ body: @escaping (NodeLog) -> Void) {
         guard let log else { return }
         let job = Job(body)

@@ -73,10 +73,8 @@ struct DelimitedParser {
         isFinished = true
     }
 
-    /// How many columns the record has.
     var count: Int { ends.count }
 
-    /// One column's bytes.
     func column(_ index: Int) -> ArraySlice<UInt8> {
         bytes[(index == 0 ? 0 : ends[index - 1])..<ends[index]]
     }

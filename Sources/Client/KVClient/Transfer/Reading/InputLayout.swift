@@ -2,7 +2,6 @@
 ///
 /// This covers the variants of `RecordFormat` that spreadsheets and editors produce.
 struct InputLayout: Equatable, Sendable {
-    /// The column separator.
     var separator: UInt8
     /// The quote character; nil if the format has no quoting.
     var quote: UInt8? = nil
@@ -15,7 +14,6 @@ struct InputLayout: Equatable, Sendable {
     /// Whether the JSON is an array or has multi-line objects, instead of one object per line.
     var isObjectStream = false
 
-    /// The result of layout detection.
     enum Finding: Equatable {
         /// More input is needed.
         case undecided

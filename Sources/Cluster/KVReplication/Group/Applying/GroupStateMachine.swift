@@ -4,7 +4,6 @@ package import KVRequests
 package import KVShard
 package import KVStorage
 
-/// The result of an attempt to apply an entry.
 package enum ApplyOutcome {
     case done
     /// The entry must wait for values from disk or for room in the memtables.
@@ -14,7 +13,6 @@ package enum ApplyOutcome {
     case blocked(load: (@escaping @Sendable ((any Error)?) -> Void) -> Void)
 }
 
-/// The result of an attempt to serve a read from memory.
 package enum ReadOutcome {
     /// The read is complete, and its result was passed to the `reply` callback.
     case done

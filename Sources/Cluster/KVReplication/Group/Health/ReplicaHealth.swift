@@ -35,7 +35,6 @@ package struct ReplicaHealth: Sendable {
 
     package init() {}
 
-    /// The newest sample of this replica.
     package var newest: Sample? { own.last }
 
     /// Records a sample of this replica's state.

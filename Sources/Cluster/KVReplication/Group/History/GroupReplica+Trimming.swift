@@ -10,7 +10,6 @@ import KVStorage
 struct HistoryUpkeep {
     /// Whether a worker is looking for rows to trim.
     var isSearching = false
-    /// How many trim commands this replica has proposed.
     var trims: UInt64 = 0
 }
 

@@ -50,7 +50,6 @@ extension GroupReplica {
 
     /// The configuration as of the last applied entry.
     package var configuration: Configuration { core.configuration }
-    /// The node that hosts each replica.
     package var replicaNodes: [ReplicaID: NodeID] { membership.nodes }
     /// The stamp of the last applied configuration change.
     package var membershipStamp: GroupMembership.Stamp? { membership.stamp }

@@ -23,7 +23,6 @@ package struct GroupTimings: Sendable {
     ///
     /// All reads in a batch are recorded with the latency of the oldest read.
     package var reads = Distribution.latency
-    /// How many requests an entry carries.
     package var requestsPerEntry = Distribution.count
     /// How many reads share one round of heartbeats.
     package var readsPerRound = Distribution.count

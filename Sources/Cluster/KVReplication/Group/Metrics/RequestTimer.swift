@@ -3,7 +3,6 @@ import KVEnvironment
 import KVRequests
 import KVShard
 
-/// The time that a request has spent in the lock queue.
 struct LockWait {
     let request: HeldRequest
     let nanoseconds: UInt64

@@ -2,7 +2,6 @@ import KVRequests
 import KVShard
 import KVStorage
 
-/// The result of one request that the leader executor has run.
 struct ExecutorOutcome {
     let origin: Origin
     let answer: Result<OwnedReply, ServiceError>

@@ -7,7 +7,6 @@ struct ClusterFacts {
         case awaited, learner, voter, draining, leaving
     }
 
-    /// The nodes of one data group.
     struct Holders: Equatable {
         var complete: Set<NodeID> = []
         var arriving: Set<NodeID> = []

@@ -1,6 +1,5 @@
 import KVScript
 
-/// A function that a library has registered.
 struct LibraryFunction: Equatable, Sendable {
     let name: String
     /// The function's description, or an empty array if it has none.

@@ -131,7 +131,6 @@ extension ByteBuffer {
         }
     }
 
-    /// Writes the reply of TIME.
     mutating func writeTime(milliseconds: UInt64) {
         writeArrayHead(2)
         writeBulk(String(milliseconds / 1_000))

@@ -6,7 +6,6 @@ import Synchronization
 /// costs one relaxed store. Thread-safe.
 package final class SSTableCache: Sendable {
     let links = TableLinks()
-    /// How many tables may be open.
     package let openMax: Int
     /// The memory limit for the indexes and filters of open tables.
     package let bytesMax: Int
@@ -39,7 +38,6 @@ package final class SSTableCache: Sendable {
         self.bytesMax = bytesMax
     }
 
-    /// How many tables are open now.
     package var openCount: Int { ring.withLock { $0.residents.count { $0.slot.isOpen } } }
 
     /// How many bytes the indexes and filters of open tables take.

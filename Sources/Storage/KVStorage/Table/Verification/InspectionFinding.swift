@@ -27,9 +27,7 @@ package struct FlippedBit: Equatable, Sendable {
 /// A problem in a stored file, with details for the operator.
 package struct InspectionFinding: Error, Equatable, Sendable, CustomStringConvertible {
     package var file: String
-    /// Where the bad bytes start.
     package var offset: UInt64
-    /// The number of bad bytes.
     package var length: UInt64
     /// Describes the expected and the actual content.
     package var what: String

@@ -73,7 +73,6 @@ package final class SSTableInspector {
     package let path: String
     /// The table's size in bytes.
     package let size: UInt64
-    /// The problems found so far.
     package private(set) var findings: [InspectionFinding] = []
     /// The blocks in the order of the file.
     package private(set) var blocks: [InspectedBlock] = []
