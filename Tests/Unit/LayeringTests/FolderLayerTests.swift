@@ -22,6 +22,10 @@ import Testing
             "Replicas", "Storage", "Clocks", "Readiness", "Reports", "Leadership", "Membership", "Placement", "Users",
             "Admin", "Recovery", "Eviction", "Health", "Usage", "Sentinel", "Overview", "Assembly",
         ],
+        "Sources/Protocols/KVHTTP": [
+            "Messages", "Listener", "Connection", "Calls", "Changes", "Routes", "FastPath", "Server",
+        ],
+        "Sources/Protocols/KVAdminHTTP": ["Paths", "Audit", "Handlers", "Console", "Serving"],
     ]
 
     @Test(arguments: layers.keys.sorted()) func `every file is in a layer`(module: String) throws {
