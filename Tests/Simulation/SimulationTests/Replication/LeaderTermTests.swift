@@ -1,6 +1,8 @@
 import KVBase
 import KVClusterSimulation
 import KVNode
+import KVRequests
+import KVShard
 import Testing
 
 @testable import KVReplication
@@ -61,5 +63,23 @@ struct LeaderTermTests {
         try placed.wait("the script ends") { !first.executorHoldsWrites }
         try placed.put("key", "later", at: leader)
         #expect(try placed.get("key", at: leader) == "later")
+    }
+
+    @Test func `a query for rows is answered if a tick comes between its lock and the end of the turn`() throws {
+        let outcome: Reply.Outcome = try placed.ask(leader) { node, done in
+            guard let replica = node.hostedReplica(of: Self.group) else { return }
+            let origin = Origin(sink: CallbackSink { done($0.outcome) }, tag: 0, deadline: .max)
+            let round = RoundID(generation: 1, counter: 1)
+            // This is the state after a blocked entry has resumed, while an earlier `lock` command had timed out.
+            replica.lockFetches = [
+                LockFetch(round: round, shard: ShardID(0), slots: [], query: RowQuery(), origin: origin)
+            ]
+            replica.noteLockChange()
+            replica.askForTurn()
+            replica.leaderTerm?.locks.uncertainThrough = replica.appliedIndex
+            replica.lockKeeper?.tick()
+        }
+        // The round holds no lock, so it gets no rows.
+        #expect(outcome == .conditionFailed)
     }
 }

@@ -107,8 +107,7 @@ struct LockKeeper {
     // MARK: Leaving the queue
 
     /// Resumes the waiting requests whose locks were released, and fails the requests that have waited too long.
-    func serveWaiters() {
-        group.hasLockNews = false
+    fileprivate func serveWaiters() {
         guard group.isLeader else { return }
         var (late, reads) = ([HeldRequest](), [HeldRequest]())
         let now = now
@@ -165,9 +164,9 @@ struct LockKeeper {
     func tick() {
         if let index = term.locks.uncertainThrough, group.appliedIndex >= index {
             term.locks.uncertainThrough = nil
-            serveWaiters()
+            group.followLocks()
         }
-        if term.locks.queue.hasLateWaiters(at: now, waitNanosecondsMax: waitNanosecondsMax) { serveWaiters() }
+        if term.locks.queue.hasLateWaiters(at: now, waitNanosecondsMax: waitNanosecondsMax) { group.followLocks() }
         if group.hasAppliedItsTerm, !mayLackLocks, term.locks.queue.isIdle, !shards.hasLocks {
             term.locks.isActive = false
         }
