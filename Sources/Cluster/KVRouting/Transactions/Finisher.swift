@@ -74,10 +74,11 @@ final class Finisher {
 
     private func finish(_ round: RoundID, _ writes: WriteSet?, in shard: ShardID, then next: @escaping () -> Void) {
         let deadline = core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds / 5 * 3
-        calls.send(RoundCommand(round, .finish(writes)), to: shard, repeatingUntil: deadline) { [core] answer in
-            if case .failure(let error) = answer { core.log.noteFailed(round, in: shard, error) }
+        calls.send(RoundCommand(round, .finish(writes)), to: shard, repeatingUntil: deadline) {
+            [log = core.log, turnEnd = core.turnEnd] answer in
+            if case .failure(let error) = answer { log.noteFailed(round, in: shard, error) }
             next()
-            core.turnEnd.ask()
+            turnEnd.ask()
         }
     }
 }

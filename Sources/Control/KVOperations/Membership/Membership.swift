@@ -74,8 +74,8 @@ package final class Membership: @unchecked Sendable {
             "node \(core.settings.node) was removed from the cluster (\(reason)); stop it and move its data directory aside"
         core.health.raise(.removed, text)
         core.log.critical("\(text)")
-        core.identityStore.markRemoved { [core] error in
-            if let error { core.log.error("cannot record that the node was removed", metadata: ["error": "\(error)"]) }
+        core.identityStore.markRemoved { [log = core.log] error in
+            if let error { log.error("cannot record that the node was removed", metadata: ["error": "\(error)"]) }
         }
         for group in core.groups.sorted { group.stop("the node was removed from the cluster") }
         if let retirement = core.lifecycle.retirement { parking.failAll(.leader, with: retirement) }

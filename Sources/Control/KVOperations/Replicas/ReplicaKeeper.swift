@@ -175,9 +175,9 @@ package final class ReplicaKeeper: @unchecked Sendable {
         let directory = GroupDirectory(core.environment.fileSystem, core.settings.directory(of: id))
         let end: @Sendable (Result<Void, any Error>) -> Void = { [weak self] in self?.ended(step, of: id, $0) }
         func submit(to workers: any WorkerPool, _ job: @escaping @Sendable () throws -> Void) {
-            workers.submit { [core] in
+            workers.submit { [home = core.home] in
                 let result = Result(catching: job)
-                core.home.execute { end(result) }
+                home.execute { end(result) }
             }
         }
         switch step {

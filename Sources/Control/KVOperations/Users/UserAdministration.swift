@@ -68,17 +68,15 @@ package final class UserAdministration: @unchecked Sendable {
             let pending = bootstrap.takeAdministrator(clusterHasOne: core.controller.access.hasAdministrator)
         else { return }
         let (name, hash, isRecovery) = (pending.name, pending.hash, pending.isRecovery)
-        change(.bootstrap(name, hash: hash, isRecovery: isRecovery)) { [core, weak self] error in
+        change(.bootstrap(name, hash: hash, isRecovery: isRecovery)) { [log = core.log, weak self] error in
             if let error {
-                core.log.warning(
+                log.warning(
                     "cannot create the administrator yet; retrying",
                     metadata: ["user": "\(name)", "error": "\(error.message)"]
                 )
                 self?.makeAdministrator(name, hash: hash, isRecovery: isRecovery)
             } else {
-                core.log.audit([
-                    "action": isRecovery ? "recover" : "bootstrap", "subject": "\(name)", "user": "file",
-                ])
+                log.audit(["action": isRecovery ? "recover" : "bootstrap", "subject": "\(name)", "user": "file"])
             }
         }
     }
