@@ -13,7 +13,7 @@ struct ReplicaHealthTests {
 
     /// Records another replica's report, and returns whether the leader's state now differs from the majority's state.
     private func isWrong(
-        _ reports: inout HealthReports,
+        _ reports: inout FollowerHealth,
         _ health: ReplicaHealth,
         _ sample: ReplicaHealth.Sample,
         _ replica: ReplicaID,
@@ -23,7 +23,7 @@ struct ReplicaHealthTests {
     }
 
     @Test func `what two of three say is what heartbeats tell, and the third is named until it says the same again`() {
-        var (health, reports) = (ReplicaHealth(), HealthReports())
+        var (health, reports) = (ReplicaHealth(), FollowerHealth())
         health.note(sample(64, 7))
         let wrong1 = isWrong(&reports, health, sample(64, 8), ReplicaID(2), voters)
         #expect(!wrong1)
@@ -39,7 +39,7 @@ struct ReplicaHealthTests {
     }
 
     @Test func `a leader that differs from the majority is the one that is wrong`() {
-        var (health, reports) = (ReplicaHealth(), HealthReports())
+        var (health, reports) = (ReplicaHealth(), FollowerHealth())
         health.note(sample(64, 7))
         let wrong3 = isWrong(&reports, health, sample(64, 8), ReplicaID(2), voters)
         #expect(!wrong3)
@@ -49,7 +49,7 @@ struct ReplicaHealthTests {
     }
 
     @Test func `of two voters that differ nobody is judged, and the other is named`() {
-        var (health, reports) = (ReplicaHealth(), HealthReports())
+        var (health, reports) = (ReplicaHealth(), FollowerHealth())
         health.note(sample(64, 7))
         let two = Array(voters.prefix(2))
         let wrong5 = isWrong(&reports, health, sample(64, 8), ReplicaID(2), two)
@@ -59,7 +59,7 @@ struct ReplicaHealthTests {
     }
 
     @Test func `learners have no say`() {
-        var (health, reports) = (ReplicaHealth(), HealthReports())
+        var (health, reports) = (ReplicaHealth(), FollowerHealth())
         health.note(sample(64, 7))
         let wrong6 = isWrong(&reports, health, sample(64, 8), ReplicaID(4), voters)
         #expect(!wrong6)

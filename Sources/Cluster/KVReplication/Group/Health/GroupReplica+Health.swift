@@ -8,7 +8,7 @@ extension GroupReplica {
     /// The nodes whose state is known to differ from that of the majority; empty unless this replica is the leader.
     package var differingNodes: [NodeID] {
         guard isLeader, let leaderTerm else { return [] }
-        return leaderTerm.healthReports.differing.keys.compactMap { membership.node(of: $0) }.ordered()
+        return leaderTerm.followerHealth.differing.keys.compactMap { membership.node(of: $0) }.ordered()
     }
 
     /// Samples the state's digest if `index` is a multiple of `ReplicaHealth.interval`, or if `isOrder` is true.
@@ -47,7 +47,7 @@ extension GroupReplica {
             heartbeat.offersSleep = sleep.state == .willing
             if heartbeat.offersSleep { sleep.note(message.to, accepts: false) }
             heartbeat.standings = standings.note
-            if let agreed = leaderTerm?.healthReports.agreed {
+            if let agreed = leaderTerm?.followerHealth.agreed {
                 heartbeat.agreedState = .init(index: agreed.index, digest: agreed.digest)
             }
             message.payload = .heartbeat(heartbeat)
@@ -77,7 +77,7 @@ extension GroupReplica {
                 if heartbeat.offersSleep, maySleep { sleep.becomeWilling(awaiting: []) }
             }
         case .appendRefused(let refusal) where refusal.wantsRebuild && core.role == .leader:
-            leaderTerm?.healthReports.rebuildAskedAt[message.from] = host.clock.monotonicNanoseconds
+            leaderTerm?.followerHealth.rebuildAskedAt[message.from] = host.clock.monotonicNanoseconds
         case .heartbeatResponse(let response) where core.role == .leader:
             guard let leaderTerm else { return }
             let sender = message.from
@@ -90,7 +90,7 @@ extension GroupReplica {
             )
             guard let sample = comparable(response.state, in: message) else { return }
             let voters = core.configuration.voters
-            let differs = leaderTerm.healthReports.reported(
+            let differs = leaderTerm.followerHealth.reported(
                 sample,
                 by: sender,
                 to: (replica, health.own),
@@ -116,7 +116,10 @@ extension GroupReplica {
     func judgeOwnState() {
         if core.role == .leader { judgeStandings() }
         guard !isQuarantined, core.role == .leader, let leaderTerm, let newest = health.newest else { return }
-        let differs = leaderTerm.healthReports.judgeNewest(of: (replica, health.own), voters: core.configuration.voters)
+        let differs = leaderTerm.followerHealth.judgeNewest(
+            of: (replica, health.own),
+            voters: core.configuration.voters
+        )
         followMajority(at: newest, differs: differs)
     }
 
@@ -124,7 +127,7 @@ extension GroupReplica {
     private func followMajority(at sample: ReplicaHealth.Sample, differs: Bool) {
         if differs {
             quarantine(difference(sample), isKept: true)
-        } else if let agreed = leaderTerm?.healthReports.agreed {
+        } else if let agreed = leaderTerm?.followerHealth.agreed {
             health.verify(against: agreed)
         }
     }

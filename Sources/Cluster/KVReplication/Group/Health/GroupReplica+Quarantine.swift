@@ -57,7 +57,7 @@ extension GroupReplica {
     /// As leader: whether a follower is quarantined, judged by its repeated requests for a snapshot.
     private func asksForRebuild(_ follower: ReplicaID) -> Bool {
         let patience = 3 * UInt64(Quarantine.ticksBetweenRequests) * settings.tickNanoseconds
-        let askedAt = leaderTerm?.healthReports.rebuildAskedAt[follower]
+        let askedAt = leaderTerm?.followerHealth.rebuildAskedAt[follower]
         return askedAt.map { host.clock.monotonicNanoseconds < $0 + patience } ?? false
     }
 

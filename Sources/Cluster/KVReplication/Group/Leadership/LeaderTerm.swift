@@ -24,7 +24,7 @@ final class LeaderTerm {
     /// Nil unless the cluster has eviction rules.
     var eviction: GroupEviction?
     var followerDisks = FollowerDisks()
-    var healthReports = HealthReports()
+    var followerHealth = FollowerHealth()
     /// The index of the last internal command that was proposed.
     var lastControlIndex: LogIndex = 0
     /// The target of the last leadership transfer; it stays set if the transfer fails.

@@ -28,7 +28,7 @@ extension GroupReplica {
     package func nodesBehind(on shard: ShardID) -> [NodeID] {
         let index = handover.lastOrder(about: shard, applied: appliedIndex)
         return configuration.replicas.filter {
-            $0 != replica && leaderTerm?.healthReports.reportedIndex(of: $0) ?? 0 < index
+            $0 != replica && leaderTerm?.followerHealth.reportedIndex(of: $0) ?? 0 < index
         }
         .compactMap { membership.node(of: $0) }
     }

@@ -1,7 +1,7 @@
 import KVBase
 
 /// Compares the digests that followers report to their leader, and finds the majority's; see `ReplicaHealth`.
-struct HealthReports {
+struct FollowerHealth {
     typealias Sample = ReplicaHealth.Sample
     typealias Leader = (id: ReplicaID, samples: [Sample])
 
