@@ -41,7 +41,7 @@ package struct HistoryOrder: Sendable, Equatable {
             )
         default: throw .invalid(offset: 0, what: "history order \(kind)")
         }
-        try reader.requireEnd()
+        try reader.expectEnd()
     }
 
     package var encoded: [UInt8] {

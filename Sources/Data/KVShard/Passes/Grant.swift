@@ -73,6 +73,6 @@ extension Grant {
             (try reader.readCopy(), try reader.readList(Self.readRow))
         }
         if !reader.isAtEnd { stamp.slots = try reader.readSlotRange() }
-        try reader.requireEnd()
+        try reader.expectEnd()
     }
 }

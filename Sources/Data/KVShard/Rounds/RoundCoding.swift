@@ -30,10 +30,6 @@ extension ByteReader {
     }
 
     mutating func readCopy() throws(DecodingError) -> [UInt8] { Array(try readLengthPrefixed()) }
-
-    func requireEnd() throws(DecodingError) {
-        guard isAtEnd else { throw .invalid(offset: offset, what: "\(remaining) bytes left over") }
-    }
 }
 
 extension [UInt8] {

@@ -71,7 +71,7 @@ package struct RoundCommand: Sendable, Equatable {
         case 6: step = .resolve(ShardID(try reader.readVarint32()))
         default: throw .invalid(offset: 0, what: "step \(number) of a round")
         }
-        try reader.requireEnd()
+        try reader.expectEnd()
     }
 
     /// Decodes a whole request; nil if it has another operation or is malformed.

@@ -67,7 +67,7 @@ extension ShardLock {
         var reader = ByteReader(row)
         (round, isHeld) = (try RoundID(&reader), try reader.readByte() != 0)
         (partCount, slots) = (try reader.readVarint32(), Set(try reader.readSlots()))
-        try reader.requireEnd()
+        try reader.expectEnd()
     }
 }
 
