@@ -136,7 +136,7 @@ extension Node: GroupObserver {
 
     package func passToLeader(_ request: RoutedRequest, origin: Origin) {
         requests.router.route(request.bytes, item: request.item, origin: origin, isRetry: true)
-        requests.router.core.turnEnd.ask()
+        core.turnEnd.ask()
     }
 
     package func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {

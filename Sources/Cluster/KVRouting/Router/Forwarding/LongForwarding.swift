@@ -103,7 +103,7 @@ package struct LongForwarding: Sendable {
         }
         var item = batch.items[0]
         item.isForwarded = true
-        let deadline = router.core.clock.monotonicNanoseconds + router.core.settings.group.requestTimeoutNanoseconds
+        let deadline = router.core.requestDeadline
         let origin = Origin(sink: sink, tag: 0, deadline: deadline, arrival: router.takeArrivals(1))
         batch.withRequest(item) { router.route($0, item: item, origin: origin) }
         router.core.turnEnd.ask()

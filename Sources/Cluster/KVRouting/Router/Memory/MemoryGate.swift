@@ -142,7 +142,7 @@ package final class MemoryGate: @unchecked Sendable {
             guard let router, client.sink.demand(for: client.tag, bytes: 0) != .gone else {
                 return paid.complete(tag, .failed(ServiceError(.unavailable, "the connection has closed")))
             }
-            let deadline = clock.monotonicNanoseconds + router.core.settings.group.requestTimeoutNanoseconds
+            let deadline = router.core.requestDeadline
             let origin = Origin(sink: paid, tag: tag, deadline: deadline, arrival: router.takeArrivals(1))
             request.withUnsafeBytes { router.route($0, item: item, origin: origin) }
             router.core.turnEnd.ask()
