@@ -38,7 +38,7 @@ extension Console {
         }
         let limit = try call.target.number("limit", in: 1...1_000_000) ?? .max
         let all = await awaitValue(try overviewService().timelineService.events)
-        // Administrators' changes name users, key prefixes and call.settings.
+        // Administrators' changes name users, key prefixes and settings.
         let isAdministrator = call.session?.isAdministrator == true
         let shown = all.filter { (isAdministrator || $0.kind != .admin) && $0.kind == kind ?? $0.kind }
         return .json { json in
