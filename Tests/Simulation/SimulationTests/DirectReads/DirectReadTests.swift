@@ -1,10 +1,13 @@
 import KVBase
 import KVNodeCore
+import KVReplication
 import KVRequests
 import KVTransport
 import Testing
 
 @testable import KVClusterSimulation
+@testable import KVNode
+@testable import KVRouting
 
 @Suite struct `direct reads of one group` {
     private struct Stage {
@@ -78,6 +81,31 @@ import Testing
         let values = try stage.clients.values(of: reader)
         #expect(values[0] == "v" && values[1]?.contains("field") == true && values[2] == "v")
         #expect(stage.clients.counts == [1, 2])
+    }
+
+    /// A linearizable read meets such a barrier if its shard moves to a group that had only lease reads in its turn.
+    @Test(arguments: [Consistency.lease, .linearizable])
+    func `a barrier that a lease has confirmed serves only lease reads`(consistency: Consistency) throws {
+        let stage = try Stage { $0.group.leases = true }
+        try stage.placed.run(for: .milliseconds(200))
+        let barrier: PassedBarrier = try stage.placed.ask(stage.leader) { node, answer in
+            let sample = RequestBatch([.get("k")])
+            let request = ViewRequest(
+                readCount: 1,
+                deadline: node.requests.router.newDeadline,
+                sample: (sample, sample.items[0], ShardID(0))
+            ) { if case .passed(let barrier, _) = $0 { answer(barrier) } }
+            _ = node.hostedReplica(of: GroupID(1))?.submit(request, mayUseLease: true)
+        }
+        try #require(stage.clients.node.leaseReads > 0)
+        stage.silenceGroup()
+        let (reader, requests) = (TurnClients.Connection(), stage.clients.node.requests)
+        var batch = RequestBatch()
+        KeyCommand.get("k").append(to: &batch, consistency: consistency)
+        let wait = EarlierWait(deadline: requests.router.newDeadline, barriers: [barrier])
+        requests.turnRouter.resume([(batch, reader)], after: wait)
+        try stage.clients.run(milliseconds: 20)
+        #expect(reader.replies.count == (consistency == .lease ? 1 : 0))
     }
 
     @Test(arguments: [false, true])

@@ -35,6 +35,8 @@ struct PendingReads {
         var index: LogIndex = 0
         /// Whether the round is a follower's request to its leader.
         var isOfFollower = false
+        /// Whether the leader's lease has confirmed the reads, instead of a round.
+        var isByLease = false
         /// The leader's time, which decides expiry; set once the round of a follower is confirmed.
         var leaderTime: UInt64?
         /// Whether the reads have already waited, as a `ViewRequest`.
@@ -180,6 +182,7 @@ struct PendingReads {
         leased.began = now
         leased.confirmed = now
         leased.index = index
+        leased.isByLease = true
         let count = leased.readCount
         confirmed.add(leased, at: index)
         leased = Batch()

@@ -10,6 +10,10 @@ package struct PassedBarrier: Sendable {
     let index: LogIndex
     /// The time that the leader gave to a follower; nil at a leader.
     let leaderTime: UInt64?
+    let isByLease: Bool
+
+    /// Whether the barrier is proof enough for a read; a linearizable read must not depend on clocks.
+    package func suffices(for item: RequestBatch.Item) -> Bool { !isByLease || item.consistency == .lease }
 }
 
 /// Stands in `PendingReads` for all reads of one group that a connection's thread will look up itself.
@@ -82,7 +86,12 @@ extension GroupReplica {
     /// Answers the view requests of a batch whose index is applied, and removes them from the batch.
     func passViewRequests(of batch: inout PendingReads.Batch) {
         guard !batch.viewRequests.isEmpty else { return }
-        let barrier = PassedBarrier(group: id, index: core.log.applied, leaderTime: batch.leaderTime)
+        let barrier = PassedBarrier(
+            group: id,
+            index: core.log.applied,
+            leaderTime: batch.leaderTime,
+            isByLease: batch.isByLease
+        )
         let publisher = ShardPublisher(
             shards: millisecondsAhead == 0 ? shards : nil,
             wallTime: batch.leaderTime ?? logTime,

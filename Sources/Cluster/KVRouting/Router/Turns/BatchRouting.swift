@@ -44,7 +44,7 @@ struct BatchRouting {
             if owner != id { (id, group) = (owner, router.core.groups[owner]) }
             let origin = Origin(sink: sink, tag: item.tag, deadline: deadline, arrival: arrival)
             arrival &+= 1
-            let barrier = barriers.first { $0.group == owner }
+            let barrier = barriers.first { $0.group == owner && $0.suffices(for: item) }
             let route = router.route(request, to: owner, group, origin: origin, isRetry: false, after: barrier)
             submitsWrites = item.isWrite && route == .submit && router.treatsWritesAlike
         }
