@@ -50,6 +50,21 @@ struct TurnBatchTests {
         #expect(copy.items.map(\.joinsPrevious) == joins && copy.joins == joins.contains(true))
     }
 
+    @Test func `a copy of the reads keeps their senders and joins, and none of the writes`() {
+        let (first, second) = (Sink(), Sink())
+        var (turn, expected) = (TurnBatch(), TurnBatch())
+        turn.add(reads("ab"), from: first)
+        turn.add(write(bytes: 100_000), from: Sink())
+        turn.add(reads("cDe"), from: second)
+        expected.add(reads("abcDe"), from: first)
+        let rest = turn.copyOfReads()
+        #expect(rest.requests.bytes == expected.requests.bytes && rest.requests.bytes.capacity < 1_000)
+        #expect(rest.requests.items.map(\.tag) == expected.requests.items.map(\.tag))
+        #expect(rest.requests.items.map(\.joinsPrevious) == [false, false, false, true, false])
+        #expect(rest.senders.map(\.positions) == [0..<2, 2..<5] && !rest.hasWrites)
+        #expect(rest.senders.map { ObjectIdentifier($0.sink) } == [first, second].map { ObjectIdentifier($0) })
+    }
+
     @Test func `a small turn ends the capacity of a large one`() {
         var turn = TurnBatch()
         for batch in [write(bytes: 100_000), reads("a")] {

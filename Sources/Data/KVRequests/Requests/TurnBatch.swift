@@ -12,6 +12,9 @@ package struct TurnBatch: Sendable {
         package let joins: Bool
     }
 
+    /// A buffer of this capacity is kept for the next turn, and a waiting read may hold it.
+    private static var smallBytesMax: Int { 16 << 10 }
+
     package private(set) var requests = RequestBatch()
     /// The senders in the order of arrival; a connection that writes may occur several times.
     package private(set) var senders: [Sender] = []
@@ -34,10 +37,23 @@ package struct TurnBatch: Sendable {
     ///
     /// A waiting read holds its turn's buffers, so each turn with reads allocates the kept capacity again.
     package mutating func removeAll() {
-        let bytesMax = min(256 << 10, max(16 << 10, 16 * requests.bytes.count))
+        let bytesMax = min(256 << 10, max(Self.smallBytesMax, 16 * requests.bytes.count))
         requests.removeAll(keepingAtMost: bytesMax)
         senders.removeAll(keepingCapacity: senders.capacity <= bytesMax / 64)
         (hasReads, hasWrites) = (false, false)
+    }
+
+    /// Whether the turn has writes in a buffer that is too large for waiting reads to hold.
+    package var hasLargeWrites: Bool { hasWrites && requests.bytes.capacity > Self.smallBytesMax }
+
+    @inline(never)
+    package func copyOfReads() -> TurnBatch {
+        var (reads, batch) = (TurnBatch(), RequestBatch())
+        for sender in senders where !sender.writes {
+            copyRequests(at: sender.positions, to: &batch)
+            reads.add(batch, from: sender.sink)
+        }
+        return reads
     }
 
     /// Replaces the contents of `batch` with the requests at the positions that satisfy `isWanted`.

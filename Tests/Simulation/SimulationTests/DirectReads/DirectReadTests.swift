@@ -170,6 +170,24 @@ import Testing
         #expect(stage.clients.counts == [0, 0])
     }
 
+    @Test func `a read that waits does not keep the large writes of its turn in memory`() throws {
+        let stage = try Stage()
+        stage.silenceGroup()
+        let reader = TurnClients.Connection()
+        var turn = TurnBatch()
+        reader.add([.get("a")], to: &turn)
+        TurnClients.Connection().add([.set("b", to: String(repeating: "x", count: 20_000))], to: &turn)
+        let address = turn.requests.bytes.withUnsafeBytes { Int(bitPattern: $0.baseAddress) }
+        stage.clients.node.submit(turn, from: stage.clients)
+        try stage.clients.run(milliseconds: 5)
+        try #require(reader.replies.isEmpty)
+        // The next turn reuses the buffer only if the node has released it.
+        turn.removeAll()
+        reader.add([.get("a")], to: &turn)
+        let nextAddress = turn.requests.bytes.withUnsafeBytes { Int(bitPattern: $0.baseAddress) }
+        #expect(nextAddress == address)
+    }
+
     @Test func `a node that stops refuses the reads that wait for a view`() throws {
         let stage = try Stage()
         stage.silenceGroup()

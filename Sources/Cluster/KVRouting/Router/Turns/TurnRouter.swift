@@ -31,7 +31,14 @@ package final class TurnRouter: @unchecked Sendable {
         if turn.hasWrites { routeWrites(of: turn) }
         if turn.hasReads {
             let isWorthViews = turn.requests.items.count >= router.core.settings.directReadsMin || !loop.isCurrent
-            if isWorthViews { beginReads(of: turn, on: loop) } else { routeReads(of: turn) }
+            if !isWorthViews {
+                routeReads(of: turn)
+            } else if turn.hasLargeWrites {
+                // The reads may wait for seconds, and no budget counts the buffer that they hold.
+                beginReads(of: turn.copyOfReads(), on: loop)
+            } else {
+                beginReads(of: turn, on: loop)
+            }
         }
         router.core.turnEnd.ask()
     }
