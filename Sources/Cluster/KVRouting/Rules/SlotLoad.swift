@@ -25,9 +25,10 @@ package struct SlotLoad {
     /// The hot slot; nil if there is none.
     package private(set) var finding: Finding?
 
-    /// Counts a request that a replica of this node serves, and returns its cost.
+    /// Counts a request that a replica of this node serves, and returns its cost; 0 if it is already counted.
     @inline(__always) @discardableResult
     mutating func count(_ item: RequestBatch.Item) -> Int {
+        guard !item.isCounted else { return 0 }
         let cost = Self.cost(of: item.operation)
         total &+= cost
         // The slot of these operations only selects a shard, so it says nothing about hot keys.

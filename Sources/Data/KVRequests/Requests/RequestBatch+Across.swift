@@ -42,6 +42,7 @@ extension RequestBatch {
         view.wrapLast(.across, tag: nil) { _ in }
         view.items[0].isWrite = false
         view.items[0].consistency = first.consistency
+        view.items[0].isCounted = first.isCounted
         return view
     }
 

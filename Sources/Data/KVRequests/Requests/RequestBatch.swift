@@ -46,6 +46,8 @@ package struct RequestBatch: Sendable {
         ///
         /// This is never set for a `get` or `head` request.
         package var hasWaitedForTime = false
+        /// Whether this node has already counted the read in its load and metrics, when it requested a view for it.
+        package var isCounted = false
 
         /// The request within the bytes of its batch.
         @inline(__always)
@@ -254,6 +256,10 @@ package struct RequestBatch: Sendable {
         guard level > items[items.count - 1].featureLevel else { return }
         items[items.count - 1].featureLevel = level
         featureLevel = max(featureLevel, level)
+    }
+
+    package mutating func markAsCounted() {
+        for index in items.indices { items[index].isCounted = true }
     }
 
     private mutating func end() {

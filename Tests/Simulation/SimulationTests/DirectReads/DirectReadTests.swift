@@ -83,6 +83,20 @@ import Testing
         #expect(stage.clients.counts == [1, 2])
     }
 
+    @Test(arguments: [false, true])
+    func `reads that are handed back with an MGET count once`(atFollower: Bool) throws {
+        let stage = try Stage(atFollower: atFollower)
+        try stage.placed.putPagedHash("h", "field", at: stage.leader)
+        let replica = try #require(stage.clients.node.hostedReplica(of: GroupID(1)))
+        let (cost, count) = (replica.servedCost, replica.readsAtFollower)
+        let reader = stage.clients.send([.collection(.hgetall, ["h"]), .get("a"), .get("b")], joining: 2)
+        _ = try stage.clients.values(of: reader)
+        #expect(stage.clients.counts == [0, 3])
+        // A read of a collection costs as much as five GETs.
+        #expect(replica.servedCost - cost == (atFollower ? 0 : 7))
+        #expect(replica.readsAtFollower - count == (atFollower ? 3 : 0))
+    }
+
     /// A linearizable read meets such a barrier if its shard moves to a group that had only lease reads in its turn.
     @Test(arguments: [Consistency.lease, .linearizable])
     func `a barrier that a lease has confirmed serves only lease reads`(consistency: Consistency) throws {

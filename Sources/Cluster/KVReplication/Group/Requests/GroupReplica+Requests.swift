@@ -31,7 +31,7 @@ extension GroupReplica {
             if settings.plantedBugs.contains(.checksLockOnArrival), meetsLockOnArrival(request) {
                 return origin.fail(.locked(request.shard))
             }
-            if core.role != .leader { counters.readsAtFollower += 1 }
+            if core.role != .leader, !request.item.isCounted { counters.readsAtFollower += 1 }
             reads.add(request, origin: origin, isLeased: settings.leases && request.item.consistency == .lease)
         }
     }

@@ -63,11 +63,11 @@ final class DirectReads: @unchecked Sendable {
     /// Passes each connection's reads of some groups to `body`.
     ///
     /// `isWanted` gets an index into the plan's groups, or nil for a read that no view can answer.
-    func forEachBatch(ofGroups isWanted: (Int?) -> Bool, _ body: (RequestBatch, any ReplySink) -> Void) {
+    func forEachBatch(ofGroups isWanted: (Int?) -> Bool, _ body: (inout RequestBatch, any ReplySink) -> Void) {
         var batch = RequestBatch()
         for sender in turn.senders where !sender.writes {
             turn.copyRequests(at: sender.positions, to: &batch) { isWanted(plan.group(ofRequest: $0)) }
-            if !batch.items.isEmpty { body(batch, sender.sink) }
+            if !batch.items.isEmpty { body(&batch, sender.sink) }
         }
     }
 }

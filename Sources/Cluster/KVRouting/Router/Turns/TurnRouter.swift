@@ -112,7 +112,10 @@ package final class TurnRouter: @unchecked Sendable {
             // Route in a later job, because the replica is in the middle of a change.
             router.core.home.execute { [router] in
                 let wait = EarlierWait(deadline: reads.deadline)
-                reads.forEachBatch(ofGroups: isThisGroup) { router.routeReads($0, to: $1, after: wait) }
+                reads.forEachBatch(ofGroups: isThisGroup) { batch, sink in
+                    batch.markAsCounted()
+                    router.routeReads(batch, to: sink, after: wait)
+                }
             }
         case .failed(let error):
             reads.forEachBatch(ofGroups: isThisGroup) { batch, sink in

@@ -170,6 +170,7 @@ final class ViewReader: @unchecked Sendable {
         reads.turn.copyRequests(at: positions, to: &batch, where: isDue)
         guard !batch.items.isEmpty else { return }
         router.counters.returned.add(UInt64(batch.items.count), ordering: .relaxed)
+        batch.markAsCounted()
         returned.append((batch, sink))
     }
 
