@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <linux/io_uring.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
@@ -86,7 +87,12 @@ void kv_ring_destroy(struct kv_ring *ring) {
 static void collect(struct kv_ring *ring, struct kv_transfer *transfers, long count) {
     unsigned head = *ring->completion_head;
     // With MSG_DONTWAIT, requests complete while they are submitted, so this loop does not normally run.
-    while (__atomic_load_n(ring->completion_tail, __ATOMIC_ACQUIRE) - head < count) enter(ring, 0, count);
+    while (__atomic_load_n(ring->completion_tail, __ATOMIC_ACQUIRE) - head < count) {
+        if (enter(ring, 0, count) >= 0 || errno == EINTR) continue;
+        // The kernel still owns the buffers, so plain calls cannot take over.
+        perror("cannot wait for the socket transfers of an io_uring");
+        abort();
+    }
     for (; count > 0; count--, head++) {
         struct io_uring_cqe *completion = &ring->completions[head & ring->completion_mask];
         transfers[completion->user_data].result = completion->res;
