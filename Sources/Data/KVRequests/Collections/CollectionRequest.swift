@@ -68,7 +68,7 @@ package struct CollectionRequest {
     }
 
     /// Whether the header's operation, key and slot agree with the command, so that the header can be trusted.
-    func agrees(with operation: Operation, _ key: UnsafeRawBufferPointer, _ slot: Slot, spans: Bool) -> Bool {
+    package func agrees(with operation: Operation, _ key: UnsafeRawBufferPointer, _ slot: Slot, spans: Bool) -> Bool {
         guard command.isWrite == (operation == .collectionWrite) else { return false }
         guard command.keyLayout == .first else { return hasValidKeys(first: key, in: spans ? nil : slot) }
         var reader = ByteReader(encodedArguments)

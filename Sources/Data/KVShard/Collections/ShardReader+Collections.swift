@@ -16,7 +16,7 @@ extension ShardReader {
     /// They are smaller than the first part, because the event loop cannot serve other clients while it encodes a part.
     private static var laterPartBytes: Int { 256 << 10 }
 
-    /// Runs a read command.
+    /// Runs a read command in `CollectionEngine`.
     ///
     /// If `isInParts` is set, a long reply stops after its first part, and `rest` says where to resume.
     package func run(
@@ -29,9 +29,6 @@ extension ShardReader {
     ) throws(ApplyError) -> (progress: Progress, rest: Listing?) {
         var context = CommandContext(time: clocks.logged)
         context.wallTime = max(clocks.wall, clocks.logged)
-        if memoryOnly, let read = PackedRead(collection), try answer(read, request.key, at: context.wallTime, body) {
-            return (.answered, nil)
-        }
         if memoryOnly { context.interruptionBytes = Self.homeWorkBytesMax }
         context.heldBytesMax = heldBytesMax
         context.allowance = allowance
@@ -52,12 +49,13 @@ extension ShardReader {
     /// Tries the `PackedRead` fast path.
     ///
     /// Returns false, without replying, if `CollectionEngine` must run the command.
-    private func answer(
-        _ read: PackedRead,
+    func answerPacked(
+        _ collection: CollectionRequest,
         _ key: UnsafeRawBufferPointer,
         at time: UInt64,
         _ body: (borrowing Reply) -> Void
     ) throws(ApplyError) -> Bool {
+        guard let read = PackedRead(collection) else { return false }
         var isAnswered = false
         _ = try withRow(key, true) { bytes in
             if let row = try? StoredValue(bytes) { isAnswered = read.answer(from: row, at: time, body) }

@@ -47,7 +47,9 @@ package final class PublishedShard: Sendable {
         _ body: (borrowing Reply) -> Void
     ) -> Bool {
         guard lockedSlots?.contains(item.slot) != true else { return false }
-        guard item.operation == .get || item.operation == .head else { return readCompound(request, body) }
+        guard item.operation == .get || item.operation == .head else {
+            return item.operation == .transaction ? readTransaction(request, body) : readCollection(request, body)
+        }
         guard let key = Request.key(of: request) else { return false }
         return withRow(of: key) { row in
             guard let row else {
@@ -59,11 +61,12 @@ package final class PublishedShard: Sendable {
         }
     }
 
-    /// Reads a collection, or runs a read-only transaction.
     @inline(never)
-    private func readCompound(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) -> Bool {
-        guard let request = try? Request(bytes, from: .logged) else { return false }
-        guard case .collection(let collection) = request.body else { return readWithEngine(bytes, body) }
+    private func readCollection(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) -> Bool {
+        // `PackedRead` uses only the header's key, so the command's other keys are validated only for the engine.
+        guard let request = try? Request(bytes, from: .logged), case .collection(let collection) = request.body else {
+            return false
+        }
         var isAnswered = false
         let isInRow = withRow(of: request.key) { row in
             guard let row else { return true }
@@ -71,16 +74,27 @@ package final class PublishedShard: Sendable {
             return !row.kind.isSpread
         }
         if isAnswered { accesses.noteRead(of: request.key) }
-        return isAnswered || isInRow && readWithEngine(bytes, body)
+        return isAnswered || isInRow && runEngine(collection, request, body)
     }
 
     @inline(never)
-    private func readWithEngine(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) -> Bool {
-        var reader = ShardReader(shard: shard, store: rows.tablet, revision: revision)
-        reader.moment = rows.snapshot
+    private func runEngine(_ fields: CollectionRequest, _ read: Request, _ body: (borrowing Reply) -> Void) -> Bool {
+        guard fields.agrees(with: read.operation, read.key, read.slot, spans: false) else { return false }
+        let result = try? reader.run(fields, read, clocks, memoryOnly: true, isInParts: false, body)
+        return result?.progress == .answered
+    }
+
+    @inline(never)
+    private func readTransaction(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) -> Bool {
         guard let request = try? Request(bytes) else { return false }
         return (try? reader.read(request, loggedTime: clocks.logged, wallTime: clocks.wall, memoryOnly: true, body))
             == .answered
+    }
+
+    private var reader: ShardReader<Tablet> {
+        var reader = ShardReader(shard: shard, store: rows.tablet, revision: revision)
+        reader.moment = rows.snapshot
+        return reader
     }
 
     /// Returns the result of `body`, which gets nil for an absent key; false if the row cannot be read from memory.

@@ -63,6 +63,8 @@ package struct ShardReader<Store: RowStore>: Sendable {
         case .get: return try look(at: request.key, wantsValue: true, clocks, memoryOnly, body)
         case .head: return try look(at: request.key, wantsValue: false, clocks, memoryOnly, body)
         case .collection(let collection):
+            let time = max(loggedTime, wallTime)
+            if memoryOnly, try answerPacked(collection, request.key, at: time, body) { return .answered }
             return try run(collection, request, clocks, memoryOnly: memoryOnly, isInParts: false, body).progress
         case .transaction(let requests): return try view(requests, clocks, memoryOnly: memoryOnly, body)
         case .etcd(_, let command): return try readEtcd(command, in: request.slot, memoryOnly: memoryOnly, body)
