@@ -71,7 +71,7 @@ struct TurnBatchTests {
             turn.add(batch, from: Sink())
             turn.removeAll()
         }
-        #expect(turn.isEmpty && !turn.hasReads && !turn.hasWrites)
+        #expect(turn.isEmpty && turn.readCount == 0 && !turn.hasWrites)
         #expect(turn.requests.bytes.capacity <= 16 << 10)
     }
 }

@@ -48,7 +48,7 @@ package struct NodeSettings: Sendable {
     package var logBytesInMemory = Int.max
     /// A group's event loop is woken only if at least this many bytes of entries are waiting.
     package var loopWorkMin = GroupLoops.usualWorkMin
-    /// A turn of the home scheduler's own connections gets views only if it has this many requests.
+    /// A turn of the home scheduler's own connections gets views only if it has this many reads.
     ///
     /// Publishing shards costs about as much as routing this many reads.
     package var directReadsMin = 5

@@ -18,7 +18,7 @@ package struct TurnBatch: Sendable {
     package private(set) var requests = RequestBatch()
     /// The senders in the order of arrival; a connection that writes may occur several times.
     package private(set) var senders: [Sender] = []
-    package private(set) var hasReads = false
+    package private(set) var readCount = 0
     package private(set) var hasWrites = false
 
     package init() {}
@@ -30,7 +30,7 @@ package struct TurnBatch: Sendable {
         let (first, writes) = (requests.items.count, batch.items[0].isWrite)
         requests.append(contentsOf: batch)
         senders.append(Sender(sink: sink, positions: first..<requests.items.count, writes: writes, joins: batch.joins))
-        if writes { hasWrites = true } else { hasReads = true }
+        if writes { hasWrites = true } else { readCount += batch.items.count }
     }
 
     /// Empties the batch, and keeps its capacity unless this turn has used little of it.
@@ -40,7 +40,7 @@ package struct TurnBatch: Sendable {
         let bytesMax = min(256 << 10, max(Self.smallBytesMax, 16 * requests.bytes.count))
         requests.removeAll(keepingAtMost: bytesMax)
         senders.removeAll(keepingCapacity: senders.capacity <= bytesMax / 64)
-        (hasReads, hasWrites) = (false, false)
+        (readCount, hasWrites) = (0, false)
     }
 
     /// Whether the turn has writes in a buffer that is too large for waiting reads to hold.

@@ -173,6 +173,19 @@ import Testing
         #expect(readers.map(\.replies.count) == [1, 1, 1, 1])
     }
 
+    @Test(arguments: [4, 5])
+    func `only reads count toward the size at which a turn at home gets views`(readCount: Int) throws {
+        let stage = try Stage { $0.directReadsMin = 5 }
+        stage.clients.isCurrent = true
+        let reader = TurnClients.Connection()
+        var turn = TurnBatch()
+        TurnClients.Connection().add(Array(repeating: .set("a", to: "v"), count: 4), to: &turn)
+        reader.add(Array(repeating: .get("b"), count: readCount), to: &turn)
+        stage.clients.node.submit(turn, from: stage.clients)
+        _ = try stage.clients.values(of: reader)
+        #expect(stage.clients.counts == [readCount == 5 ? 5 : 0, 0])
+    }
+
     @Test func `reads whose round does not end time out, and get no second reply`() throws {
         let stage = try Stage { $0.group.requestTimeoutNanoseconds = 100_000_000 }
         stage.silenceGroup()

@@ -29,8 +29,8 @@ package final class TurnRouter: @unchecked Sendable {
 
     private func route(_ turn: TurnBatch, from loop: any ConnectionLoop) {
         if turn.hasWrites { routeWrites(of: turn) }
-        if turn.hasReads {
-            let isWorthViews = turn.requests.items.count >= router.core.settings.directReadsMin || !loop.isCurrent
+        if turn.readCount > 0 {
+            let isWorthViews = turn.readCount >= router.core.settings.directReadsMin || !loop.isCurrent
             if !isWorthViews {
                 routeReads(of: turn)
             } else if turn.hasLargeWrites {
