@@ -4,9 +4,7 @@ import KVBase
 ///
 /// SAFETY: the key and the arguments are views; the caller keeps their bytes alive while using the call.
 package struct CollectionCall {
-    private let command: CollectionCommand
-    private let packedElementsMax: UInt8
-    private let seed: UInt64
+    private let header: CollectionHeader
     private let slot: Slot
     private let encodedArguments: UnsafeRawBufferPointer
     package let key: UnsafeRawBufferPointer
@@ -26,8 +24,8 @@ package struct CollectionCall {
             encodedArguments.count <= Limits.valueBytesMax,
             let key = try? reader.readLengthPrefixed(), key.count <= Limits.keyBytesMax
         else { return nil }
-        (self.command, self.seed, self.encodedArguments) = (command, seed, encodedArguments)
-        (self.key, slot, self.packedElementsMax) = (key, Slot(key: key), UInt8(clamping: packedElementsMax))
+        header = CollectionHeader(command, packedElementsMax: packedElementsMax, seed: seed)
+        (self.key, slot, self.encodedArguments) = (key, Slot(key: key), encodedArguments)
     }
 
     /// The call as a request, with views into the caller's bytes.
@@ -35,7 +33,7 @@ package struct CollectionCall {
 
     /// The size of the encoded request.
     package var byteCount: Int {
-        4 + varintSize(UInt64(key.count)) + key.count + 3 + varintSize(seed) + encodedArguments.count
+        RequestHeader.byteCount + varintSize(UInt64(key.count)) + key.count + header.byteCount + encodedArguments.count
     }
 
     /// Writes the bytes that `RequestBatch.collection` would write, and returns the request with views into them.
@@ -48,12 +46,9 @@ package struct CollectionCall {
             target.copyMemory(from: source)
             return UnsafeRawBufferPointer(target)
         }
-        (bytes[0], bytes[1]) = (operation.rawValue, 0)
-        bytes.storeBytes(of: slot.rawValue.littleEndian, toByteOffset: 2, as: UInt16.self)
-        let keyStart = bytes.store(varint: UInt64(key.count), at: 4)
-        let fields = keyStart + key.count
-        (bytes[fields], bytes[fields + 1], bytes[fields + 2]) = (command.rawValue, packedElementsMax, 0)
-        let argumentsStart = bytes.store(varint: seed, at: fields + 3)
+        RequestHeader.store(operation, [], slot, in: bytes)
+        let keyStart = bytes.store(varint: UInt64(key.count), at: RequestHeader.byteCount)
+        let argumentsStart = header.store(in: bytes, at: keyStart + key.count)
         return request(key: copy(key, to: keyStart), encodedArguments: copy(encodedArguments, to: argumentsStart))
     }
 
@@ -65,23 +60,17 @@ package struct CollectionCall {
         }
     }
 
-    private var operation: Operation { command.isWrite ? .collectionWrite : .collectionRead }
+    private var operation: Operation { header.command.isWrite ? .collectionWrite : .collectionRead }
 
     private func request(key: UnsafeRawBufferPointer, encodedArguments: UnsafeRawBufferPointer) -> Request {
-        let fields = CollectionRequest(command, packedElementsMax, seed: seed, encodedArguments)
-        return Request(operation, slot, key, .collection(fields))
+        Request(operation, slot, key, .collection(CollectionRequest(header, encodedArguments)))
     }
 }
 
 extension CollectionRequest {
-    fileprivate init(
-        _ command: CollectionCommand,
-        _ packedElementsMax: UInt8,
-        seed: UInt64,
-        _ encodedArguments: UnsafeRawBufferPointer
-    ) {
-        (self.command, self.seed, self.encodedArguments, millisecondsAhead) = (command, seed, encodedArguments, 0)
-        self.packedElementsMax = min(Int(packedElementsMax), CollectionLimits.packedElementsMax)
+    fileprivate init(_ header: CollectionHeader, _ encodedArguments: UnsafeRawBufferPointer) {
+        (command, seed, self.encodedArguments, millisecondsAhead) = (header.command, header.seed, encodedArguments, 0)
+        packedElementsMax = min(Int(header.packedElementsMax), CollectionLimits.packedElementsMax)
     }
 }
 

@@ -12,6 +12,26 @@ package enum CollectionLimits {
     package static let replyBytesMax = Limits.valueBytesMax + 4_096
 }
 
+/// Encodes the fields that come before a command's arguments.
+struct CollectionHeader {
+    let command: CollectionCommand
+    let packedElementsMax: UInt8
+    let seed: UInt64
+
+    init(_ command: CollectionCommand, packedElementsMax: Int, seed: UInt64) {
+        (self.command, self.packedElementsMax, self.seed) = (command, UInt8(clamping: packedElementsMax), seed)
+    }
+
+    var byteCount: Int { 3 + varintSize(seed) }
+
+    /// Writes the fields with no milliseconds ahead, and returns the offset after them.
+    @inline(__always)
+    func store(in bytes: UnsafeMutableRawBufferPointer, at start: Int) -> Int {
+        (bytes[start], bytes[start + 1], bytes[start + 2]) = (command.rawValue, packedElementsMax, 0)
+        return bytes.store(varint: seed, at: start + 3)
+    }
+}
+
 /// A decoded command on collections.
 ///
 /// SAFETY: the arguments are a view; the caller keeps the encoded bytes alive while using them.

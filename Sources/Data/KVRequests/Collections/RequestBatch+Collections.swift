@@ -22,15 +22,15 @@ extension RequestBatch {
         let first = traits.keys == .first ? 0 : command.keyIndices(count: count, argument).first ?? 1
         var key = argument(first)
         if key.count > Limits.keyBytesMax { key = UnsafeRawBufferPointer(rebasing: key[..<Limits.keyBytesMax]) }
-        var size = 3 + varintSize(seed)
+        let header = CollectionHeader(command, packedElementsMax: packedElementsMax, seed: seed)
+        var size = header.byteCount
         for index in 0..<count {
             let length = argument(index).count
             size += varintSize(UInt64(length)) + length
         }
         add(traits.effect == .read ? .collectionRead : .collectionWrite, [], key, Slot(key: key), tag: tag) { bytes in
             bytes.append(byteCount: size) { fields in
-                (fields[0], fields[1], fields[2]) = (command.rawValue, UInt8(clamping: packedElementsMax), 0)
-                var offset = fields.store(varint: seed, at: 3)
+                var offset = header.store(in: fields, at: 0)
                 for index in 0..<count { offset = fields.store(lengthPrefixed: argument(index), at: offset) }
             }
         }

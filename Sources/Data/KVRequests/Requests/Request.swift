@@ -91,8 +91,7 @@ package struct Request {
     /// The key of an encoded request, which is not checked otherwise; nil if the header is incomplete.
     @inline(__always)
     package static func key(of bytes: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
-        // The operation, the flags and the slot come first.
-        var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes.dropFirst(4)))
+        var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes.dropFirst(RequestHeader.byteCount)))
         return try? reader.readLengthPrefixed()
     }
 

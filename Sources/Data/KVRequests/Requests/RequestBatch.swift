@@ -243,10 +243,7 @@ package struct RequestBatch: Sendable {
                 redirects: redirects
             )
         )
-        bytes.append(byteCount: 4) { header in
-            (header[0], header[1]) = (operation.rawValue, flags.rawValue)
-            header.storeBytes(of: slot.rawValue.littleEndian, toByteOffset: 2, as: UInt16.self)
-        }
+        bytes.append(byteCount: RequestHeader.byteCount) { RequestHeader.store(operation, flags, slot, in: $0) }
         bytes.append(lengthPrefixed: key)
         if key.hasDatabasePrefix { requireForLast(FeatureLevel.applications) }
     }

@@ -52,6 +52,22 @@ package import KVBase
 //   condition    u8 0 none · 1 absent · 2 present · 3 version, then varint version
 //   expiry       u8 0 none · 1 keep · 2 in, then varint milliseconds · 3 at, then varint milliseconds since 1970
 
+/// The operation, the flags and the slot, which come before a request's key.
+enum RequestHeader {
+    static var byteCount: Int { 4 }
+
+    @inline(__always)
+    static func store(
+        _ operation: Operation,
+        _ flags: RequestFlags,
+        _ slot: Slot,
+        in bytes: UnsafeMutableRawBufferPointer
+    ) {
+        (bytes[0], bytes[1]) = (operation.rawValue, flags.rawValue)
+        bytes.storeBytes(of: slot.rawValue.littleEndian, toByteOffset: 2, as: UInt16.self)
+    }
+}
+
 /// The kind of a request.
 ///
 /// The raw values are part of the log and wire formats.
