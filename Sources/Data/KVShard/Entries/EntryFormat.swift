@@ -38,8 +38,7 @@ package struct EntryBuilder: Sendable {
         payload.append(byteCount: headerCount + request.count) { memory in
             var offset = memory.store(varint: number)
             offset = memory.store(varint: epoch.rawValue, at: offset)
-            offset = memory.store(varint: length, at: offset)
-            UnsafeMutableRawBufferPointer(rebasing: memory[offset...]).copyMemory(from: request)
+            _ = memory.store(lengthPrefixed: request, at: offset)
         }
         defer { count += 1 }
         return count
