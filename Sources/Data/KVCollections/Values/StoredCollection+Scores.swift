@@ -29,21 +29,19 @@ struct SortableScore {
 
     /// Builds the tree element for `member`: this score followed by the member's bytes.
     func entry(_ member: Bytes = []) -> Bytes {
-        CellWriter.make(count: 8 + member.count) { writer in
-            writer.write(littleEndian: bits.byteSwapped)
-            member.withUnsafeBytes { writer.write($0) }
-        }[...]
+        member.withUnsafeBytes { member in CellWriter.make(count: 8 + member.count) { write(member, to: &$0) }[...] }
     }
 
     /// Like `entry`, but lends the element to `use`, so that a short one needs no allocation.
     @inline(__always)
     func withEntry(_ member: BytesView, _ use: (BytesView) throws -> Void) rethrows {
-        try CellWriter.lend(count: 8 + member.count) { writer in
-            writer.write(littleEndian: bits.byteSwapped)
-            writer.write(member)
-        } to: {
-            try use($0)
-        }
+        try CellWriter.lend(count: 8 + member.count, { write(member, to: &$0) }, to: use)
+    }
+
+    @inline(__always)
+    private func write(_ member: BytesView, to writer: inout CellWriter) {
+        writer.write(littleEndian: bits.byteSwapped)
+        writer.write(member)
     }
 }
 
