@@ -88,7 +88,6 @@ extension RequestBatch {
     /// Joined requests are removed together. `refuse` is called for each removed request.
     package func limited(toLevel level: UInt8, refuse: (_ tag: UInt64) -> Void) -> RequestBatch {
         var rest = RequestBatch()
-        rest.redirects = redirects
         var start = 0
         while start < items.count {
             let end = items[(start + 1)...].firstIndex { !$0.joinsPrevious } ?? items.count

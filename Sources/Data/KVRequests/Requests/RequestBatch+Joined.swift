@@ -99,7 +99,6 @@ extension RequestBatch {
         let taken = items.chains(where: isTaken)
         guard !taken.isEmpty else { return nil }
         var rest = RequestBatch()
-        rest.redirects = redirects
         var start = 0
         for chain in taken + [items.count..<items.count] {
             append(start..<chain.lowerBound, to: &rest)

@@ -182,7 +182,7 @@ package struct RequestBatch: Sendable {
                 items.append(item)
             }
         }
-        (joins, redirects) = (joins || other.joins, other.redirects)
+        joins = joins || other.joins
         featureLevel = max(featureLevel, other.featureLevel)
     }
 

@@ -65,7 +65,6 @@ package struct TurnBatch: Sendable {
         where isWanted: (Int) -> Bool = { _ in true }
     ) {
         batch.removeAll()
-        batch.redirects = requests.redirects
         var joins = false
         for position in positions {
             let item = requests.items[position]
