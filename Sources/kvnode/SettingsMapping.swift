@@ -103,7 +103,6 @@ extension NodeConfiguration {
         group.appendBytesInFlightMax = raft.inflightBytes
         group.leases = raft.leases
         group.followerReads = raft.followerReads
-        group.followersApplyInRuns = true
         group.requestTimeoutNanoseconds = request.timeout.wholeNanoseconds
         group.retainedLogBytes = UInt64(log.retainBytes)
         group.retainedLogEntries = UInt64(log.retainEntries)

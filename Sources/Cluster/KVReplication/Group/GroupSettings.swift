@@ -17,7 +17,7 @@ package struct GroupSettings: Sendable {
     /// Whether a follower serves its own clients' linearizable reads, instead of forwarding them.
     package var followerReads = true
     /// Whether a follower collects committed entries for up to one tick, and then applies them back to back.
-    package var followersApplyInRuns = false
+    package var followersApplyInRuns = true
     /// The size at which the leader stops adding requests to an entry; a single request may be larger.
     package var entryBytesMax = 64 * 1024
     /// The size limit of an append message; a single entry may be larger.
