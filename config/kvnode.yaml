@@ -460,11 +460,12 @@ request:
 
 # Threads that serve clients and groups.
 threads:
-  # The number of threads that serve clients. 0 means half the number of processors, but at least one.
+  # The number of threads that serve clients, including most reads of Redis clients. 0 means half the number of
+  # processors, but at least one.
   # Takes a number from 0 to 256. Environment: KVNODE_THREADS_LOOPS.
   loops: 0
-  # The number of threads on which groups apply writes and look up keys. Each group uses one of them. 0 means
-  # half the number of processors, but at least one.
+  # The number of threads on which groups apply writes, and serve the reads that threads.loops leaves to them.
+  # Each group uses one of these threads. 0 means half the number of processors, but at least one.
   # Takes a number from 0 to 256. Environment: KVNODE_THREADS_GROUP_LOOPS.
   group_loops: 0
 

@@ -449,15 +449,16 @@ enum Schema {
             \.threads.loops,
             "0",
             0...256,
-            "The number of threads that serve clients. 0 means half the number of processors, but at least one."
+            "The number of threads that serve clients, including most reads of Redis clients. 0 means half the "
+                + "number of processors, but at least one."
         ),
         .count(
             "threads.group_loops",
             \.threads.groupLoops,
             "0",
             0...256,
-            "The number of threads on which groups apply writes and look up keys. Each group uses one of them. 0 "
-                + "means half the number of processors, but at least one."
+            "The number of threads on which groups apply writes, and serve the reads that threads.loops leaves to "
+                + "them. Each group uses one of these threads. 0 means half the number of processors, but at least one."
         ),
         .choice(
             "logging.level",
