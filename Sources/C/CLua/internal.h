@@ -203,7 +203,7 @@ size_t script_format_number(char text[script_number_bytes_max], double number);
 
 // resp.c
 
-/// Pushes the value of the host's reply, and returns whether that is no error.
+/// Pushes the value of the host's reply, and returns false for an error.
 bool script_push_reply(lua_State *L, const kv_lua_answer *answer);
 /// Appends the value on top of the stack to the scratch buffer as RESP, and pops it.
 void script_put_reply(lua_State *L, int depth);

@@ -22,7 +22,7 @@ static void put_word(lua_State *L, kv_lua *vm, kv_lua_text word) {
     memcpy(end + 1, word.start, word.count);
 }
 
-/// Sends the values from `first` on to the host, pushes the reply, and returns whether that is no error.
+/// Sends the values from `first` on to the host, pushes the reply, and returns false for an error.
 static bool ask(lua_State *L, kv_lua_ask request, int first) {
     kv_lua *vm = script_vm(L);
     int count = lua_gettop(L) - first + 1;

@@ -3,7 +3,7 @@ package import KVRequests
 
 /// An authenticated user and its permissions.
 ///
-/// It is a class, so that taking it from a session for each batch costs one retain.
+/// This type is a class, so that taking it from a session for each batch costs one retain.
 package final class Principal: Sendable {
     package let name: String
     package let isAdministrator: Bool

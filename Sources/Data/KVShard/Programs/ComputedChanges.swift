@@ -8,7 +8,7 @@ import KVStorage
 /// The leader stores them instead of running the entry's commands again. The other replicas run the commands and get
 /// the same rows, because the outcome depends only on the entry and on the state that `start` identifies.
 ///
-/// It is a class, so that passing it on costs one retain instead of one for each buffer.
+/// This type is a class, so that passing it on costs one retain instead of one for each buffer.
 package final class ComputedChanges: Sendable {
     package let shard: ShardID
     /// The shard's staged mark before the entry's first command.

@@ -54,7 +54,7 @@ final class RuleCheck: Sendable {
 
 /// Checks the calls of one command or subcommand.
 ///
-/// It is a class, because reading a `Command` from an array would retain each of its fields.
+/// This type is a class, because reading a `Command` from an array would retain each of its fields.
 private final class CommandCheck: Sendable {
     private static let objectBytesMax = 256
 

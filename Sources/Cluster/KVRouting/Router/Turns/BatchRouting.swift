@@ -4,7 +4,7 @@ import KVNodeCore
 import KVReplication
 import KVRequests
 
-/// The wait that some reads already have behind them when they reach the router.
+/// The deadline and barriers of reads that have already waited for a view.
 struct EarlierWait: Sendable {
     /// When the reads time out, in monotonic nanoseconds.
     let deadline: UInt64

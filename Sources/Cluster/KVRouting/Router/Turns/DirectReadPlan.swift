@@ -46,7 +46,7 @@ struct DirectReadPlanner {
         turn.requests.withContents { items, _ in
             for sender in turn.senders.indices where !turn.senders[sender].writes {
                 let positions = turn.senders[sender].positions
-                // A connection's reads of one group stay in order only if they all start on the same way.
+                // A connection's reads of one group stay in order only if they all take the same path.
                 guard items[positions].allSatisfy(\.suitsView) else {
                     plan.hasRoutedReads = true
                     continue

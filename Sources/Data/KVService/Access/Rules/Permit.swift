@@ -4,7 +4,7 @@ import KVBase
 package final class Permit: Sendable {
     /// A compiled `ACLSelector`.
     ///
-    /// It is a class, because reading a struct from `selectors` would retain each of its arrays.
+    /// This type is a class, because reading a struct from `selectors` would retain each of its arrays.
     package final class Selector: Sendable {
         /// Whether each command is allowed, by its number in the catalog.
         fileprivate let commands: [Bool]
