@@ -46,6 +46,8 @@ package struct RequestBatch: Sendable {
         ///
         /// This is never set for a `get` or `head` request.
         package var hasWaitedForTime = false
+        /// Whether this node has already counted the read in its load and metrics, when it requested a view for it.
+        package var isCounted = false
 
         /// The request within the bytes of its batch.
         @inline(__always)
@@ -180,7 +182,7 @@ package struct RequestBatch: Sendable {
                 items.append(item)
             }
         }
-        (joins, redirects) = (joins || other.joins, other.redirects)
+        joins = joins || other.joins
         featureLevel = max(featureLevel, other.featureLevel)
     }
 
@@ -241,10 +243,7 @@ package struct RequestBatch: Sendable {
                 redirects: redirects
             )
         )
-        bytes.append(byteCount: 4) { header in
-            (header[0], header[1]) = (operation.rawValue, flags.rawValue)
-            header.storeBytes(of: slot.rawValue.littleEndian, toByteOffset: 2, as: UInt16.self)
-        }
+        bytes.append(byteCount: RequestHeader.byteCount) { RequestHeader.store(operation, flags, slot, in: $0) }
         bytes.append(lengthPrefixed: key)
         if key.hasDatabasePrefix { requireForLast(FeatureLevel.applications) }
     }
@@ -254,6 +253,10 @@ package struct RequestBatch: Sendable {
         guard level > items[items.count - 1].featureLevel else { return }
         items[items.count - 1].featureLevel = level
         featureLevel = max(featureLevel, level)
+    }
+
+    package mutating func markAsCounted() {
+        for index in items.indices { items[index].isCounted = true }
     }
 
     private mutating func end() {

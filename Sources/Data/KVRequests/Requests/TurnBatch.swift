@@ -12,10 +12,13 @@ package struct TurnBatch: Sendable {
         package let joins: Bool
     }
 
+    /// A buffer of this capacity is kept for the next turn, and a waiting read may hold it.
+    private static var smallBytesMax: Int { 16 << 10 }
+
     package private(set) var requests = RequestBatch()
     /// The senders in the order of arrival; a connection that writes may occur several times.
     package private(set) var senders: [Sender] = []
-    package private(set) var hasReads = false
+    package private(set) var readCount = 0
     package private(set) var hasWrites = false
 
     package init() {}
@@ -27,17 +30,30 @@ package struct TurnBatch: Sendable {
         let (first, writes) = (requests.items.count, batch.items[0].isWrite)
         requests.append(contentsOf: batch)
         senders.append(Sender(sink: sink, positions: first..<requests.items.count, writes: writes, joins: batch.joins))
-        if writes { hasWrites = true } else { hasReads = true }
+        if writes { hasWrites = true } else { readCount += batch.items.count }
     }
 
     /// Empties the batch, and keeps its capacity unless this turn has used little of it.
     ///
     /// A waiting read holds its turn's buffers, so each turn with reads allocates the kept capacity again.
     package mutating func removeAll() {
-        let bytesMax = min(256 << 10, max(16 << 10, 16 * requests.bytes.count))
+        let bytesMax = min(256 << 10, max(Self.smallBytesMax, 16 * requests.bytes.count))
         requests.removeAll(keepingAtMost: bytesMax)
         senders.removeAll(keepingCapacity: senders.capacity <= bytesMax / 64)
-        (hasReads, hasWrites) = (false, false)
+        (readCount, hasWrites) = (0, false)
+    }
+
+    /// Whether the turn has writes in a buffer that is too large for waiting reads to hold.
+    package var hasLargeWrites: Bool { hasWrites && requests.bytes.capacity > Self.smallBytesMax }
+
+    @inline(never)
+    package func copyOfReads() -> TurnBatch {
+        var (reads, batch) = (TurnBatch(), RequestBatch())
+        for sender in senders where !sender.writes {
+            copyRequests(at: sender.positions, to: &batch)
+            reads.add(batch, from: sender.sink)
+        }
+        return reads
     }
 
     /// Replaces the contents of `batch` with the requests at the positions that satisfy `isWanted`.
@@ -49,7 +65,6 @@ package struct TurnBatch: Sendable {
         where isWanted: (Int) -> Bool = { _ in true }
     ) {
         batch.removeAll()
-        batch.redirects = requests.redirects
         var joins = false
         for position in positions {
             let item = requests.items[position]

@@ -1,10 +1,13 @@
 import KVBase
 import KVNodeCore
+import KVReplication
 import KVRequests
 import KVTransport
 import Testing
 
 @testable import KVClusterSimulation
+@testable import KVNode
+@testable import KVRouting
 
 @Suite struct `direct reads of one group` {
     private struct Stage {
@@ -81,6 +84,45 @@ import Testing
     }
 
     @Test(arguments: [false, true])
+    func `reads that are handed back with an MGET count once`(atFollower: Bool) throws {
+        let stage = try Stage(atFollower: atFollower)
+        try stage.placed.putPagedHash("h", "field", at: stage.leader)
+        let replica = try #require(stage.clients.node.hostedReplica(of: GroupID(1)))
+        let (cost, count) = (replica.servedCost, replica.readsAtFollower)
+        let reader = stage.clients.send([.collection(.hgetall, ["h"]), .get("a"), .get("b")], joining: 2)
+        _ = try stage.clients.values(of: reader)
+        #expect(stage.clients.counts == [0, 3])
+        // A read of a collection costs as much as five GETs.
+        #expect(replica.servedCost - cost == (atFollower ? 0 : 7))
+        #expect(replica.readsAtFollower - count == (atFollower ? 3 : 0))
+    }
+
+    /// A linearizable read meets such a barrier if its shard moves to a group that had only lease reads in its turn.
+    @Test(arguments: [Consistency.lease, .linearizable])
+    func `a barrier that a lease has confirmed serves only lease reads`(consistency: Consistency) throws {
+        let stage = try Stage { $0.group.leases = true }
+        try stage.placed.run(for: .milliseconds(200))
+        let barrier: PassedBarrier = try stage.placed.ask(stage.leader) { node, answer in
+            let sample = RequestBatch([.get("k")])
+            let request = ViewRequest(
+                readCount: 1,
+                deadline: node.requests.router.newDeadline,
+                sample: (sample, sample.items[0], ShardID(0))
+            ) { if case .passed(let barrier, _) = $0 { answer(barrier) } }
+            _ = node.hostedReplica(of: GroupID(1))?.submit(request, mayUseLease: true)
+        }
+        try #require(stage.clients.node.leaseReads > 0)
+        stage.silenceGroup()
+        let (reader, requests) = (TurnClients.Connection(), stage.clients.node.requests)
+        var batch = RequestBatch()
+        KeyCommand.get("k").append(to: &batch, consistency: consistency)
+        let wait = EarlierWait(deadline: requests.router.newDeadline, barriers: [barrier])
+        requests.turnRouter.resume([(batch, reader)], after: wait)
+        try stage.clients.run(milliseconds: 20)
+        #expect(reader.replies.count == (consistency == .lease ? 1 : 0))
+    }
+
+    @Test(arguments: [false, true])
     func `a key is gone as soon as the leader's clock has passed its expiry`(atFollower: Bool) throws {
         let stage = try Stage(atFollower: atFollower)
         let write = RequestBatch([.put("k", .none, .after(milliseconds: 500))])
@@ -131,6 +173,19 @@ import Testing
         #expect(readers.map(\.replies.count) == [1, 1, 1, 1])
     }
 
+    @Test(arguments: [4, 5])
+    func `only reads count toward the size at which a turn at home gets views`(readCount: Int) throws {
+        let stage = try Stage { $0.directReadsMin = 5 }
+        stage.clients.isCurrent = true
+        let reader = TurnClients.Connection()
+        var turn = TurnBatch()
+        TurnClients.Connection().add(Array(repeating: .set("a", to: "v"), count: 4), to: &turn)
+        reader.add(Array(repeating: .get("b"), count: readCount), to: &turn)
+        stage.clients.node.submit(turn, from: stage.clients)
+        _ = try stage.clients.values(of: reader)
+        #expect(stage.clients.counts == [readCount == 5 ? 5 : 0, 0])
+    }
+
     @Test func `reads whose round does not end time out, and get no second reply`() throws {
         let stage = try Stage { $0.group.requestTimeoutNanoseconds = 100_000_000 }
         stage.silenceGroup()
@@ -140,6 +195,24 @@ import Testing
         stage.placed.cluster.network.intercepts = { _, _, _ in false }
         try stage.clients.run(milliseconds: 500)
         #expect(stage.clients.counts == [0, 0])
+    }
+
+    @Test func `a read that waits does not keep the large writes of its turn in memory`() throws {
+        let stage = try Stage()
+        stage.silenceGroup()
+        let reader = TurnClients.Connection()
+        var turn = TurnBatch()
+        reader.add([.get("a")], to: &turn)
+        TurnClients.Connection().add([.set("b", to: String(repeating: "x", count: 20_000))], to: &turn)
+        let address = turn.requests.bytes.withUnsafeBytes { Int(bitPattern: $0.baseAddress) }
+        stage.clients.node.submit(turn, from: stage.clients)
+        try stage.clients.run(milliseconds: 5)
+        try #require(reader.replies.isEmpty)
+        // The next turn reuses the buffer only if the node has released it.
+        turn.removeAll()
+        reader.add([.get("a")], to: &turn)
+        let nextAddress = turn.requests.bytes.withUnsafeBytes { Int(bitPattern: $0.baseAddress) }
+        #expect(nextAddress == address)
     }
 
     @Test func `a node that stops refuses the reads that wait for a view`() throws {

@@ -29,9 +29,16 @@ package final class TurnRouter: @unchecked Sendable {
 
     private func route(_ turn: TurnBatch, from loop: any ConnectionLoop) {
         if turn.hasWrites { routeWrites(of: turn) }
-        if turn.hasReads {
-            let isWorthViews = turn.requests.items.count >= router.core.settings.directReadsMin || !loop.isCurrent
-            if isWorthViews { beginReads(of: turn, on: loop) } else { routeReads(of: turn) }
+        if turn.readCount > 0 {
+            let isWorthViews = turn.readCount >= router.core.settings.directReadsMin || !loop.isCurrent
+            if !isWorthViews {
+                routeReads(of: turn)
+            } else if turn.hasLargeWrites {
+                // The reads may wait for seconds, and no budget counts the buffer that they hold.
+                beginReads(of: turn.copyOfReads(), on: loop)
+            } else {
+                beginReads(of: turn, on: loop)
+            }
         }
         router.core.turnEnd.ask()
     }
@@ -105,7 +112,10 @@ package final class TurnRouter: @unchecked Sendable {
             // Route in a later job, because the replica is in the middle of a change.
             router.core.home.execute { [router] in
                 let wait = EarlierWait(deadline: reads.deadline)
-                reads.forEachBatch(ofGroups: isThisGroup) { router.routeReads($0, to: $1, after: wait) }
+                reads.forEachBatch(ofGroups: isThisGroup) { batch, sink in
+                    batch.markAsCounted()
+                    router.routeReads(batch, to: sink, after: wait)
+                }
             }
         case .failed(let error):
             reads.forEachBatch(ofGroups: isThisGroup) { batch, sink in
