@@ -23,6 +23,7 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case writesStalled = "writes_stalled"
     /// A transaction across groups has locked slots for longer than any request may take.
     case slotsLocked = "slots_locked"
+    /// A shard move was aborted.
     case moveGivenUp = "move_given_up"
     /// The log's disk has no room: this node takes no writes.
     case logDiskFull = "log_disk_full"
@@ -32,6 +33,7 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case tabletFailing = "tablet_failing"
     /// After a split, the disk has no room to rewrite a shard's SSTables without the rows of the other half.
     case cleaningPaused = "cleaning_paused"
+    /// The disk is nearly full.
     case diskLow = "disk_low"
     /// The process uses more than `alarms.memory_percent` of the memory that it may use.
     case memoryHigh = "memory_high"
