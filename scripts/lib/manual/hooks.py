@@ -125,7 +125,12 @@ def entries(content: str, page: Any) -> Iterator[dict[str, str]]:
     sections = re.findall(heading + r"(.*?)(?=<h\d |\Z)", re.sub(row, "", content))
     for anchor, title, body in sections + re.findall(row, content):
         place = {"url": f"{page.url}#{anchor}", "part": part, "page": page.title}
-        yield place | {"title": plain(title), "text": plain(body)}
+        yield place | {"title": plain(title), "text": plain(separated(body))}
+
+
+def separated(markup: str) -> str:
+    """Marks the ends of list items and table cells, which would otherwise run together in a result's excerpt."""
+    return re.sub(r"(?<![.:;?!\s])(?=</(?:li|td|th)>)", " ·", markup)
 
 
 def source_url(path: Path) -> str:
