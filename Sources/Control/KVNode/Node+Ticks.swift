@@ -187,13 +187,13 @@ extension Node {
 
     /// Sends this turn's messages, after retrying the messages that the transport refused earlier.
     private func flushOutbox() {
-        core.calls.resendWaits()
-        requests.memory?.forwarded.resend(through: core.outbox)
-        core.outbox.flush { [self] node, message in
+        calls.resendWaits()
+        requests.memory?.forwarded.resend(through: outbox)
+        outbox.flush { [self] node, message in
             switch message {
             case .requests(let forwarded): requests.router.takeBack(forwarded)
             case .replies(let replies): requests.memory?.forwarded.keep(replies, for: node)
-            case .call(let call): core.calls.noteUnsent(call, to: node)
+            case .call(let call): calls.noteUnsent(call, to: node)
             default: break
             }
         }

@@ -23,12 +23,16 @@ package final class Node: @unchecked Sendable {
     let services: ClusterServices
     let requests: RequestPath
     package let control: ControlPlane
+    // Every turn uses these parts of the core, and would retain them if it reached them through `core`.
+    let outbox: Outbox
+    let calls: PeerCalls
     var ticks = TickSchedule()
     /// A test hook that is called for every entry that this node applies.
     package var onApply: ((GroupID, AppliedEntry, _ payload: [UInt8]) -> Void)?
 
     init(settings: NodeSettings, environment: NodeEnvironment, log: Logger, parts: NodeParts) {
         core = NodeCore(settings: settings, environment: environment, log: log, parts: parts)
+        (outbox, calls) = (core.outbox, core.calls)
         recordKeeper = RecordKeeper(core)
         services = ClusterServices(core, recordKeeper)
         requests = RequestPath(core, services)

@@ -3,7 +3,9 @@ package import KVNodeCore
 /// Builds and holds the components that serve clients' requests.
 ///
 /// A component holds only components that were built before it, so they form no retain cycle.
-package final class RequestPath {
+///
+/// This is a struct, because a property of another module's class is retained for each use.
+package struct RequestPath {
     package let memory: MemoryGate?
     package let parking: RequestParking
     package let router: Router
