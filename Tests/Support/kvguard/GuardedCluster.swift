@@ -61,6 +61,8 @@ struct GuardedCluster {
         let members = (1...3).map { NodeSettings.Member(id: NodeID($0), peerAddress: "node\($0):7400") }
         hosts = try members.map { [time] member in
             var settings = NodeSettings(node: member.id, members: members, dataDirectory: "data")
+            // A run would carry applied entries across the start or the end of the count.
+            settings.group.followersApplyInRuns = false
             // 4 MiB is small enough to prepare quickly, and large enough for all writes of a scenario.
             settings.logSegmentBytes = 4 << 20
             settings.checkedBytesPerSecond = 0
