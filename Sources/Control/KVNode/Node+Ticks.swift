@@ -123,7 +123,7 @@ extension Node {
         }
         control.founder.initializeController()
         control.shardMover.pursueMoves(isTimeToLook: span.isDue(every: 100 * stretch))
-        control.users.makeFirstAdministrator()
+        control.users.makeFirstAdministrator(hasCaughtUp: control.readinessWatch.hasCaughtUp)
         // An idle node can check less often, because a node is never idle during a membership change.
         if span.isDue(every: count > 1 ? 20 : 5) { control.reconciliation.pursueMembership(in: visited) }
         if span.isDue(every: 100) { core.leaders.announceLeaders(isRepeat: true) }

@@ -62,8 +62,10 @@ package final class UserAdministration: @unchecked Sendable {
     package func accessChanged() { core.access.update(core.controller.access) }
 
     /// Proposes the pending administrator if this node leads group 0.
-    package func makeFirstAdministrator() {
-        guard bootstrap.hasPendingAdministrator, let group = core.groups[.controller], group.isLeader,
+    package func makeFirstAdministrator(hasCaughtUp: Bool) {
+        guard bootstrap.hasPendingAdministrator else { return }
+        bootstrap.follow(core.controller.access.users, hasCaughtUp: hasCaughtUp)
+        guard let group = core.groups[.controller], group.isLeader,
             core.controller.state.cluster != nil, group.hasAppliedItsTerm,
             let pending = bootstrap.takeAdministrator(clusterHasOne: core.controller.access.hasAdministrator)
         else { return }

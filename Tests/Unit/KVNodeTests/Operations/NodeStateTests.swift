@@ -1,4 +1,5 @@
 import KVBase
+import KVService
 import Testing
 
 @testable import KVNode
@@ -41,6 +42,18 @@ struct NodeStateTests {
         var bootstrap = AdministratorBootstrap()
         bootstrap.enqueue(.init(name: "root", hash: "", isRecovery: isRecovery))
         #expect((bootstrap.takeAdministrator(clusterHasOne: hasOne) != nil) == isCreated)
+        #expect(!bootstrap.hasPendingAdministrator)
+    }
+
+    @Test(arguments: [AccessUser(isAdministrator: true, passwordHash: "newer"), nil])
+    func `a recovery waits through replayed changes, and ends when its user changes`(changed: AccessUser?) {
+        var bootstrap = AdministratorBootstrap()
+        bootstrap.enqueue(.init(name: "root", hash: "", isRecovery: true))
+        for (hash, hasCaughtUp) in [("old", false), ("lost", false), ("lost", true), ("lost", true)] {
+            bootstrap.follow(["root": AccessUser(isAdministrator: true, passwordHash: hash)], hasCaughtUp: hasCaughtUp)
+        }
+        #expect(bootstrap.hasPendingAdministrator)
+        bootstrap.follow(changed.map { ["root": $0] } ?? [:], hasCaughtUp: false)
         #expect(!bootstrap.hasPendingAdministrator)
     }
 }
