@@ -12,6 +12,7 @@ const STOP_WORDS = new Set(
 // The reader's word, and the manual's.
 const SYNONYMS = new Map(Object.entries({
   admin: "administrator", forgot: "lost", forgotten: "lost", firewall: "ports", migrate: "import", migration: "import",
+  decommission: "remove", downgrade: "roll", rollback: "roll",
 }));
 
 const words = (text) =>
