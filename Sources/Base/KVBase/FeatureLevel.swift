@@ -23,4 +23,6 @@ package enum FeatureLevel {
     package static let orderedWrites: UInt8 = 13
     /// The feature level that introduces user names such as `system:etcd-client`.
     package static let colonsInUserNames: UInt8 = 13
+    /// The feature level that introduces standby zones, and preferred zones for leaders.
+    package static let zoneRoles: UInt8 = 13
 }

@@ -256,4 +256,19 @@ package enum PlantedBug: UInt8, CaseIterable, Sendable {
     case staleReadMissesOwnWrite = 88
     /// A recovered keyspace repeats revisions that clients have seen.
     case recoveryKeepsRevision = 89
+
+    // MARK: Standby zones
+
+    /// A standby replica counts toward the majority that commits an entry.
+    case countsStandbyReplica = 90
+    /// A standby replica applies a round's writes before the standby has applied the round's decision.
+    case finishesBeforeDecision = 91
+    /// A recovery from the standby keeps entries whose causes the standby lacks.
+    case recoversEntryWithoutCause = 92
+    /// The recovery point ignores the group that lags most.
+    case pointIgnoresLaggingGroup = 93
+    /// A standby calls itself consistent right after it has installed a snapshot.
+    case consistentAfterSnapshot = 94
+    /// A survivor follows the old leader again if it restarts during a recovery.
+    case followsOldLeaderAgain = 95
 }

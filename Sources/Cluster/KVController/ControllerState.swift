@@ -96,6 +96,7 @@ package struct ControllerState: Sendable, Equatable {
     ///
     /// Without placement, every group is on every node, and the properties below are empty.
     package internal(set) var placement: PlacementPolicy?
+    package internal(set) var zoneRoles = ZoneRoles()
     /// The groups that the placement driver must not move when it rebalances the cluster.
     package internal(set) var pinnedGroups: Set<GroupID> = []
     /// The groups that an operator added, which the placement driver neither fills with shards nor removes.
