@@ -13,6 +13,8 @@ package import KVShard
 ///
 /// Each cause was committed before its effect, so the waits form no cycle and need no clock. An entry is left out
 /// only if it was committed after an entry that is beyond the bound, or beyond the end of a saved log.
+///
+/// `LogSieve.outline` must keep everything that the cut reads.
 package struct ConsistentCut {
     /// The entries that the cut may include.
     package enum Bound {
@@ -20,13 +22,23 @@ package struct ConsistentCut {
         case time(UInt64)
         /// Each group's entries through an index.
         case indexes([UInt32: LogIndex])
+        /// Like `indexes`, but a group without an index is bounded by the time.
+        case indexesOrTime([UInt32: LogIndex], UInt64)
 
         fileprivate func mayInclude(_ index: LogIndex, of group: UInt32) -> Bool {
-            if case .indexes(let limits) = self { index <= limits[group] ?? 0 } else { true }
+            switch self {
+            case .time: true
+            case .indexes(let limits): index <= limits[group] ?? 0
+            case .indexesOrTime(let limits, _): index <= limits[group] ?? .max
+            }
         }
 
-        fileprivate func includes(_ entry: Entry) -> Bool {
-            if case .time(let timeMs) = self { entry.time <= timeMs } else { true }
+        fileprivate func includes(_ entry: Entry, of group: UInt32) -> Bool {
+            switch self {
+            case .time(let timeMs): entry.time <= timeMs
+            case .indexes: true
+            case .indexesOrTime(let limits, let timeMs): limits[group] != nil || entry.time <= timeMs
+            }
         }
     }
 
@@ -130,7 +142,7 @@ package struct ConsistentCut {
     private func next(_ reading: Reading, after index: LogIndex) throws(BackupError) -> Entry? {
         guard index < .max, bound.mayInclude(index + 1, of: reading.group), let entry = try reading.cursor.next()
         else { return nil }
-        return bound.includes(entry) ? entry : nil
+        return bound.includes(entry, of: reading.group) ? entry : nil
     }
 
     private func load(_ reading: Reading) throws(BackupError) {
