@@ -31,10 +31,10 @@ final class LogScript {
     }
 
     @discardableResult
-    func append(_ payload: [UInt8], in group: UInt32, term: Term = 5) -> Entry {
+    func append(_ payload: [UInt8], in group: UInt32, term: Term = 5, at given: UInt64? = nil) -> Entry {
         timeMs += 10_000
         lastIndexes[group, default: 0] += 1
-        let time = timeMs + leadsMs[group, default: 0]
+        let time = given ?? timeMs + leadsMs[group, default: 0]
         let checksum = Entry.checksum(group: GroupID(group), kind: .commands, time: time, payload: payload)
         let index = lastIndexes[group, default: 0]
         let entry = Entry(index: index, term: term, kind: .commands, time: time, checksum: checksum, payload: payload)

@@ -170,12 +170,10 @@ struct SplitRestoreTests {
         try script.saved.disk.replace(SavedBackup.path + "/manifest.json", with: manifest.encoded())
         try script.save()
         var keys: [[String]] = []
-        try BackupReader(script.saved.environment, from: SavedBackup.path, scratch: "/scratch").forEachShard {
-            tablet,
-            _ in
-            keys.append(try taggedKeys(in: tablet))
-        }
-        #expect(keys == [["{b}1"], [], ["{c}1", "{c}2"]])
+        let reader = try BackupReader(script.saved.environment, from: LocalBackup(script.folder), scratch: "/scratch")
+        try reader.forEachShard(for: nil) { keys.append(try taggedKeys(in: $0.tablet)) }
+        // Both halves in group 1 come before shard 1 in group 2.
+        #expect(keys == [["{b}1"], ["{c}1", "{c}2"], []])
     }
 
     @Test func `after a crash, the next run gives the same halves`() throws {

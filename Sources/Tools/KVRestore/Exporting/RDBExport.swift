@@ -5,8 +5,6 @@ import KVEnvironment
 package import KVInspection
 package import KVRedisFormat
 import KVRequests
-import KVShard
-import KVStorage
 
 /// Converts a backup into an RDB file, with bounded memory.
 ///
@@ -38,7 +36,8 @@ package struct RDBExport {
         for target: RDBTarget,
         includes: @escaping (_ name: UnsafeRawBufferPointer) -> Bool
     ) throws(BackupError) {
-        reader = try BackupReader(environment, from: path, scratch: scratch)
+        let backup = LocalBackup(BackupFolder(environment.fileSystem, path))
+        reader = try BackupReader(environment, from: backup, scratch: scratch)
         (self.target, self.includes) = (target, includes)
     }
 
@@ -50,44 +49,35 @@ package struct RDBExport {
     /// - Throws: `BackupError`, or an error of `sink` or `progress`.
     package func run(progress: @escaping Progress, _ sink: @escaping ([UInt8]) throws -> Void) throws -> Outcome {
         var writer = RDBWriter(for: target, createdAtMs: manifest.createdAtMs, sink)
-        let meter = Meter(totalBytes: reader.totalBytes, progress)
+        let meter = Meter(totalBytes: reader.shardSizes(for: nil).values.reduce(0, +), progress)
         var outcome = Outcome()
-        do {
-            try reader.forEachShard { tablet, route in
-                try export(tablet, meter, &writer, &outcome)
-                meter.doneBytes += route.bytes
-            }
-            try writer.finish()
-        } catch {
-            throw Self.classified(error)
+        try reader.forEachShard(for: nil) { shard in
+            try export(shard, meter, &writer, &outcome)
+            meter.doneBytes += shard.bytes
         }
+        try writer.finish()
         (outcome.keys, outcome.firstAmbiguousStream) = (meter.keys, writer.firstAmbiguousStream)
         return outcome
     }
 
-    private func export(_ tablet: Tablet, _ meter: Meter, _ writer: inout RDBWriter, _ outcome: inout Outcome) throws {
+    private func export(
+        _ shard: ShardContents,
+        _ meter: Meter,
+        _ writer: inout RDBWriter,
+        _ outcome: inout Outcome
+    ) throws {
         // Only the cluster's own time decides what has expired. The target drops whatever has expired since.
-        let time = tablet.mark.loggedTime
-        let pages = TabletPages(tablet: tablet, meter: meter)
-        let rows = try tablet.makeIterator(prefix: [TabletRows.userPrefix], fillCache: false)
-        try rows.seekToFirst()
-        while rows.isValid {
-            let key = UnsafeRawBufferPointer(rebasing: rows.key.dropFirst())
-            let (value, database) = (try StoredValue(rows.value), Database(of: key))
-            let name = UnsafeRawBufferPointer(rebasing: Database.name(of: key))
-            if database == .system {
-                if key.elementsEqual(StoredLibrary.catalogKey) { try addLibraries(value.bytes, &writer, &outcome) }
-            } else if !value.isExpired(at: time), includes(name) {
-                let named = RedisKey(Array(name), database: UInt64(database.number), expiresAt: value.expiresAt)
-                if value.kind.type == .string {
-                    try writer.add(named, string: value.bytes)
-                } else {
-                    try addCollection(named, storedAs: Array(key), value, pages, at: time, &writer)
+        let time = shard.loggedTimeMs
+        try shard.forEachKey(in: nil) { key in
+            if key.database == .system {
+                if key.stored.elementsEqual(StoredLibrary.catalogKey) {
+                    try addLibraries(key.value.bytes, &writer, &outcome)
                 }
+            } else if !key.isExpired(at: time), includes(key.name) {
+                try add(key, at: time, meter, &writer)
                 meter.keys += 1
             }
             try meter.countRow()
-            try rows.next()
         }
     }
 
@@ -108,37 +98,12 @@ package struct RDBExport {
         }
     }
 
-    private func addCollection(
-        _ key: RedisKey,
-        storedAs stored: [UInt8],
-        _ value: StoredValue,
-        _ pages: TabletPages,
-        at time: UInt64,
-        _ writer: inout RDBWriter
-    ) throws {
-        do {
-            let row = KeyRow(kind: value.kind, expiresAt: value.expiresAt, bytes: Array(value.bytes))
-            let contents = try CollectionContents(stored[...], row, on: pages, at: time)
-            switch value.kind.type {
-            case .hash: try writer.add(key, .hash, contents)
-            case .list: try writer.add(key, .list, contents)
-            case .set: try writer.add(key, .set, contents)
-            case .sortedSet: try writer.add(key, .sortedSet, contents)
-            case .stream: try writer.add(key, stream: StreamContents(contents))
-            case .string: preconditionFailure("a string is not a collection")
-            }
-        } catch  where error is DecodingError || error is InconsistentSource || error is ServiceError {
-            let name = "the \(value.kind.type.name) '\(ByteText.escaped(key.name))' in database \(key.database)"
-            throw BackupError(.damage, "\(name) is damaged: \((error as? ServiceError)?.message ?? "\(error)")")
-        }
-    }
-
-    /// Turns the errors of the storage layers into a `BackupError`.
-    private static func classified(_ error: any Error) -> any Error {
-        switch error {
-        case StorageError.corruption, is DecodingError, is ApplyError: BackupError(.damage, "\(error)")
-        case is StorageError, is FileError: BackupError(.file, "\(error)")
-        default: error
+    private func add(_ key: BackedUpKey, at time: UInt64, _ meter: Meter, _ writer: inout RDBWriter) throws {
+        let named = RedisKey(Array(key.name), database: UInt64(key.database.number), expiresAt: key.expiresAt)
+        guard key.type != .string else { return try writer.add(named, string: key.value.bytes) }
+        try key.withCollection(at: time, onPage: meter.countRow) { contents in
+            guard key.type == .stream else { return try writer.add(named, key.type, contents) }
+            try writer.add(named, stream: StreamContents(contents))
         }
     }
 }
@@ -163,19 +128,6 @@ private final class Meter {
             try progress(Double(doneBytes) / Double(max(1, totalBytes)), keys)
         }
         rows += 1
-    }
-}
-
-private struct TabletPages: CollectionRows {
-    let tablet: Tablet
-    let meter: Meter
-
-    /// The export passes a key's row directly, so nothing is looked up.
-    func row(of key: Bytes) -> KeyRow? { nil }
-
-    func page(_ key: PageKey) throws -> [UInt8]? {
-        try meter.countRow()
-        return try tablet.get(key.rowKey)
     }
 }
 

@@ -1,82 +1,203 @@
-import KVBackup
-import KVBase
+package import KVBackup
+package import KVBase
+import KVCollections
 import KVEnvironment
-import KVInspection
+package import KVInspection
 import KVRaft
 import KVReplication
 import KVRequests
 import KVShard
 import KVStorage
 
-/// Opens the shards of a backup one by one, in the state that a restored cluster would serve.
+/// Opens the shards of a backup, in the state that a restored cluster would serve.
 ///
 /// That state includes the backup's tail, and the writes of every transaction across groups that shard 0 has decided.
-/// The backup is never changed: each tablet is opened in a scratch folder, which links to the backup's tables.
-struct BackupReader {
-    let manifest: BackupManifest
+/// The backup is never changed: the tablets are opened in a scratch folder, one captured group at a time.
+package struct BackupReader {
+    package enum Moment: Equatable, Sendable {
+        /// The backup without the log that was saved later.
+        case backup
+        case time(UInt64)
+        /// Just before the flush of one of the databases that a node received at this time.
+        case beforeFlush(UInt64, DatabaseSet)
+    }
+
+    /// Receives the number of log entries that are applied, and of all entries in this pass over the log.
+    package typealias Progress = (_ done: UInt64, _ total: UInt64) -> Void
+
+    /// How many tablets share one pass over the logs; each has a memtable of up to 8 MiB.
+    private static let tabletsPerPass = 16
+
+    package let manifest: BackupManifest
     private let environment: ToolEnvironment
-    private let backup: BackupFolder
+    private let supply: any BackupSupply
     private let point: RestorePoint
     private let scratch: String
     private var fileSystem: any FileSystem { environment.fileSystem }
 
-    init(_ environment: ToolEnvironment, from path: String, scratch: String) throws(BackupError) {
-        (self.environment, self.scratch) = (environment, scratch)
-        backup = BackupFolder(environment.fileSystem, path)
-        manifest = try backup.manifest()
-        point = try RestorePoint(backup, manifest, at: nil)
-    }
-
-    /// The size of the tablets that `forEachShard` reads; a tablet that the tail splits is read for each half.
-    var totalBytes: UInt64 { point.routes.reduce(0) { $0 + $1.bytes } }
-
-    /// Visits every shard exactly once, in ascending order.
-    func forEachShard(_ body: (Tablet, ShardRoute) throws -> Void) throws {
-        let shards = point.routes
-        // A valid manifest lists shard 0. That shard stays open, because it holds the decisions.
-        try withTablet(of: shards[0]) { coordinator in
-            func visit(_ offline: OfflineTablet, _ shard: ShardRoute) throws {
-                try finishRound(in: offline, ShardID(shard.shard), decidedIn: coordinator.tablet)
-                try body(offline.tablet, shard)
-            }
-            try visit(coordinator, shards[0])
-            for shard in shards.dropFirst() { try withTablet(of: shard) { try visit($0, shard) } }
+    /// The folder `scratch` must be empty or absent.
+    package init(
+        _ environment: ToolEnvironment,
+        from supply: any BackupSupply,
+        at moment: Moment = .backup,
+        scratch: String
+    ) throws(BackupError) {
+        (self.environment, self.supply, self.scratch) = (environment, supply, scratch)
+        manifest = try supply.outline.manifest()
+        switch moment {
+        case .backup: point = try RestorePoint(supply.outline, manifest, at: nil)
+        case .time(let timeMs): point = try RestorePoint(supply.outline, manifest, at: .time(timeMs))
+        case .beforeFlush(let timeMs, let databases):
+            point = try RestorePoint(supply.outline, manifest, at: .time(timeMs), beforeFlushOf: databases)
         }
     }
 
-    private func withTablet(of shard: ShardRoute, _ body: (OfflineTablet) throws -> Void) throws {
-        let folder = scratch + "/\(shard.shard)"
-        let path = folder + "/tablet"
-        let directory = WorkingTablet.firstFolder(at: path)
-        try fileSystem.createDirectory(directory)
+    /// How the state differs from the requested one.
+    package var warnings: [String] { point.warnings }
+    package var hasEtcd: Bool { point.hasEtcd }
+
+    /// The size of each tablet that can have selected keys, by shard; a tablet that the log splits counts twice.
+    package func shardSizes(for selection: KeySelection?) -> [UInt32: UInt64] {
+        Dictionary(uniqueKeysWithValues: routes(for: selection).map { ($0.shard, $0.bytes) })
+    }
+
+    /// Visits each shard that can have selected keys exactly once, unless it is among `finished`.
+    ///
+    /// - Throws: `BackupError`, or an error of the supply or of `body`.
+    package func forEachShard(
+        for selection: KeySelection?,
+        except finished: Set<UInt32> = [],
+        progress: Progress = { _, _ in },
+        _ body: (ShardContents) throws -> Void
+    ) throws {
+        let wanted = routes(for: selection)
+        let open = Set(wanted.map(\.shard)).subtracting(finished)
+        // A valid manifest lists shard 0. It comes first, because it holds the decisions.
+        let needsCoordinator = point.hasRounds && !open.isEmpty && wanted.first?.shard != 0
+        let groups = Dictionary(grouping: (needsCoordinator ? [point.routes[0]] : []) + wanted) { $0.stays[0].group }
         // If this fails, the folder is removed later with the caller's scratch folder.
-        defer { try? fileSystem.removeTree(folder) }
-        for file in shard.tablet.files {
-            let name = shard.path(of: file.name)
-            // A table is immutable, and its blocks are verified as they are read. `copy` reports a missing table.
-            if file.name.hasSuffix(".sst"), fileSystem.exists(backup.path + "/" + name) {
-                try fileSystem.shareFile(backup.path + "/" + name, to: directory + "/" + file.name)
-            } else {
-                try backup.copy(name, file, to: directory + "/" + file.name) { _ in }
-            }
+        defer { try? fileSystem.removeTree(decisions) }
+        for (group, routes) in groups.ordered(by: { $0.value[0].shard < $1.value[0].shard }) {
+            let due = routes.filter { open.contains($0.shard) || ($0.shard == 0 && point.hasRounds && !open.isEmpty) }
+            do {
+                // The sieve covers the finished shards too, so that a resumed run can keep the downloaded log.
+                let sieve = LogSieve(replaying: routes, within: point.indexes)
+                if !due.isEmpty {
+                    try read(due, from: supply.portion(of: group, sieve), selection, open, progress, body)
+                }
+                try supply.release(group)
+            } catch { throw Self.classified(error) }
         }
-        let shared = SharedResources(blockCacheBytes: 8 << 20, tablesOpenMax: 64)
-        let tablet = try WorkingTablet(environment, shared, at: path, following: shard, within: point.indexes)
-        defer { tablet.close() }
-        try LogReplay([tablet], point.log, through: point.indexes).run()
-        try body(tablet.offline)
+    }
+
+    private func routes(for selection: KeySelection?) -> [ShardRoute] {
+        point.routes.filter { [indexes = point.indexes] route in
+            guard let slots = route.slots(within: indexes) ?? manifest.slots(of: route.tablet) else { return true }
+            return selection?.mayBe(in: slots) != false
+        }
+    }
+
+    /// Replays some shards of one captured group, and visits those that are among `open`.
+    private func read(
+        _ routes: [ShardRoute],
+        from portion: any BackupPortion,
+        _ selection: KeySelection?,
+        _ open: Set<UInt32>,
+        _ progress: Progress,
+        _ body: (ShardContents) throws -> Void
+    ) throws {
+        let (tables, log) = (BorrowedTables(from: portion, in: scratch), portion.log ?? point.log)
+        let borrowing = ToolEnvironment(
+            fileSystem: tables,
+            clock: environment.clock,
+            randomness: environment.randomness
+        )
+        for start in stride(from: 0, to: routes.count, by: Self.tabletsPerPass) {
+            let pass = routes[start...].prefix(Self.tabletsPerPass)
+            let shared = SharedResources(blockCacheBytes: 32 << 20, tablesOpenMax: 128)
+            var tablets: [WorkingTablet] = []
+            defer {
+                for tablet in tablets { tablet.close() }
+                for route in pass { try? fileSystem.removeTree(tables.folder(of: route)) }
+            }
+            do {
+                try tables.fetch(pass.flatMap { $0.tablet.files.filter { !$0.isTable }.map(\.name).map($0.path(of:)) })
+                var likely: [String] = []
+                for route in pass {
+                    let path = tables.folder(of: route) + "/tablet"
+                    let directory = WorkingTablet.firstFolder(at: path)
+                    try tables.lend(route, into: directory)
+                    if open.contains(route.shard) {
+                        likely += likelyTables(in: directory, for: selection).map(route.path(of:))
+                    }
+                    tablets.append(
+                        try WorkingTablet(borrowing, shared, at: path, following: route, within: point.indexes)
+                    )
+                }
+                try tables.fetch(likely)
+                let replay = LogReplay(tablets, log, through: point.indexes)
+                var (done, total): (UInt64, UInt64) = (0, replay.remainingCount)
+                try replay.run {
+                    done += 1
+                    progress(done, total)
+                }
+                for tablet in tablets {
+                    let (shard, offline) = (tablet.route.shard, tablet.offline)
+                    if shard == 0 { try saveDecisions(of: offline.tablet, for: open) }
+                    guard open.contains(shard) else { continue }
+                    try finishRound(in: offline, ShardID(shard))
+                    try body(ShardContents(number: shard, bytes: tablet.route.bytes, tablet: offline.tablet))
+                }
+            } catch { throw tables.failure ?? error }
+        }
+    }
+
+    /// The tables that are worth fetching in parallel, instead of one by one as they are opened.
+    private func likelyTables(in directory: String, for selection: KeySelection?) -> [String] {
+        let everything = [(lower: [TabletRows.userPrefix], upper: [CollectionFormat.end])]
+        let ranges = selection.flatMap { $0.isEverything ? nil : $0.ranges } ?? everything
+        return ManifestInspection.read(fileSystem, directory).tables.filter { table in
+            ranges.contains {
+                table.smallest.lexicographicallyPrecedes($0.upper) && !table.largest.lexicographicallyPrecedes($0.lower)
+            }
+        }.map(\.name)
+    }
+
+    /// Turns the errors of the storage layers into a `BackupError`.
+    private static func classified(_ error: any Error) -> any Error {
+        switch error {
+        case StorageError.corruption, is DecodingError, is ApplyError, is BackedUpKey.Damage:
+            BackupError(.damage, "\(error)")
+        case is StorageError, is FileError: BackupError(.file, "\(error)")
+        default: error
+        }
+    }
+
+    // MARK: Transactions across groups
+
+    /// The folder with shard 0's last decision for each shard, which is needed after shard 0 is closed.
+    private var decisions: String { scratch + "/decisions" }
+
+    private func saveDecisions(of coordinator: Tablet, for shards: Set<UInt32>) throws {
+        try fileSystem.createDirectory(decisions)
+        for shard in shards.ordered() {
+            guard let row = try coordinator.get(RoundRows.decision(for: ShardID(shard))) else { continue }
+            let file = try fileSystem.open("\(decisions)/\(shard)", .createNew)
+            defer { file.close() }
+            try row.withUnsafeBytes { try file.write($0, at: 0) }
+        }
     }
 
     /// Applies the writes of the round that has locked the shard, as the node's `LockResolver` would.
     ///
     /// A round without a decision has written nothing, so its lock can stay.
-    private func finishRound(in offline: OfflineTablet, _ shard: ShardID, decidedIn: Tablet) throws {
-        let mark = offline.tablet.mark
+    private func finishRound(in offline: OfflineTablet, _ shard: ShardID) throws {
+        let (mark, path) = (offline.tablet.mark, "\(decisions)/\(shard.rawValue)")
         guard mark.flags.contains(.locked),
             let lock = try offline.tablet.get(RoundRows.lock)?.withUnsafeBytes({ try ShardLock($0) }),
-            let row = try decidedIn.get(RoundRows.decision(for: shard))
+            fileSystem.exists(path)
         else { return }
-        let decision = try row.withUnsafeBytes { try RoundRows.decode($0) }
+        let decision = try fileSystem.readAll(path).withUnsafeBytes { try RoundRows.decode($0) }
         guard lock.isHeld(by: decision.round) else { return }
         let batch = RoundCommand(decision.round, .finish(decision.writes)).batch(in: .ofCoordinator)
         var builder = EntryBuilder()

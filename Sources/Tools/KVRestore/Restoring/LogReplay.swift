@@ -1,7 +1,6 @@
 import KVBackup
 import KVBase
 import KVInspection
-import KVShard
 import KVStorage
 
 /// Applies the saved logs to several tablets, and reads each log only once for all of them.
@@ -98,7 +97,7 @@ struct LogReplay {
         }
         reading.index = entry.index
         guard arrivals.isEmpty, entry.kind == .commands else { return true }
-        let shards = try Self.shards(in: entry, of: reading.group)
+        let shards = try entry.shards(in: reading.group)
         // Before a split, the tablets of both halves stand for the same shard.
         for tablet in tablets where shards.contains(tablet.shard.rawValue) {
             let stay = tablet.stay
@@ -107,15 +106,5 @@ struct LogReplay {
             }
         }
         return true
-    }
-
-    private static func shards(in entry: Entry, of group: UInt32) throws(BackupError) -> Set<UInt32> {
-        do {
-            return try entry.payload.withUnsafeBytes { payload in
-                var (reader, shards) = (EntryReader(payload), Set<UInt32>())
-                while let command = try reader.next() { shards.insert(command.shard.rawValue) }
-                return shards
-            }
-        } catch { throw BackupError(.damage, "entry \(entry.index) of group \(group) cannot be decoded: \(error)") }
     }
 }

@@ -26,11 +26,14 @@ struct RestorePoint {
     var indexes: [UInt32: LogIndex] { lastEntries.mapValues(\.index) }
 
     /// Finds the last consistent state up to `end`; nil selects the backup with its tail.
+    ///
+    /// With `databases`, `end` is the time of their flush, and the state is the last one before that flush.
     /// - Throws: `usage` if the saved log does not reach the point, `damage` if it is corrupt.
     init(
         _ backup: BackupFolder,
         _ manifest: BackupManifest,
         at end: WALReplay.ReplayEnd?,
+        beforeFlushOf databases: DatabaseSet? = nil,
         bugs: PlantedBugs = []
     ) throws(BackupError) {
         try backup.checkTail(of: manifest)
@@ -54,16 +57,38 @@ struct RestorePoint {
         if !hasAll { record?.completeMs = nil }
         routes = ShardRoute.all(of: manifest, orders)
         let reach = LogReach(manifest: manifest, record: record, routes: routes, path: backup.path)
-        let (obstacle, bound): (String?, ConsistentCut.Bound) =
+        var (obstacle, bound): (String?, ConsistentCut.Bound) =
             switch end {
             case .committed: (reach.obstacle, .time(.max))
             case .time(let timeMs): (reach.obstacle(to: timeMs), .time(timeMs))
             case .index(let index): (reach.obstacle(toIndex: index), .indexes([manifest.groups[0].group: index]))
             }
         if let obstacle { throw BackupError(.usage, obstacle) }
+        if let databases, case .time(let timeMs) = end { bound = try boundBeforeFlush(of: databases, at: timeMs) }
         extend(to: try ConsistentCut(of: log, manifest, routes, within: bound, bugs: bugs))
         let replayed = indexes.filter { $0.value > earliest[$0.key]?.index ?? 0 }
         history = StateHistory(record?.states ?? [], until: try timeMs(of: end, manifest), replayed: replayed)
+    }
+
+    private func boundBeforeFlush(
+        of databases: DatabaseSet,
+        at timeMs: UInt64
+    ) throws(BackupError) -> ConsistentCut.Bound {
+        let (limits, time) = (try FlushSearch(of: databases, near: timeMs, in: log).limits, backupTimeText(timeMs))
+        guard !limits.isEmpty else {
+            throw BackupError(
+                .usage,
+                "the saved log has no flush of these databases within \(FlushSearch.toleranceMs / 1_000) s of \(time):"
+                    + " use the time from the console's event or the node's log, or give a time with --at"
+            )
+        }
+        guard limits.allSatisfy({ $1 >= lastEntries[$0]?.index ?? 0 }) else {
+            throw BackupError(
+                .usage,
+                "the backup already includes the flush of \(time): give an earlier time with --at"
+            )
+        }
+        return .indexesOrTime(limits, timeMs)
     }
 
     private func timeMs(of end: WALReplay.ReplayEnd, _ manifest: BackupManifest) throws(BackupError) -> UInt64 {
