@@ -69,8 +69,11 @@ struct Timeline: Codable, Equatable, Sendable {
 
     var spans: [ClosedRange<UInt64>] { merged.map(\.span) }
 
-    /// The newest backup that can restore a time.
-    func backup(for timeMs: UInt64) -> Backup? { backups.last { $0.span?.contains(timeMs) == true } }
+    /// The newest backup that can restore a time; one that can also restore `marginMs` earlier takes precedence.
+    func backup(for timeMs: UInt64, marginMs: UInt64 = 0) -> Backup? {
+        let able = backups.filter { $0.span?.contains(timeMs) == true }
+        return able.last { timeMs - $0.fromMs >= marginMs } ?? able.last
+    }
 
     /// Why a backup must start now, if one must.
     func cause(nowMs: UInt64, intervalMs: UInt64, request: BackupRequest?) -> BackupRecord.Cause? {
@@ -124,6 +127,12 @@ struct Timeline: Codable, Equatable, Sendable {
             gaps.append(.init(from: backupTimeText(last.span.upperBound), until: nil, reason: text))
         }
         return gaps
+    }
+
+    /// The gap that a time outside all spans lies in, if any.
+    func reportedGap(at timeMs: UInt64) -> BackupScheduleStatus.Gap? {
+        guard let before = spans.last(where: { $0.upperBound < timeMs }) else { return nil }
+        return reportedGaps.first { $0.from == backupTimeText(before.upperBound) }
     }
 
     /// Explains a gap from the listing alone; the director's own reason is stored only with the next backup.

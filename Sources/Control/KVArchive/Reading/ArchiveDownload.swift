@@ -3,20 +3,24 @@ import KVBase
 import KVEnvironment
 import KVObjectStore
 
+/// An object of a route is missing or damaged, so another route is needed.
+package struct ArchiveLoss: Error {
+    package let name: ArchiveName
+    package let cause: any Error
+}
+
 /// Downloads a route into a backup folder, and keeps what an interrupted download has left there.
 struct ArchiveDownload: Sendable {
-    /// An object of the route is missing or damaged, so another route is needed.
-    struct Loss: Error {
-        let name: ArchiveName
-        let cause: any Error
-    }
-
     /// The record of the folder's contents; it also proves that a download made the folder.
-    private struct Checkpoint: Document {
+    struct Checkpoint: Document {
         let backup: ArchiveName
+        /// Nil if the log is complete.
+        let sieve: LogSieve?
         /// The last round whose entries are all in `logs`.
         var round: Stamp?
         var logs: [BackupLogIndex.File] = []
+        /// The nodes whose objects have had pages of each group.
+        var shippers: [UInt32: Set<UInt64>]?
     }
 
     private static let checkpointName = "download.json"
@@ -27,27 +31,52 @@ struct ArchiveDownload: Sendable {
     private let route: RestoreRoute
     private let store: any ObjectStore
     private let folder: BackupFolder
+    private let sieve: LogSieve?
     private var fileSystem: any FileSystem { folder.fileSystem }
     private var checkpointPath: String { folder.path + "/" + Self.checkpointName }
 
-    init(_ route: RestoreRoute, from store: any ObjectStore, into folder: BackupFolder) {
-        (self.route, self.store, self.folder) = (route, store, folder)
+    init(_ route: RestoreRoute, from store: any ObjectStore, into folder: BackupFolder, sieve: LogSieve? = nil) {
+        (self.route, self.store, self.folder, self.sieve) = (route, store, folder, sieve)
     }
 
-    func run(_ shards: Set<UInt32>?, _ progress: @escaping ArchiveReader.Progress) async throws {
+    /// Makes a backup with the tablets of `shards`, or with all tablets if that is nil.
+    @discardableResult
+    func run(_ shards: Set<UInt32>?, _ progress: @escaping ArchiveReader.Progress) async throws -> Checkpoint {
         let files = SourceFile.all(in: route.record.snapshots).filter { shards?.contains($0.shard) != false }
         let counter = ByteCounter(total: files.map(\.size).reduce(0, &+) &+ bytes(of: route.rounds), progress)
-        do {
+        return try await Self.namingFileErrors {
             var checkpoint = try prepare()
+            try await fetch(files, counter)
+            try await fetchLog(&checkpoint, from: nil, counter)
+            try await finish(checkpoint.logs)
+            return checkpoint
+        }
+    }
+
+    /// Downloads only the log, from the objects of these nodes.
+    func fetchLog(
+        from nodes: Set<UInt64>,
+        _ progress: @escaping ArchiveReader.Progress
+    ) async throws -> [BackupLogIndex.File] {
+        try await Self.namingFileErrors {
+            var checkpoint = try prepare()
+            try await fetchLog(&checkpoint, from: nodes, ByteCounter(total: bytes(of: route.rounds), progress))
+            return checkpoint.logs
+        }
+    }
+
+    /// Adds files of tablets to a folder that `run` or `fetchLog` has made.
+    func fetch(_ files: [SourceFile], _ counter: ByteCounter) async throws {
+        try await Self.namingFileErrors {
             for directory in Set(files.map { parentDirectory(of: $0.folderPath) }) {
                 try fileSystem.createDurableDirectory(folder.path + "/" + directory)
             }
             try await files.forEach(inParallel: ArchiveReader.parallelReads) { try await fetch($0, counter) }
-            try await fetchLog(&checkpoint, counter)
-            try await finish(checkpoint.logs)
-        } catch let error as FileError {
-            throw BackupError(.file, "\(error)")
         }
+    }
+
+    private static func namingFileErrors<Value>(_ body: () async throws -> Value) async throws -> Value {
+        do { return try await body() } catch let error as FileError { throw BackupError(.file, "\(error)") }
     }
 
     /// Empties the folder of everything that does not belong to this route.
@@ -59,11 +88,12 @@ struct ArchiveDownload: Sendable {
         }
         // Without a readable checkpoint, the download starts from the beginning.
         let found = try? Checkpoint(decoding: try fileSystem.readAll(checkpointPath), checkpointPath)
-        var checkpoint = Checkpoint(backup: route.backup)
+        var checkpoint = Checkpoint(backup: route.backup, sieve: sieve)
         // The manifest goes first, so that an interrupted download never looks complete.
         try remove([BackupManifest.fileName, BackupLogIndex.fileName])
         if found?.backup != route.backup { try remove(["data"]) }
-        if let found, found.backup == route.backup, route.rounds.contains(where: { $0.stamp == found.round }),
+        if let found, found.backup == route.backup, found.sieve == sieve,
+            route.rounds.contains(where: { $0.stamp == found.round }),
             found.logs.allSatisfy({ holds("log/" + $0.name, size: $0.size, checksum: $0.crc32c) })
         {
             checkpoint = found
@@ -100,11 +130,12 @@ struct ArchiveDownload: Sendable {
                 counter.add(piece.count)
             }
         } catch  where error.isLoss {
-            throw Loss(name: name, cause: error)
+            throw ArchiveLoss(name: name, cause: error)
         }
     }
 
-    private func fetchLog(_ checkpoint: inout Checkpoint, _ counter: ByteCounter) async throws {
+    private func fetchLog(_ checkpoint: inout Checkpoint, from nodes: Set<UInt64>?, _ counter: ByteCounter) async throws
+    {
         let doneCount = route.rounds.firstIndex { $0.stamp == checkpoint.round }.map { $0 + 1 } ?? 0
         counter.add(bytes(of: route.rounds.prefix(doneCount)))
         var left = route.rounds.dropFirst(doneCount)
@@ -117,14 +148,18 @@ struct ArchiveDownload: Sendable {
         }
         while !left.isEmpty {
             let batch = takeBatch(from: &left)
-            let names = batch.flatMap(\.objects).filter { $0.content != .state }
+            let names = batch.flatMap(\.objects).filter { $0.shipper.map { nodes?.contains($0) != false } == true }
             let objects = try await names.map(inParallel: ArchiveReader.parallelReads) { name in
                 defer { counter.add(name.size) }
                 return try LogObject(decoding: try await read(name), "\(store.location)/\(name)")
             }
             counter.add(bytes(of: batch) - names.map(\.size).reduce(0, &+))
-            for page in objects.flatMap(\.pages) {
-                let bytes = try page.bytes()
+            for (name, object) in zip(names, objects) where sieve != nil {
+                let shipped = object.pages.map { ($0.group, Set([name.shipper].compactMap(\.self))) }
+                checkpoint.shippers = (checkpoint.shippers ?? [:]).merging(shipped) { $0.union($1) }
+            }
+            for page in objects.flatMap(\.pages) where sieve?.keeps(page.group) != false {
+                let bytes = try sieve?.sift(page.bytes(), of: page.group) ?? page.bytes()
                 pages[page.group, default: []].append(bytes)
                 pendingBytes += UInt64(bytes.count)
                 if pendingBytes >= Self.batchBytesMax { try flush() }
@@ -179,8 +214,15 @@ struct ArchiveDownload: Sendable {
     }
 
     private func read(_ name: ArchiveName) async throws -> [UInt8] {
-        do { return try await store.read(name) } catch  where error.isLoss { throw Loss(name: name, cause: error) }
+        do { return try await store.read(name) } catch  where error.isLoss {
+            throw ArchiveLoss(name: name, cause: error)
+        }
     }
 
     private func bytes(of rounds: some Sequence<StoredRound>) -> UInt64 { rounds.map(\.bytes).reduce(0, &+) }
+}
+
+extension ArchiveName {
+    /// The node that stored a `LogObject`; nil for any other object.
+    fileprivate var shipper: UInt64? { if case .log(let node) = content { node } else { nil } }
 }

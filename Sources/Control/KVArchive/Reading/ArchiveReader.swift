@@ -89,11 +89,28 @@ package struct ArchiveReader: Sendable {
             do {
                 try await ArchiveDownload(route, from: store, into: folder).run(shards(route.point.manifest), progress)
                 return route.point
-            } catch let loss as ArchiveDownload.Loss {
+            } catch let loss as ArchiveLoss {
                 let earlier = flaws.known.updateValue(loss.cause.flaw ?? .damaged, forKey: loss.name.description)
                 guard earlier == nil else { throw loss.cause }
             }
         }
+    }
+
+    /// Downloads only what is needed to plan the reading of a time; the rest can follow one group at a time.
+    ///
+    /// If possible, the log also covers `marginMs` around that time. A repeated call keeps what is already there.
+    /// - Throws: `ArchiveLoss`, which the caller can pass to another call, so that an older backup is tried.
+    package func outline(
+        at timeMs: UInt64,
+        marginMs: UInt64 = 0,
+        into folder: BackupFolder,
+        avoiding losses: [ArchiveLoss] = [],
+        progress: @escaping Progress = { _, _ in }
+    ) async throws -> ArchiveOutline {
+        var flaws = ObjectFlaws()
+        for loss in losses { flaws.known[loss.name.description] = loss.cause.flaw ?? .damaged }
+        let route = try await RestoreRoute(to: timeMs, marginMs: marginMs, try await survey(flaws), store)
+        return try await ArchiveOutline(route, from: store, into: folder, progress)
     }
 
     private func contents(_ flaws: ObjectFlaws) async throws -> ArchiveContents {
@@ -110,7 +127,7 @@ package struct ArchiveReader: Sendable {
     }
 
     /// The cluster that owns the destination; it also proves that the key is right.
-    private func owner() async throws -> String? {
+    package func owner() async throws -> String? {
         do {
             if let owner = try await Owner.read(from: store) { return owner.cluster }
         } catch  where error.isLoss {

@@ -10,12 +10,15 @@ struct RestoreRoute: Sendable {
     let point: ArchivePoint
 
     /// Finds the route to a time, or to the latest time if that is nil.
+    ///
+    /// If possible, the route's log also covers `marginMs` before and after that time.
     /// - Throws: `BackupError` with the restorable spans if the time is not among them.
-    init(to timeMs: UInt64?, _ survey: Survey, _ store: any ObjectStore) async throws {
+    init(to timeMs: UInt64?, marginMs: UInt64 = 0, _ survey: Survey, _ store: any ObjectStore) async throws {
         // After a fork, the operator must accept the loss of the later writes by naming a time.
         guard let untilMs = timeMs ?? (survey.fork == nil ? survey.timeline.spans.last?.upperBound : nil),
-            let chosen = survey.timeline.backup(for: untilMs)
+            let chosen = survey.timeline.backup(for: untilMs, marginMs: marginMs)
         else { throw Self.refusal(timeMs, survey, store.location) }
+        let reachMs = min(chosen.untilMs, untilMs + marginMs)
         let changed = BackupError(.file, "a backup at \(store.location) was deleted just now; run the command again")
         guard let record: BackupRecord = try await store.document(chosen.name) else { throw changed }
         var (linked, last): ([Stamp: StoredRound], Stamp?) = ([:], nil)
@@ -24,7 +27,7 @@ struct RestoreRoute: Sendable {
                 previous == record.base || linked[previous] != nil
             else { return }
             linked[round.stamp] = round
-            if link.isWhole, round.stamp.timeMs >= untilMs { last = round.stamp }
+            if link.isWhole, round.stamp.timeMs >= reachMs { last = round.stamp }
         }
         var rounds: [StoredRound] = []
         while let stamp = last, let round = linked.removeValue(forKey: stamp) {
@@ -59,6 +62,9 @@ struct RestoreRoute: Sendable {
             } else {
                 "\(location) has no complete backup: check the destination, and 'kvctl snapshot status'"
             }
+        if let timeMs, let gap = survey.timeline.reportedGap(at: timeMs) {
+            text += ". The log has a gap after \(gap.from): \(gap.reason)"
+        }
         if let problem = survey.problems.first { text += ". Damage was found: \(problem)" }
         return BackupError(survey.problems.isEmpty ? .usage : .damage, text)
     }

@@ -70,6 +70,8 @@ package final class ArchiveService: BackupScheduling {
         return BackupHealth(record, report, director: reporter, nowMs: host.clock.wallMilliseconds, startMs: startMs)
     }
 
+    package var hasSchedule: Bool { state.withLock { $0.record != nil } }
+
     /// The bytes that this node has written to destinations.
     package var uploadedBytes: UInt64 { worker.uploadedBytes }
 
