@@ -115,7 +115,7 @@ extension KVClient {
     /// Sends a write.
     ///
     /// With `repeatsWrites`, it uses a session and retries until the outcome is known.
-    func write(_ words: [[UInt8]], key: [UInt8]) async throws(ClientError) -> RESPValue {
+    package func write(_ words: [[UInt8]], key: [UInt8]) async throws(ClientError) -> RESPValue {
         try await write(key: key) { session in RESPCommands(session + words) }
     }
 
