@@ -63,7 +63,7 @@ actor ClusterMirror {
 
     /// Checks that the import will not destroy data, and returns whether it resumes an earlier run.
     private func prepare() async throws -> Bool {
-        async let ids = [Self.clusterID(source), Self.clusterID(target)]
+        async let ids = [source.clusterIdentity()?.id, target.clusterIdentity()?.id]
         state = await MirrorState(source: ids[0], target: ids[1])
         guard state.source == nil || state.source != state.target else {
             throw CtlFailure.usage("--from names the cluster that you import into; check the addresses")
@@ -88,11 +88,6 @@ actor ClusterMirror {
         }
         try save(nil)
         return false
-    }
-
-    private static func clusterID(_ client: KVClient) async -> String? {
-        let answers = await client.status(within: client.configuration.attemptTimeout)
-        return answers.compactMap { try? $0.result.get().cluster }.first { !$0.isEmpty }
     }
 
     /// Copies all keys, and returns the change stream position at which the copy started.

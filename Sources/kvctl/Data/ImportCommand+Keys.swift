@@ -43,16 +43,8 @@ extension ImportCommand {
         return format != nil || encoding != nil || texts.contains { $0 != nil } || header || noTitle || decodeBase64
     }
 
-    /// The session's configuration, changed so that requests are retried until `--give-up-after`.
     func patientConfiguration(_ session: Session) -> KVClient.Configuration {
-        var configuration = session.client.configuration
-        // Use write sessions, so that each write applies only once. Otherwise a retry could append to a list twice, or
-        // a frozen node could apply an old write later.
-        configuration.repeatsWrites = true
-        configuration.findsLeaders = true
-        configuration.attemptTimeout = global.timeout.duration
-        configuration.requestTimeout = giveUpAfter.duration
-        return configuration
+        session.patientConfiguration(global, giveUpAfter: giveUpAfter)
     }
 
     func report(_ summary: KeyImportSummary, _ stop: CtlFailure?) throws {
@@ -75,4 +67,18 @@ extension ImportCommand {
 
 extension CtlFailure {
     static let interruptedImport = CtlFailure.partial("interrupted; the cluster has only a part of the data")
+}
+
+extension Session {
+    /// The session's configuration, changed so that requests are retried for `giveUpAfter`.
+    func patientConfiguration(_ global: GlobalOptions, giveUpAfter: TimeSpan) -> KVClient.Configuration {
+        var configuration = client.configuration
+        // Use write sessions, so that each write applies only once. Otherwise a retry could append to a list twice, or
+        // a frozen node could apply an old write later.
+        configuration.repeatsWrites = true
+        configuration.findsLeaders = true
+        configuration.attemptTimeout = global.timeout.duration
+        configuration.requestTimeout = giveUpAfter.duration
+        return configuration
+    }
 }

@@ -2,10 +2,12 @@ import Dispatch
 import KVClient
 import Synchronization
 
-/// One step of an import, which changes a single key.
+/// One step of an import or an undo, which changes a single key.
 struct KeyWrite: Sendable {
-    enum Outcome {
+    enum Outcome: Equatable {
         case written
+        /// The key exists, and was left as it is.
+        case kept
         case deleted
         /// No key is complete or gone, for example after a part of a value.
         case uncounted
@@ -18,7 +20,7 @@ struct KeyWrite: Sendable {
     let perform: @Sendable (KVClient) async throws -> Outcome
 }
 
-/// Writes the keys of an import from Redis or from another cluster concurrently, and counts the outcomes.
+/// Writes the keys of an undo, or of an import from Redis or another cluster, concurrently, and counts the outcomes.
 ///
 /// The client retries in sessions, so each write applies once. Writes are not ordered, so the caller lets them finish
 /// between two writes of the same key. A blocking thread calls `start`, and a task calls `perform`.
@@ -37,6 +39,7 @@ final class KeyWriter: Sendable {
         var bytesInFlight = 0
         var keysWritten = 0
         var keysDeleted = 0
+        var keysKept = 0
         var omissions: [Omission] = []
         var failure: (any Error)?
     }
@@ -60,6 +63,10 @@ final class KeyWriter: Sendable {
     /// The node's message if it refused a write because of its key or value.
     static func refusal(in error: any Error) -> String? {
         guard case ClientError.rejected(let code, let message) = error else { return nil }
+        // A transaction names the state of the cluster only as its cause, and every later write would fail too.
+        guard !["because of: OOM", "because of: NOREPLICAS"].contains(where: { message.contains($0) }) else {
+            return nil
+        }
         return ["ERR", "WRONGTYPE", "EXECABORT"].contains(code) ? message : nil
     }
 
@@ -68,7 +75,7 @@ final class KeyWriter: Sendable {
     /// The limit ramps up slowly. In a sudden burst, every write that found no free session would open a new session.
     func hasRoom(concurrencyMax: Int = .max) -> Bool {
         state.withLock {
-            $0.inFlight < min(inFlightMax, concurrencyMax, 1 + ($0.keysWritten + $0.keysDeleted) / 8)
+            $0.inFlight < min(inFlightMax, concurrencyMax, 1 + ($0.keysWritten + $0.keysDeleted + $0.keysKept) / 8)
                 && $0.bytesInFlight < Self.bytesInFlightMax
         }
     }
@@ -95,7 +102,7 @@ final class KeyWriter: Sendable {
     func start(_ write: KeyWrite) {
         admit(write)
         Task {
-            await run(write)
+            _ = await run(write)
             progressed.signal()
         }
     }
@@ -103,17 +110,25 @@ final class KeyWriter: Sendable {
     /// Blocks until a started write finishes, for at most 100 ms.
     func waitForProgress() { _ = progressed.wait(timeout: .now() + .milliseconds(100)) }
 
-    /// Returns when all writes have finished; a failure or a cancellation ends those in flight.
-    func perform(_ writes: [KeyWrite], concurrencyMax: Int = .max) async throws {
-        try await withThrowingTaskGroup(of: Void.self) { group in
-            for write in writes {
-                while !hasRoom(concurrencyMax: concurrencyMax), try await group.next() != nil {}
+    /// Returns the outcomes in the order of the writes; a failure or a cancellation ends the writes in flight.
+    @discardableResult
+    func perform(_ writes: [KeyWrite], concurrencyMax: Int = .max) async throws -> [KeyWrite.Outcome] {
+        try await withThrowingTaskGroup(of: (Int, KeyWrite.Outcome).self) { group in
+            var outcomes = [KeyWrite.Outcome](repeating: .uncounted, count: writes.count)
+            for (index, write) in writes.enumerated() {
+                while !hasRoom(concurrencyMax: concurrencyMax), let (done, outcome) = try await group.next() {
+                    outcomes[done] = outcome
+                }
                 try checkFailure()
                 try Task.checkCancellation()
                 admit(write)
-                group.addTask { await self.run(write) }
+                group.addTask { (index, await self.run(write)) }
             }
-            for try await _ in group { try checkFailure() }
+            for try await (done, outcome) in group {
+                try checkFailure()
+                outcomes[done] = outcome
+            }
+            return outcomes
         }
     }
 
@@ -124,7 +139,7 @@ final class KeyWriter: Sendable {
         }
     }
 
-    private func run(_ write: KeyWrite) async {
+    private func run(_ write: KeyWrite) async -> KeyWrite.Outcome {
         var outcome = KeyWrite.Outcome.uncounted
         do { outcome = try await write.perform(client) } catch {
             if let message = Self.refusal(in: error) {
@@ -139,11 +154,13 @@ final class KeyWriter: Sendable {
             switch outcome {
             case .written: state.keysWritten += 1
             case .deleted: state.keysDeleted += 1
+            case .kept: state.keysKept += 1
             case .uncounted: break
             case .leftOut(let reason, let detail):
                 state.omissions.append(.init(key: write.key, reason: reason, detail: detail))
             }
         }
+        return outcome
     }
 }
 

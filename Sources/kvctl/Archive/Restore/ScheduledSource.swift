@@ -108,7 +108,7 @@ func backupTable(_ backups: some Sequence<BackupScheduleStatus.Backup>) -> Strin
 }
 
 /// A progress line that parallel transfers share.
-private final class TransferProgress: Sendable {
+final class TransferProgress: Sendable {
     private let line = Mutex<ProgressLine?>(nil)
     private let activity: String
     private let isAwaited: Bool

@@ -3,7 +3,7 @@ import Glibc
 import KVEnvironment
 import KVPosix
 
-/// The folder of one restore or drill, with a note that lets an interrupted run resume.
+/// The folder of one restore, drill or undo, with a note that lets an interrupted run resume.
 ///
 /// Only the names that kvctl itself creates there are ever deleted.
 struct WorkFolder: Sendable {

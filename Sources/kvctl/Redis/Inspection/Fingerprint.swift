@@ -16,7 +16,7 @@ struct Fingerprint: Sendable {
     let type: KeyType
     let expiresAt: UInt64
     /// Keys and fields that expire by this time count as absent, because they can expire between the two reads.
-    private let horizon: UInt64
+    let horizon: UInt64
     private var count = 0
     private var sum = 0
     private var fieldExpirySum = 0

@@ -26,8 +26,12 @@ extension KeyWrite {
 }
 
 extension RDBPart {
-    var valueElements: [ValueElement] {
-        elements.map { ValueElement($0.member, value: $0.value, score: $0.score, expiresAt: $0.expiresAt) }
+    var valueElements: [ValueElement] { elements.map(ValueElement.init) }
+}
+
+extension ValueElement {
+    init(_ element: RedisElement) {
+        self.init(element.member, value: element.value, score: element.score, expiresAt: element.expiresAt)
     }
 }
 
