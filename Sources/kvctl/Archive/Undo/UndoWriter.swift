@@ -1,0 +1,205 @@
+import KVBase
+import KVClient
+import KVRedisFormat
+
+/// A value from a backup, or a part of a large value.
+struct UndoValue: Sendable {
+    /// The stored key in the cluster.
+    let key: [UInt8]
+    var payload: DumpPayload
+    /// In milliseconds since 1970; 0 for never.
+    let expiresAt: UInt64
+    /// Whether an interrupted run may have written the key.
+    let isInDoubt: Bool
+
+    init(key: [UInt8], _ payload: DumpPayload, _ expiresAt: UInt64, _ isInDoubt: Bool) {
+        (self.key, self.payload, self.expiresAt, self.isInDoubt) = (key, payload, expiresAt, isInDoubt)
+    }
+
+    var elements: [ValueElement] { payload.elements.map(ValueElement.init) }
+    /// The approximate size in memory.
+    var byteCount: Int { payload.elements.reduce(key.count) { $0 + $1.byteCount + 64 } }
+
+    func add(to demands: inout [Database: ClusterRoom.Demand]) {
+        demands[Database(of: key), default: ClusterRoom.Demand()].addKey(
+            bytes: payload.elements.reduce(key.count) { $0 + $1.byteCount },
+            elements: payload.elements.count,
+            longestElementBytes: payload.elements.lazy.map(\.byteCount).max() ?? 0,
+            expires: expiresAt != 0
+        )
+    }
+}
+
+/// Makes the writes of an undo, each of which checks the key and stores the whole value in one atomic step.
+struct UndoWriter: Sendable {
+    /// A group converts an expiry if its logged time is ahead of real time, which is inexact.
+    private static let expiryToleranceMs: UInt64 = 1_000
+
+    let replaces: Bool
+    /// The id of the undo.
+    let job: String
+    let run: Int
+    let clock: ClusterClock
+
+    /// The outcome is `uncounted` if the value has expired meanwhile.
+    func write(_ value: UndoValue) -> KeyWrite {
+        KeyWrite(key: value.key) { client in
+            guard !value.payload.elements.isEmpty else { return .uncounted }
+            let outcome = try await store(value, client)
+            guard case .kept = outcome, value.isInDoubt else { return outcome }
+            var print = fingerprint(of: value)
+            print.add(value.elements)
+            return try await holds(value.key, print, client) ? .written : .kept
+        }
+    }
+
+    /// Only reads; the outcome is `kept` if the key exists.
+    func preview(of key: [UInt8]) -> KeyWrite {
+        KeyWrite(key: key) { client in try await client.exists(key) ? .kept : .written }
+    }
+
+    /// Each run has its own temporary keys, so that a late write of an earlier run cannot change them.
+    func staged(_ value: UndoValue, earlier: Bool = false) -> StagedValue {
+        StagedValue(value, owner: "\(job)-\(earlier ? run - 1 : run)", replaces: replaces, clock: clock)
+    }
+
+    /// A fingerprint without elements.
+    func fingerprint(of value: UndoValue) -> Fingerprint {
+        Fingerprint(
+            KeyType(value.payload.type),
+            expiresAt: value.expiresAt,
+            horizon: clock.nowMs + Self.expiryToleranceMs
+        )
+    }
+
+    /// Whether the cluster's key has the value of the fingerprint.
+    func holds(_ key: [UInt8], _ expected: Fingerprint, _ client: KVClient) async throws -> Bool {
+        var (pages, found) = (ValuePages(key: key, client, .linearizable), Fingerprint?.none)
+        while let step = try await pages.next() {
+            guard case .page(let page, let isFirst) = step else { return false }
+            if isFirst { found = Fingerprint(page.type, expiresAt: page.expiresAt, horizon: expected.horizon) }
+            found?.add(page.elements)
+        }
+        let tolerance = Self.expiryToleranceMs
+        return !pages.isTorn
+            && Fingerprint.difference(source: expected, target: found, toleranceMilliseconds: tolerance) == nil
+    }
+
+    private func store(_ value: UndoValue, _ client: KVClient) async throws -> KeyWrite.Outcome {
+        let (key, expiry) = (value.key, String(value.expiresAt))
+        guard value.payload.type != .string else {
+            let options = (replaces ? [] : ["NX"]) + (value.expiresAt == 0 ? [] : ["PXAT", expiry])
+            let reply = try await client.write("SET", key, [value.payload.elements[0].member] + words(options))
+            return reply == .null ? .kept : .written
+        }
+        // Some streams have no payload, and a payload can be over the limit of a value. Such values are staged.
+        if let payload = try? value.payload.encoded() {
+            let options = ["ABSTTL"] + (replaces ? ["REPLACE"] : [])
+            do {
+                _ = try await client.write("RESTORE", key, words([expiry]) + [payload] + words(options))
+                return .written
+            } catch {
+                if case .rejected("BUSYKEY", _) = error { return .kept }
+                guard KeyWriter.refusal(in: error) != nil else { throw error }
+            }
+        }
+        let staged = staged(value)
+        do {
+            try await staged.add(value.elements, isFirst: true, client)
+            return try await staged.publish(client)
+        } catch {
+            // If the cluster cannot delete the temporary key now, the key expires.
+            try? await staged.discard(client)
+            throw error
+        }
+    }
+}
+
+/// A collection that is built under a temporary key, and then renamed.
+///
+/// The temporary key has the slot of the real key, so the rename is atomic and takes constant time. It expires if the
+/// undo is abandoned.
+struct StagedValue: Sendable {
+    static let prefix = "kvctl-undo:"
+    private static let lifeMs = 3_600_000
+
+    /// The stored temporary key.
+    let name: [UInt8]
+    private let key: [UInt8]
+    private let type: KeyType
+    private let expiresAt: UInt64
+    private let replaces: Bool
+    private let clock: ClusterClock
+
+    fileprivate init(_ value: UndoValue, owner: String, replaces: Bool, clock: ClusterClock) {
+        (key, type, expiresAt) = (value.key, KeyType(value.payload.type), value.expiresAt)
+        (name, self.replaces, self.clock) = (Self.name(for: value.key, owner: owner), replaces, clock)
+    }
+
+    /// Searches for a name in the key's slot, because a hash tag cannot hold a key that has a brace.
+    static func name(for key: [UInt8], owner: String) -> [UInt8] {
+        let start = Database(of: key).stored("\(prefix)\(owner):\(String(CRC32C.checksum(key), radix: 16)):".utf8)
+        var (name, number, slot) = (start + [0, 0, 0, 0, 0, 0], 0, Slot(key: key))
+        repeat {
+            // The letters from @ to O differ in four bits, so six of them reach every value of the linear CRC16.
+            for place in 0..<6 { name[start.count + place] = 0x40 | UInt8(number >> (4 * place) & 15) }
+            number += 1
+        } while Slot(key: name) != slot
+        return name
+    }
+
+    func add(_ elements: [ValueElement], isFirst: Bool, _ client: KVClient) async throws {
+        if isFirst {
+            let life = KeyExpiry.after(.milliseconds(Self.lifeMs))
+            try await client.load(name, type: type, elements: Array(elements.prefix(1)), mode: .replace, expiry: life)
+        }
+        try await client.load(name, type: type, elements: Array(elements.dropFirst(isFirst ? 1 : 0)), mode: .extend)
+        // If the key was evicted or flushed, these elements have created it again, without an expiry.
+        guard try await client.write("PEXPIRE", name, words(["\(Self.lifeMs)", "XX"])) == .integer(1) else {
+            throw loss
+        }
+    }
+
+    func publish(_ client: KVClient) async throws -> KeyWrite.Outcome {
+        _ = try await client.write(
+            expiresAt == 0 ? "PERSIST" : "PEXPIREAT",
+            name,
+            expiresAt == 0 ? [] : words(["\(expiresAt)"])
+        )
+        do {
+            guard try await client.write(replaces ? "RENAME" : "RENAMENX", name, [key]) == .integer(0) else {
+                return .written
+            }
+        } catch {
+            guard error == .rejected(code: "ERR", message: "no such key") else { throw error }
+            guard expiresAt != 0, expiresAt <= clock.nowMs + 1_000 else { throw loss }
+            return .uncounted
+        }
+        try await discard(client)
+        return .kept
+    }
+
+    func discard(_ client: KVClient) async throws { try await client.delete(name) }
+
+    private var loss: CtlFailure {
+        .partial(
+            "the temporary copy of \(KeyFormat.utf8.show(stored: key)) was evicted or deleted before it was complete"
+        )
+    }
+}
+
+private func words(_ texts: [String]) -> [[UInt8]] { texts.map { Array($0.utf8) } }
+
+extension KVClient {
+    fileprivate func write(
+        _ command: String,
+        _ key: [UInt8],
+        _ arguments: [[UInt8]]
+    ) async throws(ClientError) -> RESPValue {
+        try await write([Array(command.utf8), key] + arguments, key: key)
+    }
+
+    func exists(_ key: [UInt8]) async throws(ClientError) -> Bool {
+        try await execute([Array("EXISTS".utf8), key], isRead: true) != .integer(0)
+    }
+}
