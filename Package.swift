@@ -428,7 +428,11 @@ let tree: [[Module]] = [
         Module("KVCollectionsTests", .test, ["KVBase", "KVCollections", "KVFakeService", "KVRequests"]),
         Module("KVConfigurationTests", .test, ["KVBase", "KVConfiguration", "KVTestSupport"]),
         Module("KVControllerTests", .test, ["KVBase", "KVController"]),
-        Module("KVCtlTests", .test, ["KVBase", "KVClient", "KVEtcd", "KVRedisFormat", "kvctl", "ArgumentParser"]),
+        Module(
+            "KVCtlTests",
+            .test,
+            ["KVBackup", "KVBase", "KVClient", "KVEtcd", "KVRedisFormat", "kvctl", "ArgumentParser"]
+        ),
         Module("KVDigestTests", .test, ["KVDigest"]),
         Module("KVEtcdTests", .test, ["KVBase", "KVEtcd", "KVFakeService", "KVRequests", "KVTestSupport"]),
         Module("KVEnvironmentTests", .test, ["KVEnvironment", "KVPosix", "KVSimulation"]),

@@ -19,7 +19,8 @@ struct KVCtl: AsyncParsableCommand {
         subcommands: [
             StatusCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, IncrementCommand.self,
             ScanCommand.self, WatchCommand.self, ChangesCommand.self,
-            ImportCommand.self, ExportCommand.self, SnapshotCommand.self, DigestCommand.self, MemberCommand.self,
+            ImportCommand.self, ExportCommand.self, SnapshotCommand.self, UndoCommand.self,
+            DigestCommand.self, MemberCommand.self,
             RecoverCommand.self, AlarmCommand.self, LogLevelCommand.self, SlowCommand.self,
             HotCommand.self, BigCommand.self, UserCommand.self,
             AuthCommand.self,

@@ -242,6 +242,7 @@ private enum Script {
         ("snapshot list FOLDER/none", ""), ("snapshot inspect FOLDER/none -o json", ""),
         ("snapshot save FOLDER/backups --timeout 1s", ""), ("snapshot log FOLDER/none", ""),
         ("snapshot drill FOLDER/none --dir FOLDER/drill", ""), ("snapshot drill FOLDER/none --nodes 0", ""),
+        ("undo", ""), ("undo --at 12:00", ""), ("undo --at 10m --into-database 1", ""),
         ("snapshot list file://FOLDER/none", ""), ("snapshot verify gs://bucket", ""),
         ("snapshot verify FOLDER/none", ""), ("snapshot plan 1=kv1:7400", ""),
         ("snapshot restore FOLDER/none --plan FOLDER/right.yaml", ""),
