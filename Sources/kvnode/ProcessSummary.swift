@@ -1,4 +1,5 @@
 import KVAdminHTTP
+import KVArchive
 import KVBase
 import KVNode
 import KVPosix
@@ -6,6 +7,7 @@ import KVRedisCommands
 import KVService
 import KVTLS
 import KVTelemetry
+import Logging
 
 extension Node {
     /// Adds this process's traffic and resource use to the node summary.
@@ -26,10 +28,20 @@ extension Node {
 
     /// Starts to record traffic and events for the console, including the administrative changes that this process
     /// audits.
-    func recordTimeline(as id: NodeID, _ certificates: TLSContexts?) {
+    ///
+    /// The event of a flush, and a further log line, say how to undo the flush.
+    func recordTimeline(as id: NodeID, _ certificates: TLSContexts?, _ archive: ArchiveService, _ log: Logger) {
         startTimeline { certificates.map { UInt64(clamping: $0.expiry.ends) * 1_000 } }
         AuditTrail.observe { [self] fields in
-            if let text = AuditSentence.text(for: fields, on: id.description) { record(TimelineEvent(.admin, text)) }
+            guard var text = AuditSentence.text(for: fields, on: id.description) else { return }
+            if let advice = FlushAdvice(audited: fields)?.text(hasSchedule: archive.hasSchedule) {
+                text += " " + advice
+                // Like the audit line, this line ignores the log level.
+                var log = log
+                log.logLevel = .notice
+                log.notice("a client flushes keys", metadata: ["undo": "\(advice)"])
+            }
+            record(TimelineEvent(.admin, text))
         }
     }
 }

@@ -72,7 +72,8 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     operations.follow(\.storage) { [log] in machine.follow($0, log) }
     operations.follow(\.peerLinks.bulkBytesPerSecond) { consensus.limitSnapshots(toBytesPerSecond: $0) }
     try await consensus.start()
-    node.recordTimeline(as: configuration.node.id, contexts)
+    let backups = ScheduledBackups(node, dataDirectory: settings.dataDirectory, metrics, log)
+    node.recordTimeline(as: configuration.node.id, contexts, backups.archive, log)
     security.start()
     let resp = makeRESPServices(configuration, node, machine.home, security, memory.buffers, metrics, log)
     operations.follow(\.limits.connections) { for service in resp { service.server.limitConnections(to: $0) } }
@@ -86,7 +87,6 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         await consensus.stop()
         throw error
     }
-    let backups = ScheduledBackups(node, dataDirectory: settings.dataDirectory, metrics, log)
     let relay = node.adminRelay
     let administration = AdminPlugin(
         service: node,

@@ -261,10 +261,11 @@ struct ServerCommands: CommandHandlers {
     }
 
     fileprivate func flush(_ databases: DatabaseSet, _ arguments: Arguments) throws(RESPError) {
-        if arguments.count > 1 {
-            let isKnown = arguments.matches(1, "ASYNC") || arguments.matches(1, "SYNC")
-            guard arguments.count == 2, isKnown else { throw .syntax }
-        }
+        let isValid =
+            arguments.count == 1
+            || (arguments.count == 2 && (arguments.matches(1, "ASYNC") || arguments.matches(1, "SYNC")))
+        session.auditor.audit(arguments, flushedAtMs: isValid ? shared.settings.now() : nil)
+        guard isValid else { throw .syntax }
         let sequence = expectCustom()
         if service.shardLayout.plantedBugs.contains(.flushIsOvertaken) { session.pipeline.releaseLaterCommands() }
         service.submit(.clearDatabases(databases)) { result in

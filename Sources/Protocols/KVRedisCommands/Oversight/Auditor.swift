@@ -26,12 +26,13 @@ struct Auditor: SessionPart {
         let isChange =
             command.flags.contains(.write)
             || (arguments.count > 1 && command.subcommand(arguments[1])?.isAudited == true)
-        guard isChange else { return }
+        // A flush writes its own line when it runs, which inside MULTI is later.
+        guard isChange, command.name != "flushall", command.name != "flushdb" else { return }
         audit(arguments)
     }
 
     /// Writes an audit line with a command's first two words as the action, and the other words as the subject.
-    func audit(_ arguments: Arguments) {
+    func audit(_ arguments: Arguments, flushedAtMs: UInt64? = nil) {
         var words = (0..<min(32, arguments.count)).map { arguments.shown($0, bytesMax: 128) }
         if arguments.matches(0, "CONFIG") {
             // Hide the values of unknown settings. A setting that only Redis has, such as requirepass, may carry a
@@ -45,14 +46,15 @@ struct Auditor: SessionPart {
         }
         let subject =
             arguments.matches(0, "FLUSHDB") ? "database \(database.number)" : words.dropFirst(2).joined(separator: " ")
-        audit(action: words.prefix(2).joined(separator: " "), subject: subject)
+        audit(action: words.prefix(2).joined(separator: " "), subject: subject, flushedAtMs: flushedAtMs)
     }
 
-    func audit(action: String, subject: String = "") {
+    func audit(action: String, subject: String = "", flushedAtMs: UInt64? = nil) {
         var metadata = Logger.Metadata.keys([
             .user: service.name, .action: String(action.prefix(64)), .address: info.remoteHost,
         ])
         if !subject.isEmpty { metadata[LogKey.subject.rawValue] = "\(subject.prefix(512))" }
+        if let flushedAtMs { metadata["flush_ms"] = "\(flushedAtMs)" }
         shared.logger.audit(metadata)
     }
 }
