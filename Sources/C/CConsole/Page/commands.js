@@ -61,7 +61,7 @@ export function commandsPage() {
     const flush = names.find((name) => name === "FLUSHALL" || name === "FLUSHDB");
     if (!flush) return void run(lines, commands, names);
     const scope = flush === "FLUSHALL" ? "all databases" : "the database";
-    const content = h("p", `${flush} deletes every key of ${scope}, on all nodes. This cannot be undone.`);
+    const content = h("p", `${flush} deletes every key of ${scope}, on all nodes. Only a backup can bring them back.`);
     openForm({ title: `Run ${flush}?`, action: "Delete all keys", isDestructive: true, content, submit: () => void run(lines, commands, names) });
   }
 
