@@ -21,6 +21,27 @@ void kv_sha256(const uint8_t *bytes, size_t count, uint8_t *digest) {
     SHA256_Final(digest, &context);
 }
 
+_Static_assert(sizeof(SHA256_CTX) <= KV_SHA256_STATE_BYTES, "the state of a SHA-256 must fit");
+
+void kv_sha256_begin(uint8_t *state) {
+    SHA256_CTX context;
+    SHA256_Init(&context);
+    memcpy(state, &context, sizeof context);
+}
+
+void kv_sha256_add(uint8_t *state, const uint8_t *bytes, size_t count) {
+    SHA256_CTX context;
+    memcpy(&context, state, sizeof context);
+    SHA256_Update(&context, bytes, count);
+    memcpy(state, &context, sizeof context);
+}
+
+void kv_sha256_finish(const uint8_t *state, uint8_t *digest) {
+    SHA256_CTX context;
+    memcpy(&context, state, sizeof context);
+    SHA256_Final(digest, &context);
+}
+
 /// Hashes the block with `pad` added to each byte by exclusive or, and then the bytes.
 static void hash_padded(const uint8_t *block, uint8_t pad, const uint8_t *bytes, size_t count, uint8_t *digest) {
     uint8_t padded[SHA256_CBLOCK];

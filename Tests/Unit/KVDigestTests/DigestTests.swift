@@ -16,6 +16,12 @@ struct DigestTests {
         #expect(hex(digest) == "cdc76e5c9914fb9281a1c7e284d73e67f1809a48a497200e046d39ccc7112cd0")
     }
 
+    @Test func `SHA-256 in uneven pieces gives the published value`() {
+        var stream = SHA256Stream()
+        for count in [1, 0, 63, 65, 999_871] { stream.add(Array(repeating: UInt8(ascii: "a"), count: count)) }
+        #expect(hex(stream.finish()) == "cdc76e5c9914fb9281a1c7e284d73e67f1809a48a497200e046d39ccc7112cd0")
+    }
+
     @Test func `HMAC pads a short key`() {
         let code = Digest.hmac(Array("what do ya want for nothing?".utf8), key: Array("Jefe".utf8))
         #expect(hex(code) == "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843")
