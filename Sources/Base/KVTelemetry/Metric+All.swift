@@ -48,7 +48,7 @@ extension Metric {
         .trackedKeys, .invalidationsTotal,
         .sentinelMasterID, .sentinelSwitchesTotal,
         .etcdRevision, .etcdCompactedRevision, .etcdKeys, .etcdLiveBytes, .etcdStoredBytes, .etcdLeases, .etcdWatches,
-        .etcdLaggingWatches,
+        .etcdLaggingWatches, .etcdSnapshotsTotal, .etcdSnapshotBytesTotal,
         .backupScheduled, .backupLagSeconds, .backupLastTime, .backupGaps, .backupStoredBytes,
         .backupUploadedBytesTotal,
         .watches, .watchCompactedTotal, .watchEventsTotal, .watchReadsTotal, .watchTailBytes,

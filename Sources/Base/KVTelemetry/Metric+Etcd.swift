@@ -29,4 +29,16 @@ extension Metric {
         .gauge,
         help: "Watches of etcd clients at this node that are catching up from stored events."
     )
+    package static let etcdSnapshotsTotal = Metric(
+        "kv_etcd_snapshots_total",
+        .counter,
+        labels: [.outcome],
+        help: "Snapshot files that etcd clients requested at this node, by outcome: sent or failed."
+    )
+    package static let etcdSnapshotBytesTotal = Metric(
+        "kv_etcd_snapshot_bytes_total",
+        .counter,
+        .bytes,
+        help: "Bytes of snapshot files that this node has sent to etcd clients."
+    )
 }
