@@ -144,6 +144,7 @@ let tree: [[Module]] = [
         Module("KVRequests", .library, ["KVBase"]),
         Module("KVCollections", .library, ["CLibXXHash", "KVBase", "KVRequests"]),
         Module("KVEtcd", .library, ["KVBase", "KVRequests"]),
+        Module("KVEtcdSnapshot", .library, ["KVBase", "KVDigest", "KVEtcd"]),
         Module("KVService", .library, ["KVAdminModel", "KVBase", "KVRequests"]),
         Module(
             "KVShard",
@@ -185,8 +186,9 @@ let tree: [[Module]] = [
             "KVRouting",
             .library,
             [
-                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVEtcd", "KVNodeCore", "KVReplication",
-                "KVRequests", "KVService", "KVShard", "KVStorage", "KVTransport", "DequeModule", "Logging",
+                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVEtcd", "KVEtcdSnapshot", "KVNodeCore",
+                "KVReplication", "KVRequests", "KVService", "KVShard", "KVStorage", "KVTransport", "DequeModule",
+                "Logging",
             ]
         )
     ),
@@ -248,10 +250,9 @@ let tree: [[Module]] = [
             "KVEtcdServer",
             .library,
             [
-                "KVAccess", "KVAdminModel", "KVBase", "KVDigest", "KVEtcd", "KVGRPC", "KVJSON", "KVListening",
-                "KVRequests",
-                "KVService", "KVTelemetry", "DequeModule", "GRPCCore", "Logging", "NIOCore", "NIOHPACK", "NIOHTTP1",
-                "SwiftProtobuf",
+                "KVAccess", "KVAdminModel", "KVBase", "KVDigest", "KVEtcd", "KVEtcdSnapshot", "KVGRPC", "KVJSON",
+                "KVListening", "KVRequests", "KVService", "KVTelemetry", "DequeModule", "GRPCCore", "Logging",
+                "NIOCore", "NIOHPACK", "NIOHTTP1", "SwiftProtobuf",
             ]
         ),
         Module(
@@ -344,8 +345,9 @@ let tree: [[Module]] = [
             .executable,
             [
                 "KVArchive", "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVEnvironment", "KVEtcd",
-                "KVInspection", "KVObjectStore", "KVPlacement", "KVPosix", "KVRESPReader", "KVRedisFormat", "KVRestore",
-                "KVSetup", "ArgumentParser", "AsyncHTTPClient", "NIOCore", "NIOEmbedded", "NIOSSL", "SystemPackage",
+                "KVEtcdSnapshot", "KVInspection", "KVObjectStore", "KVPlacement", "KVPosix", "KVRESPReader",
+                "KVRedisFormat", "KVRestore", "KVSetup", "ArgumentParser", "AsyncHTTPClient", "NIOCore", "NIOEmbedded",
+                "NIOSSL", "SystemPackage",
             ]
         ),
         Module(
@@ -428,8 +430,20 @@ let tree: [[Module]] = [
         Module("KVCollectionsTests", .test, ["KVBase", "KVCollections", "KVFakeService", "KVRequests"]),
         Module("KVConfigurationTests", .test, ["KVBase", "KVConfiguration", "KVTestSupport"]),
         Module("KVControllerTests", .test, ["KVBase", "KVController"]),
-        Module("KVCtlTests", .test, ["KVBase", "KVClient", "KVEtcd", "KVRedisFormat", "kvctl", "ArgumentParser"]),
+        Module(
+            "KVCtlTests",
+            .test,
+            [
+                "KVBase", "KVClient", "KVEtcd", "KVEtcdSnapshot", "KVRedisFormat", "KVTestSupport", "kvctl",
+                "ArgumentParser",
+            ]
+        ),
         Module("KVDigestTests", .test, ["KVDigest"]),
+        Module(
+            "KVEtcdSnapshotTests",
+            .test,
+            ["KVDigest", "KVEtcd", "KVEtcdSnapshot", "KVFakeService", "KVTestSupport"]
+        ),
         Module("KVEtcdTests", .test, ["KVBase", "KVEtcd", "KVFakeService", "KVRequests", "KVTestSupport"]),
         Module("KVEnvironmentTests", .test, ["KVEnvironment", "KVPosix", "KVSimulation"]),
         Module(
@@ -581,10 +595,10 @@ let tree: [[Module]] = [
             "KVClusterSimulation",
             .library,
             [
-                "KVAdminModel", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVEtcd", "KVFakeService",
-                "KVLinearizability", "KVNode", "KVNodeCore", "KVOperations", "KVRaft", "KVRedisCommands",
-                "KVReplication", "KVRequests", "KVRouting", "KVService", "KVShard", "KVSimulation", "KVStorage",
-                "KVTelemetry", "KVTransport", "Logging", "NIOCore",
+                "KVAdminModel", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVEtcd", "KVEtcdSnapshot",
+                "KVFakeService", "KVLinearizability", "KVNode", "KVNodeCore", "KVOperations", "KVRaft",
+                "KVRedisCommands", "KVReplication", "KVRequests", "KVRouting", "KVService", "KVShard", "KVSimulation",
+                "KVStorage", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
             ]
         ),
         Module(
@@ -624,11 +638,11 @@ let tree: [[Module]] = [
             .library,
             [
                 "KVAccess", "KVAdminHTTP", "KVAdminModel", "KVArchive", "KVBase", "KVCollections", "KVConfiguration",
-                "KVController", "KVEnvironment", "KVEtcd", "KVEtcdServer", "KVFakeService", "KVFakeStream", "KVHTTP",
-                "KVJSON", "KVLog", "KVNodeCore", "KVObjectStore", "KVOperations", "KVPeer", "KVPlacement", "KVRESP",
-                "KVRESPReader", "KVRaft", "KVRedisCommands", "KVRedisFormat", "KVReplication", "KVRequests",
-                "KVRouting", "KVScript", "KVService", "KVSetup", "KVShard", "KVSimulation", "KVStandalone", "KVStorage",
-                "KVTelemetry", "KVTransport", "Logging", "NIOCore", "NIOEmbedded",
+                "KVController", "KVEnvironment", "KVEtcd", "KVEtcdServer", "KVEtcdSnapshot", "KVFakeService",
+                "KVFakeStream", "KVHTTP", "KVJSON", "KVLog", "KVNodeCore", "KVObjectStore", "KVOperations", "KVPeer",
+                "KVPlacement", "KVRESP", "KVRESPReader", "KVRaft", "KVRedisCommands", "KVRedisFormat", "KVReplication",
+                "KVRequests", "KVRouting", "KVScript", "KVService", "KVSetup", "KVShard", "KVSimulation",
+                "KVStandalone", "KVStorage", "KVTelemetry", "KVTransport", "Logging", "NIOCore", "NIOEmbedded",
             ]
         ),
         Module("FuzzTests", .test, ["KVFuzzing", "KVTestSupport"])
@@ -709,7 +723,7 @@ let inlined: Set<String> = [
 let computing = inlined.union([
     "KVEnvironment", "KVLog", "KVController", "KVReplication", "KVNode", "KVPlacement", "KVScript", "KVStandalone",
     "KVSimulation", "KVLinearizability", "KVClusterSimulation", "KVEtcd", "KVRedisFormat", "KVRouting",
-    "KVOperations",
+    "KVOperations", "KVEtcdSnapshot",
 ])
 
 func swiftSettings(of module: Module) -> [SwiftSetting] {

@@ -1,13 +1,16 @@
 import KVBase
 import KVEtcd
+import KVEtcdSnapshot
 import KVFakeService
 
-/// Fuzzes the commands, results and rows of etcd keyspaces.
+/// Fuzzes the commands, results, rows and snapshot files of etcd keyspaces.
 enum KeyspaceTargets {
     static let all = [
         FuzzTarget(name: "etcd-commands", seeds: commandSeeds, run: runCommands),
         FuzzTarget(name: "etcd-results", seeds: resultSeeds, run: readResult),
         FuzzTarget(name: "etcd-rows", seeds: rowSeeds, run: readRow),
+        FuzzTarget(name: "etcd-snapshot", seeds: snapshotSeeds) { consume(try? readSnapshot(Array($0))) },
+        FuzzTarget(name: "etcd-snapshot-pieces", seeds: { snapshotPieces().map(\.encoded) }, run: readPiece),
     ]
 
     private static let writes: [EtcdCommand] = [
@@ -106,5 +109,36 @@ enum KeyspaceTargets {
             seed.append(piece: key)
             return seed + value
         }
+    }
+
+    private static func readSnapshot(_ bytes: [UInt8]) throws {
+        let reader = try EtcdSnapshotReader(SnapshotFile(bytes), acceptsDamagedMetaPage: true, keysMax: 4)
+        var (keys, names) = (try reader.keys(), Set<[UInt8]>())
+        while let key = try keys.next() {
+            require(names.insert(key.put.key).inserted, "a key is present twice")
+            require(key.modRevision <= reader.revision, "a key is newer than its file")
+        }
+        try reader.forEachLease { require($0.id != 0, "a lease has no id") }
+    }
+
+    private static func readPiece(_ bytes: UnsafeRawBufferPointer) {
+        guard let piece = try? EtcdSnapshotPiece(decoding: bytes) else { return }
+        let again = try? piece.encoded.withUnsafeBytes(EtcdSnapshotPiece.init)
+        require(again == piece, "a piece changes when it is sent again")
+    }
+
+    private static func snapshotPieces() -> [EtcdSnapshotPiece] {
+        let store = usedKeyspace()
+        for size in [900, 900, 2_000] { consume(try? store.run(.step(.set("a", String(repeating: "x", count: size))))) }
+        var writer = try? EtcdSnapshotWriter(store, slot: MemoryEtcdRows.slot, pageBytes: 1_024)
+        var pieces: [EtcdSnapshotPiece] = []
+        while pieces.last?.isLast != true, let piece = try? writer?.next() { pieces.append(piece) }
+        return pieces
+    }
+
+    /// A file with its hash, and one without, in which changed bytes reach the pages.
+    private static func snapshotSeeds() -> [[UInt8]] {
+        let pieces = snapshotPieces()
+        return [pieces.flatMap(\.bytes), pieces.dropLast().flatMap(\.bytes)]
     }
 }

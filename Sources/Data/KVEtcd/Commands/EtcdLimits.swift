@@ -11,6 +11,8 @@ package struct EtcdLimits: Sendable {
     package static let leaseKeyBytesMax = 16 << 20
     package static let leasesMax = 1_000_000
     package static let leaseSeconds: ClosedRange<Int64> = 2...9_000_000_000
+    /// The revisions and versions that an import accepts.
+    package static let importedNumbers: Range<Int64> = 1..<1 << 56
     /// How deep transactions may be nested.
     package static let depthMax = 128
     /// The maximum size of an encoded command, which must fit into a log entry.

@@ -9,7 +9,6 @@ package final class EtcdWriter {
     private static let entryBytesMax = 16 << 20
     /// How far the keyspace's revision jumps past the source store's revision when an import finishes.
     private static let importJump: Int64 = 1_000_000_000
-    private static let importedNumbers: Range<Int64> = 1..<1 << 56
 
     private let view: EtcdView
     private let rows: StagedEtcdRows
@@ -141,7 +140,7 @@ package final class EtcdWriter {
             }
             for key in keys where try view.head(of: key.put.key) == nil { try add(key) }
         case .finish(let revision, let keyCount):
-            guard keyCount == state.keyCount, Self.importedNumbers.contains(revision),
+            guard keyCount == state.keyCount, EtcdLimits.importedNumbers.contains(revision),
                 revision >= state.collected.revision
             else { throw EtcdRefusal.importInconsistent }
             view.state.jump(to: max(revision, revisionMin) + Self.importJump)
@@ -152,7 +151,7 @@ package final class EtcdWriter {
     }
 
     private func add(_ key: EtcdImportStep.Key) throws {
-        guard [key.createRevision, key.modRevision, key.version].allSatisfy(Self.importedNumbers.contains),
+        guard [key.createRevision, key.modRevision, key.version].allSatisfy(EtcdLimits.importedNumbers.contains),
             let position = UInt32(exactly: view.state.keyCount)
         else { throw EtcdRefusal.importInconsistent }
         let place = EtcdPlace(key.modRevision, position)

@@ -1,4 +1,4 @@
-/// A response message that its receiver fetches in pieces, as fast as the client reads.
+/// A response message or a file that its receiver fetches in pieces, as fast as the client reads.
 ///
 /// Releasing this object abandons the response. Thread-safe.
 package final class EtcdLongMessage: Sendable, Equatable {

@@ -32,11 +32,32 @@ extension [UInt8] {
         let numbers = size(head.createRevision) + size(head.place.revision) + size(head.version) + size(head.lease)
         append(field << 3 | 2)
         append(varint: UInt64(numbers + size(Int64(key.count)) + key.count + size(Int64(value.count)) + value.count))
+        append(fieldsOf: key, head, value: value)
+    }
+
+    @inline(__always)
+    fileprivate mutating func append(fieldsOf key: [UInt8], _ head: EtcdHead, value: some Collection<UInt8>) {
         append(field: 1, bytes: key)
         append(field: 2, head.createRevision)
         append(field: 3, head.place.revision)
         append(field: 4, head.version)
         if !value.isEmpty { append(field: 5, bytes: value) }
         append(field: 6, head.lease)
+    }
+}
+
+extension EtcdChange {
+    /// Appends the `KeyValue` that etcd stores for this change; `row` is the change's row, which ends with the value.
+    package func appendKeyValue(fromRow row: UnsafeRawBufferPointer, to message: inout [UInt8]) {
+        let value = UnsafeRawBufferPointer(rebasing: row.suffix(head?.valueBytes ?? 0))
+        message.append(fieldsOf: key, head ?? EtcdHead(), value: value)
+    }
+}
+
+extension EtcdLease {
+    /// Appends the `Lease` that etcd stores.
+    package func appendMessage(id: Int64, to message: inout [UInt8]) {
+        message.append(field: 1, id)
+        message.append(field: 2, seconds)
     }
 }
