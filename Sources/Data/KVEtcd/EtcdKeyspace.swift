@@ -21,6 +21,9 @@ package protocol EtcdKeyspace: AnyObject, Sendable {
     /// Starts a watch stream, which holds `sink` until it is closed.
     func openWatchStream(_ sink: any EtcdWatchSink) -> any EtcdWatchStream
 
+    /// Returns etcd's snapshot file, whose pieces are raw bytes; the first fetch fixes the revision.
+    func snapshot() -> EtcdLongMessage
+
     /// Describes the keyspace as the nearest replica knows it, which needs no leader.
     func status(completion: @escaping @Sendable (Result<EtcdStatus, EtcdFailure>) -> Void)
 }

@@ -8,7 +8,15 @@ struct EtcdMetrics: Sendable {
     private let registry: MetricRegistry
     private let calls: CallMetrics
 
-    init(_ registry: MetricRegistry) { (self.registry, calls) = (registry, CallMetrics(registry, transport: "etcd")) }
+    init(_ registry: MetricRegistry) {
+        (self.registry, calls) = (registry, CallMetrics(registry, transport: "etcd"))
+        // A counter that starts at zero lets an alert see the first failure.
+        for outcome in ["sent", "failed"] { registry.counter(.etcdSnapshotsTotal, outcome).add(0) }
+    }
+
+    func countSnapshot(isWhole: Bool) { registry.counter(.etcdSnapshotsTotal, isWhole ? "sent" : "failed").add() }
+
+    func countSnapshot(bytes: Int) { registry.counter(.etcdSnapshotBytesTotal).add(UInt64(bytes)) }
 
     func record(_ method: EtcdMethod, _ code: Status.Code, nanoseconds: UInt64) {
         calls.record(method: method.number, code, nanoseconds: nanoseconds) { (method.name, method.path) }

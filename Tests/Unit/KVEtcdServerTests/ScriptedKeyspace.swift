@@ -13,6 +13,7 @@ final class ScriptedKeyspace: EtcdKeyspace, EtcdWatchStream, @unchecked Sendable
     private(set) var watchRequests: [EtcdWatchRequest] = []
     private(set) var fetches: [EtcdLongMessage.Completion] = []
     private(set) var readBytes = 0
+    private(set) weak var file: EtcdLongMessage?
 
     func run(_ command: EtcdCommand, completion: @escaping Completion) {
         commands.append(command)
@@ -23,6 +24,12 @@ final class ScriptedKeyspace: EtcdKeyspace, EtcdWatchStream, @unchecked Sendable
         var status = EtcdStatus()
         (status.leader, status.term) = (leader, 3)
         completion(.success(status))
+    }
+
+    func snapshot() -> EtcdLongMessage {
+        let made = EtcdLongMessage { [self] in fetches.append($0) }
+        file = made
+        return made
     }
 
     func openWatchStream(_ sink: any EtcdWatchSink) -> any EtcdWatchStream {
@@ -50,6 +57,8 @@ final class ScriptedKeyspace: EtcdKeyspace, EtcdWatchStream, @unchecked Sendable
     func supply(_ piece: some Message, bytesLeft: Int) throws {
         fetches.popLast()?(.success(.piece(try reply(piece), bytesLeft: bytesLeft)))
     }
+
+    func supply(_ step: Result<EtcdLongMessage.Step, EtcdFailure>) { fetches.popLast()?(step) }
 
     private func reply(_ response: some Message) throws -> EtcdReply {
         EtcdReply(revision: 7, term: 3, message: try response.serializedBytes())

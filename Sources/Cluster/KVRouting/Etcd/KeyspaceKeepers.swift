@@ -86,10 +86,7 @@ package final class KeyspaceKeepers: @unchecked Sendable {
         _ link: KeyspaceLink,
         completion: @escaping @Sendable (Int64?) -> Void
     ) {
-        // Nodes that support no later level lack the service.
-        if let peer = router.core.cluster.connected[node], peer.featureLevel <= FeatureLevel.etcd {
-            return completion(compacted)
-        }
+        guard link.hasNewerServices(node) else { return completion(compacted) }
         ask(Self.releaseService, on: node, link, [compacted]) { completion(try? $0.get()) }
     }
 
@@ -138,8 +135,8 @@ package final class KeyspaceKeepers: @unchecked Sendable {
         _ numbers: [Int64],
         _ answer: @escaping Answer
     ) {
-        services.call(service, on: node, Self.encode([Int64(link.number)] + numbers)) { result in
-            answer(result.flatMap { Self.decode($0, count: 1) }.map { $0[0] })
+        services.call(service, on: node, KeyspaceQuestion.encode([Int64(link.number)] + numbers)) { result in
+            answer(result.flatMap { KeyspaceQuestion.decode($0, count: 1) }.map { $0[0] })
         }
     }
 
@@ -150,24 +147,12 @@ package final class KeyspaceKeepers: @unchecked Sendable {
     ) {
         services.add(service) { [weak self] question, _, completion in
             guard let self else { return }
-            switch Self.decode(question, count: 1 + count) {
+            switch KeyspaceQuestion.decode(question, count: 1 + count) {
             case .failure(let error): completion(.failure(error))
             case .success(let numbers):
                 let link = KeyspaceLink(number: Int(numbers[0]), router: router)
-                handler(self, link, Array(numbers[1...])) { completion($0.map { Self.encode([$0]) }) }
+                handler(self, link, Array(numbers[1...])) { completion($0.map { KeyspaceQuestion.encode([$0]) }) }
             }
-        }
-    }
-
-    private static func encode(_ numbers: [Int64]) -> [UInt8] {
-        numbers.reduce(into: []) { $0.append(varint: UInt64(bitPattern: $1)) }
-    }
-
-    private static func decode(_ bytes: [UInt8], count: Int) -> Result<[Int64], ServiceError> {
-        bytes.withUnsafeBytes { bytes in
-            var reader = ByteReader(bytes)
-            return Result { try (0..<count).map { _ in Int64(bitPattern: try reader.readVarint()) } }
-                .mapError { ServiceError(.badRequest, "a call about an etcd keyspace cannot be read: \($0)") }
         }
     }
 }

@@ -50,17 +50,29 @@ struct KeyspaceLink: Sendable {
         return (max(owner.epoch.rawValue, 1) - 1) << 40 &+ term
     }
 
+    /// The error for a keyspace without a `slot`.
+    var missingError: ServiceError {
+        let last = router.core.cluster.shardMap.ranges.initialCount - 1
+        return ServiceError(
+            .notFound,
+            "there is no etcd keyspace \(number); this cluster has the keyspaces 0 to \(last)"
+        )
+    }
+
+    var noLeaderError: ServiceError { router.core.leaders.noLeaderError(of: group ?? .controller) }
+
+    /// Returns false if a connected node is too old for the services `etcd.release` and `etcd.snapshot`.
+    func hasNewerServices(_ node: NodeID) -> Bool {
+        router.core.cluster.connected[node].map { $0.featureLevel > FeatureLevel.etcd } ?? true
+    }
+
     /// Sends a command once; a refusal arrives as a failure.
     func submit(
         _ command: EtcdCommand,
         _ consistency: Consistency = .linearizable,
         completion: @escaping Completion
     ) {
-        guard let slot else {
-            let last = router.core.cluster.shardMap.ranges.initialCount - 1
-            let text = "there is no etcd keyspace \(number); this cluster has the keyspaces 0 to \(last)"
-            return completion(.failure(.failed(ServiceError(.notFound, text))))
-        }
+        guard let slot else { return completion(.failure(.failed(missingError))) }
         let batch = command.request(in: slot, consistency)
         guard batch.bytes.count <= EtcdLimits.commandBytesMax else {
             return completion(.failure(.refused(.requestTooLarge)))

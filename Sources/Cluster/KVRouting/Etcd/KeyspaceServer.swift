@@ -14,14 +14,16 @@ package final class KeyspaceServer: EtcdKeyspace, @unchecked Sendable {
 
     private let link: KeyspaceLink
     private let keepers: KeyspaceKeepers
+    private let services: ClusterServices
     private let cluster: ClusterID
     private let seen: SeenState
     private let watches: WatchServer
     private let sender: CommandSender
     private let ranges: RangeServer
 
-    init(_ link: KeyspaceLink, _ keepers: KeyspaceKeepers, cluster: ClusterID) {
+    init(_ link: KeyspaceLink, _ keepers: KeyspaceKeepers, _ services: ClusterServices, cluster: ClusterID) {
         (self.link, self.keepers, self.cluster, seen) = (link, keepers, cluster, SeenState(link))
+        self.services = services
         watches = WatchServer(link, keepers, seen)
         sender = CommandSender(link: link, seen: seen)
         ranges = RangeServer(sender)
@@ -31,6 +33,11 @@ package final class KeyspaceServer: EtcdKeyspace, @unchecked Sendable {
     var oldestNeeded: Int64 { min(watches.oldestNeeded ?? .max, ranges.oldestNeeded ?? .max) }
 
     package func openWatchStream(_ sink: any EtcdWatchSink) -> any EtcdWatchStream { watches.open(sink) }
+
+    package func snapshot() -> EtcdLongMessage {
+        let download = SnapshotDownload(link, services, seen)
+        return EtcdLongMessage { [home = link.home] completion in home.execute { download.fetch(completion) } }
+    }
 
     package func run(_ command: EtcdCommand, completion: @escaping Completion) {
         let checked = Result { () throws(EtcdRefusal) in

@@ -12,11 +12,14 @@ final class StoredEtcdRows<Store: RowStore>: EtcdRowSource {
     private let reader: ShardReader<Store>
     /// How many more bytes the home scheduler may read; nil on a worker.
     private var homeBytesLeft: Int?
+    private let fillsCache: Bool
 
     /// Creates a row source that reads through `reader`.
     ///
     /// If `homeBytesMax` is set, a command is interrupted when it exceeds that limit, or needs the disk or a cursor.
-    init(_ reader: ShardReader<Store>, homeBytesMax: Int?) { (self.reader, homeBytesLeft) = (reader, homeBytesMax) }
+    init(_ reader: ShardReader<Store>, homeBytesMax: Int?, fillsCache: Bool = true) {
+        (self.reader, homeBytesLeft, self.fillsCache) = (reader, homeBytesMax, fillsCache)
+    }
 
     var firstRevision: Int64 { reader.firstEtcdRevision }
 
@@ -29,17 +32,25 @@ final class StoredEtcdRows<Store: RowStore>: EtcdRowSource {
 
     func cursor(from start: [UInt8], below end: [UInt8]) throws -> any EtcdCursor {
         guard homeBytesLeft == nil else { throw Interruption.needsWorker }
-        let cursor = Cursor(try reader.store.makeCursor(at: reader.moment, below: end))
+        let cursor =
+            fillsCache
+            ? Cursor(try reader.store.makeCursor(at: reader.moment, below: end), end: nil)
+            : Cursor(try reader.store.makeCursor(at: reader.moment), end: end)
         try cursor.seek(to: start)
         return cursor
     }
 
     private final class Cursor: EtcdCursor {
         private var rows: Store.Cursor
+        /// Nil if `rows` ends by itself.
+        private let end: [UInt8]?
 
-        init(_ rows: Store.Cursor) { self.rows = rows }
+        init(_ rows: Store.Cursor, end: [UInt8]?) { (self.rows, self.end) = (rows, end) }
 
-        var isValid: Bool { rows.isValid }
+        var isValid: Bool {
+            guard let end else { return rows.isValid }
+            return rows.isValid && rows.key.lexicographicallyPrecedes(end)
+        }
 
         func withRow(_ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws -> Void) throws {
             try body(rows.key, rows.value)
@@ -59,6 +70,9 @@ extension ShardReader {
     package func etcdView(in slot: Slot) throws -> EtcdView {
         try EtcdView(StoredEtcdRows(self, homeBytesMax: nil), slot: slot, plantedBugs: plantedBugs)
     }
+
+    /// The rows for a thread that may read the disk; their cursors do not displace other blocks from the cache.
+    package var etcdRowsForOnePass: any EtcdRowSource { StoredEtcdRows(self, homeBytesMax: nil, fillsCache: false) }
 
     /// Finds the slot of the shard's keyspace, which may need the disk; nil if the keyspace has no rows.
     package func etcdSlot() throws(StorageError) -> Slot? {

@@ -48,12 +48,14 @@ final class EtcdClient {
     /// Logs an explanation for the connection's first denied call.
     ///
     /// The error itself cannot carry the explanation, because clients expect etcd's exact text.
-    func noteDenial(of caller: Caller) {
+    func noteDenial(of caller: Caller, _ method: EtcdMethod) {
         guard !exchange(&hasLoggedDenial, with: true) else { return }
-        let advice =
-            "the user must exist, and have a grant for 'etcd:\(server.settings.access.keyspace):' followed by the key"
+        let right =
+            method.name == "Snapshot"
+            ? "be an administrator or have the right to back up"
+            : "have a grant for 'etcd:\(server.settings.access.keyspace):' followed by the key"
         server.logger.notice(
-            "an etcd call was denied: \(advice)",
+            "an etcd call was denied: the user must exist, and \(right)",
             metadata: .keys([.address: host, .user: caller.name])
         )
     }

@@ -192,9 +192,12 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
         if line.send(head: head, message: message), method.isUnary { finish(nil) }
     }
 
+    /// Sends a response of a stream, even if memory is short; the caller must wait for `outputDrained` afterwards.
+    func send(head: [UInt8], awaited message: [UInt8]) { line.send(head: head, part: message, bytesLeft: 0) }
+
     func finish(_ error: EtcdError?) {
         guard !hasEnded else { return }
-        if error == .denied { client.noteDenial(of: caller) }
+        if error == .denied { client.noteDenial(of: caller, method) }
         close(error?.code ?? .ok)
         line.end(error)
     }

@@ -61,7 +61,7 @@ final class EtcdMethod: Sendable {
     private static let alternatives = [
         ("Cluster/Member", "cluster/member/", "kvctl member"),
         ("Maintenance/MoveLeader", "maintenance/transfer-leadership", "kvctl member transfer-leader"),
-        ("Maintenance/Snapshot", "maintenance/snapshot", "kvctl snapshot save"),
+        ("Maintenance/Snapshot", "maintenance/snapshot", "etcdctl snapshot save"),
         ("Maintenance/Hash", "maintenance/hash", "kvctl digest"),
         ("Auth/User", "auth/user/", "kvctl user"), ("Auth/Role", "auth/role/", "kvctl user grant"),
         ("Auth/Auth", "auth/", "kvctl auth"),

@@ -1,3 +1,5 @@
+import SwiftProtobuf
+
 extension EtcdMethod {
     static let all: [EtcdMethod] = [
         EtcdMethod(
@@ -92,6 +94,12 @@ extension EtcdMethod {
             "maintenance/defragment",
             types: (Etcdserverpb_DefragmentRequest.self, Etcdserverpb_DefragmentResponse.self),
             .unary(ClusterCalls.defragment)
+        ),
+        // `SnapshotCall` encodes its responses itself, and only the JSON gateway would need their type.
+        EtcdMethod(
+            "/etcdserverpb.Maintenance/Snapshot",
+            types: (Google_Protobuf_Empty.self, Google_Protobuf_Empty.self),
+            .following(SnapshotCall.save)
         ),
         EtcdMethod(
             "/etcdserverpb.Auth/AuthStatus",

@@ -7,6 +7,7 @@ package enum EtcdInvariant: String, Sendable {
     case leases = "leases end on time"
     case rows = "collection leaves exactly the needed rows"
     case neverBack = "a node's answers never go back"
+    case snapshots = "a snapshot file is one revision, or an error"
 
     func require(_ holds: Bool, _ details: @autoclosure () -> String) throws(SimulationViolation) {
         if !holds { throw SimulationViolation(rawValue, details()) }

@@ -9,6 +9,7 @@ package enum EtcdScenario: String, CaseIterable, Sendable {
     case laggingReplica = "lagging-replica"
     case stalledClients = "stalled-clients"
     case stalledNode = "stalled-node"
+    case snapshots
 
     func run(seed: UInt64, _ options: SimulationOptions) throws -> SimulationTotals {
         let stage = try EtcdStage(self, seed: seed, options)
@@ -28,6 +29,7 @@ package enum EtcdScenario: String, CaseIterable, Sendable {
         case .laggingReplica: try stage.laggingReplica()
         case .stalledClients: try stage.stalledClients()
         case .stalledNode: try stage.stalledNode()
+        case .snapshots: try stage.snapshots()
         }
         var totals = SimulationTotals()
         (totals.runs, totals.etcd) = (1, stage.ledger.counts)

@@ -1,6 +1,7 @@
 import KVBase
 import KVController
 import KVEtcd
+import KVEtcdSnapshot
 import KVFakeService
 import KVNode
 import KVReplication
@@ -21,7 +22,8 @@ struct EtcdStage {
         var options = given
         options.useEtcd()
         (options.faults, options.spareNodes) = ([], 0)
-        options.nodes = scenario.rawValue.hasPrefix("recovery") ? 5 : scenario == .failover ? 4 : 3
+        options.nodes =
+            scenario.rawValue.hasPrefix("recovery") ? 5 : [.failover, .snapshots].contains(scenario) ? 4 : 3
         let placed = try ScriptedCluster(seed: seed, options) {
             ($0.shardCount, $0.sleepingGroupsMin, $0.placement.divide) = (2, 1, .never)
             if options.nodes == 3 { $0.placement.replicas = .all }
@@ -314,5 +316,72 @@ struct EtcdStage {
         try placed.run(for: .milliseconds(20))
         try catchUp(watch(from: 1), within: 10_000)
         try EtcdInvariant.exactEvents.require(stalled.contains { !$0.isConnected }, "no stalled stream was closed")
+    }
+}
+
+extension EtcdStage {
+    /// A snapshot file that a client is saving.
+    private struct Download {
+        let file: EtcdLongMessage
+        let node: NodeID
+    }
+
+    private func fetch(_ download: Download) throws -> Result<EtcdLongMessage.Step, EtcdFailure> {
+        try placed.ask(download.node) { [file = download.file] in file.fetch($1) }
+    }
+
+    /// Begins a download, which fixes its revision.
+    private func beginSaving(at id: NodeID) throws -> Download {
+        let download = Download(file: try placed.node(id).etcdKeyspace(ledger.keyspace).snapshot(), node: id)
+        _ = try fetch(download).get()
+        return download
+    }
+
+    private func finish(_ download: Download, expecting revision: Int64, keys expected: String) throws {
+        var (bytes, bytesLeft): ([UInt8], Int) = ([], .max)
+        while bytesLeft > 0 {
+            guard case .piece(let piece, let left) = try fetch(download).get() else { continue }
+            bytes += piece.message
+            bytesLeft = left
+        }
+        let reader = try EtcdSnapshotReader(SnapshotFile(bytes))
+        var (keys, names) = (try reader.keys(), [UInt8]())
+        while let key = try keys.next() { names += key.put.key }
+        try EtcdInvariant.snapshots.require(
+            reader.hasHash && reader.revision == revision && names.elementsEqual(expected.utf8),
+            "revision \(reader.revision) with the keys \(names), instead of \(revision) with \(expected)"
+        )
+    }
+
+    private func expectFailure(_ code: ServiceError.Code, _ body: () throws -> Void) throws {
+        do { try body() } catch EtcdFailure.failed(let error) where error.code == code { return }
+        try EtcdInvariant.snapshots.require(false, "a save went on, instead of failing with \(code)")
+    }
+
+    /// Files are saved during writes, compactions, elections and crashes, also at a node without a replica.
+    func snapshots() throws {
+        try run(.set("a"), .set("b"))
+        // This follower lacks the last write when its client begins.
+        placed.deafen(survivor, to: group, for: .milliseconds(300))
+        try run(.set("c"))
+        let early = try [survivor, edge].map(beginSaving)
+        try run(.remove("a"), .set("b"))
+        try compactAndCheckRows()
+        try placed.lead(group, at: followers[0])
+        for download in early { try finish(download, expecting: 4, keys: "abc") }
+
+        // Clients that leave free their places, and so do clients that never read.
+        var held = try (0..<4).map { _ in try beginSaving(at: edge) }
+        try expectFailure(.overloaded) { _ = try beginSaving(at: edge) }
+        held.removeLast()
+        try finish(beginSaving(at: edge), expecting: 6, keys: "cb")
+        try placed.run(for: .seconds(122))
+        try expectFailure(.unavailable) { try finish(held[0], expecting: 6, keys: "cb") }
+
+        let interrupted = try beginSaving(at: edge)
+        placed.crash(try placed.leader(of: group))
+        try placed.run(for: .milliseconds(100))
+        try expectFailure(.unavailable) { try finish(interrupted, expecting: 6, keys: "cb") }
+        try finish(beginSaving(at: edge), expecting: 6, keys: "cb")
     }
 }
