@@ -1,7 +1,7 @@
 import KVEnvironment
 import KVEtcd
 
-/// Copies the state of an etcd at one revision into a keyspace.
+/// Copies the state of an etcd or its snapshot at one revision into a keyspace.
 actor EtcdImport {
     /// Runs a step in the keyspace, and returns the keyspace's revision.
     typealias Target = @Sendable (EtcdImportStep) async throws -> Int64
@@ -18,22 +18,20 @@ actor EtcdImport {
     /// The size of a step, unless one key is larger.
     private static let stepBytes = 1 << 20
     private static let stepLeasesMax = 256
-    /// The limit for one key and its value, which leaves room in a command for the key's revisions and lease.
-    private static let keyAndValueBytesMax = EtcdLimits.commandBytesMax - 1_024
     private static let leaseReadersMax = 8
 
     /// Nil unless the import has finished.
     private(set) var summary: Summary?
     private(set) var hasBegun = false
 
-    private let source: EtcdSource
+    private let source: any EtcdImportSource
     private let acceptsChanges: Bool
     private let target: Target
     private var done = Summary()
     private var leases: Set<Int64> = []
     private var line = ProgressLine()
 
-    init(_ source: EtcdSource, acceptsChanges: Bool, _ target: @escaping Target) {
+    init(_ source: any EtcdImportSource, acceptsChanges: Bool, _ target: @escaping Target) {
         (self.source, self.acceptsChanges, self.target) = (source, acceptsChanges, target)
     }
 
@@ -46,9 +44,9 @@ actor EtcdImport {
         _ = try await target(.begin)
         hasBegun = true
         try await copy(leases: ids)
-        var page = try await source.page(from: [0], at: revision)
-        while let start = page.next {
-            async let following = source.page(from: start, at: revision)
+        var page = try await source.nextPage(at: revision)
+        while !page.isLast {
+            async let following = source.nextPage(at: revision)
             try await copy(page, of: keyCount)
             page = try await following
         }
@@ -81,9 +79,9 @@ actor EtcdImport {
         }
     }
 
-    private func copy(_ page: EtcdSource.Page, of total: Int64) async throws {
+    private func copy(_ page: EtcdImportPage, of total: Int64) async throws {
         try note(latestRevision: page.latestRevision)
-        try page.keys.forEach(Self.checkSize)
+        for key in page.keys { try key.checkSize() }
         var rest = page.keys[...]
         while !rest.isEmpty {
             var bytes = 0
@@ -105,18 +103,4 @@ actor EtcdImport {
             )
         }
     }
-
-    private static func checkSize(of key: EtcdImportStep.Key) throws {
-        guard key.put.key.count > EtcdLimits.keyBytesMax || key.byteCount > keyAndValueBytesMax else { return }
-        throw CtlFailure(
-            .error,
-            "too_large",
-            "the key that starts with '\(shownText(Array(key.put.key.prefix(200))))' is too large: a key can have"
-                + " \(EtcdLimits.keyBytesMax) bytes, and \(keyAndValueBytesMax) with its value; delete it at the source"
-        )
-    }
-}
-
-extension EtcdImportStep.Key {
-    var byteCount: Int { put.key.count + put.value.count }
 }

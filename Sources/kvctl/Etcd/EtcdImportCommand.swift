@@ -5,18 +5,22 @@ import KVEtcd
 struct EtcdImportCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Copy a running etcd, with its revisions and leases, into an unused keyspace.",
+        abstract: "Copy a running etcd or its snapshot, with revisions and leases, into an unused keyspace.",
         discussion: """
-            Stop etcd's writers first. The keyspace refuses clients until the import has finished. After a failure, \
-            repeat the command to start again. Old versions, users and roles are not copied.
+            With --from, stop etcd's writers first. A file is checked before anything is written. The keyspace \
+            refuses clients until the import has finished. After a failure, repeat the command to start again. Old \
+            versions, users and roles are not copied.
             """
     )
 
     @OptionGroup var global: GlobalOptions
+    @Argument(help: "Read this file of 'etcdctl snapshot save', or this copy of member/snap/db.", completion: .file())
+    var file: String?
     @Option(help: ArgumentHelp("Read the etcd at this client URL, such as https://10.0.0.1:2379.", valueName: "url"))
     var from: String?
     @Option(help: ArgumentHelp("Import into this keyspace.", valueName: "number")) var keyspace: UInt16 = 0
-    @Flag(help: "Finish even if the source changes; changes after the start are not copied.") var force = false
+    @Flag(help: "Accept losing the last writes, if a running source changes or a file has a damaged meta page.")
+    var force = false
     @Flag(help: "Discard an unfinished import, and open the empty keyspace to clients.") var cancel = false
     @Option(help: ArgumentHelp("Trust the source's CA certificates in this file.", valueName: "file"))
     var fromCa: String?
@@ -43,7 +47,13 @@ struct EtcdImportCommand: AsyncParsableCommand {
     }
 
     func validate() throws {
-        guard cancel == (from == nil) else { throw ValidationError("pass either --from URL or --cancel") }
+        guard [file != nil, from != nil, cancel].count(where: \.self) == 1 else {
+            throw ValidationError("pass either a snapshot file, --from URL or --cancel")
+        }
+        guard file?.contains("://") != true else { throw ValidationError("pass the URL of a running etcd with --from") }
+        guard file == nil || [fromCa, fromCert, fromKey, fromUser, fromPasswordFile].allSatisfy({ $0 == nil }) else {
+            throw ValidationError("the options that start with --from are for a running etcd, not for a file")
+        }
         guard fromUser == nil || fromPasswordFile != nil else {
             throw ValidationError("--from-user needs --from-password-file")
         }
@@ -60,7 +70,11 @@ struct EtcdImportCommand: AsyncParsableCommand {
         // Do not quote the address in the error, because it may contain a password.
         guard ["http", "https"].contains(scheme), !address.contains(where: "@,/?#".contains),
             let endpoint = Endpoint(String(address))
-        else { throw ValidationError("--from takes one URL without a login, such as https://10.0.0.1:2379") }
+        else {
+            throw ValidationError(
+                "--from takes one URL without a login, such as https://10.0.0.1:2379; pass a file without --from"
+            )
+        }
         guard scheme == "https" || !hasTLSFiles else {
             throw ValidationError("--from-ca and --from-cert need https:// in --from")
         }
@@ -82,8 +96,10 @@ struct EtcdImportCommand: AsyncParsableCommand {
                 return try await client.runEtcdImport(step: bytes, in: number)
             }
             try await client.shutdown {
-                if let url = try sourceURL() {
-                    try await copy(url, to: target)
+                if let file {
+                    try await copy(source(reading: file), to: target)
+                } else if let url = try sourceURL() {
+                    try await copy(source(at: url), to: target)
                 } else {
                     try await discard(before, target)
                 }
@@ -98,14 +114,28 @@ struct EtcdImportCommand: AsyncParsableCommand {
         write("etcd keyspace \(keyspace) \(isImporting ? "is empty and open again" : "has no unfinished import")\n")
     }
 
-    private func copy(_ url: String, to target: @escaping EtcdImport.Target) async throws {
+    private func source(reading path: String) throws -> EtcdFileSource {
+        let source = try EtcdFileSource(EtcdFileSource.open(path), named: path, acceptsDamagedMetaPage: force)
+        guard !source.hasHash else { return source }
+        write(
+            "warning: \(path) has no hash, so damaged values would go unnoticed; if it is a copy of member/snap/db, it"
+                + " may also lack etcd's last writes\n",
+            to: .standardError
+        )
+        return source
+    }
+
+    private func source(at url: String) throws -> EtcdSource {
         let usesTLS = url.hasPrefix("https:")
         let gateway = EtcdGateway(
             url,
             tls: usesTLS ? try SourceTLS(authorityFile: fromCa, certificateFile: fromCert, keyFile: fromKey) : nil,
             timeout: max(global.timeout.duration, giveUpAfter.duration / 3)
         )
-        let source = EtcdSource(logins: try sourceLogins(), patience: giveUpAfter.duration, gateway.post)
+        return EtcdSource(logins: try sourceLogins(), patience: giveUpAfter.duration, gateway.post)
+    }
+
+    private func copy(_ source: any EtcdImportSource, to target: @escaping EtcdImport.Target) async throws {
         let (job, signals) = (EtcdImport(source, acceptsChanges: force, target), StopSignals())
         var failure = CtlFailure(.error, "interrupted", "the import was interrupted")
         do { try await signals.run(cancellingIf: { signals.count > 0 }, job.run) } catch { failure = CtlFailure(error) }

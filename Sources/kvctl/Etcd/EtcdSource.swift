@@ -2,21 +2,13 @@ import FoundationEssentials
 import KVEtcd
 
 /// Reads the keys and leases of an etcd through its JSON gateway, with logins and retries.
-actor EtcdSource {
+actor EtcdSource: EtcdImportSource {
     typealias Answer = (status: Int, body: [UInt8])
     typealias Login = (name: String, password: String)
     typealias Transport = @Sendable (_ path: String, _ body: [UInt8], _ token: String?) async throws -> Answer
 
     struct AnswerTooLarge: Error, CustomStringConvertible {
         var description: String { "an answer of the source is too large; delete its largest key, and import again" }
-    }
-
-    struct Page {
-        let keys: [EtcdImportStep.Key]
-        /// The start of the next page; nil after the last one.
-        let next: [UInt8]?
-        /// The source's present revision.
-        let latestRevision: Int64
     }
 
     /// etcd builds a page in memory, and limits it only by the number of keys.
@@ -29,6 +21,8 @@ actor EtcdSource {
     private let transport: Transport
     private var token: String?
     private var pageKeys = 16
+    /// The start of the next page.
+    private var start: [UInt8] = [0]
     /// Until the source has answered once, a failure to connect means a wrong option, and is not retried.
     private var hasAnswered = false
 
@@ -36,25 +30,25 @@ actor EtcdSource {
         (self.logins, self.patience, self.transport) = (logins, patience, transport)
     }
 
-    /// The present revision, and the number of keys at that revision.
     func state() async throws -> (revision: Int64, keyCount: Int64) {
         let answer: RangeResponse = try await call("/v3/kv/range", RangeRequest(countOnly: true))
         return (answer.header.revision.value, answer.count?.value ?? 0)
     }
 
-    func page(from start: [UInt8], at revision: Int64) async throws -> Page {
+    func nextPage(at revision: Int64) async throws -> EtcdImportPage {
         let answer: RangeResponse
         do {
             answer = try await call("/v3/kv/range", RangeRequest(key: Data(start), limit: pageKeys, revision: revision))
         } catch is AnswerTooLarge where pageKeys > 1 {
             pageKeys = max(1, pageKeys / 16)
-            return try await page(from: start, at: revision)
+            return try await nextPage(at: revision)
         }
         let keys = answer.kvs?.map(\.imported) ?? []
         let bytes = keys.reduce(1) { $0 + $1.byteCount }
         pageKeys = max(1, min(Self.pageKeysMax, 2 * pageKeys, keys.count * Self.pageBytes / bytes))
         let next = answer.more == true ? keys.last.map { $0.put.key + [0] } : nil
-        return Page(keys: keys, next: next, latestRevision: answer.header.revision.value)
+        start = next ?? start
+        return EtcdImportPage(keys: keys, isLast: next == nil, latestRevision: answer.header.revision.value)
     }
 
     func leaseIDs() async throws -> [Int64] {
@@ -62,7 +56,6 @@ actor EtcdSource {
         return answer.leases?.compactMap { $0["ID"]?.value } ?? []
     }
 
-    /// Nil if the lease has ended.
     func lease(_ id: Int64) async throws -> EtcdImportStep.Lease? {
         let answer: TimeToLiveResponse = try await call("/v3/lease/timetolive", ["ID": "\(id)"])
         return answer.grantedTTL.flatMap { $0.value > 0 ? .init(id: id, seconds: $0.value) : nil }

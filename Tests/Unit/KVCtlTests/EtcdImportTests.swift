@@ -110,6 +110,7 @@ struct EtcdImportTests {
     @Test(arguments: [
         "", "--from a:1 --cancel", "--from a:1,b:1", "--from http://u:p@a:1", "--from redis://a:1", "--from a:1/v3",
         "--from http://a:1 --from-ca f", "--from a:1 --from-user u", "--from a:1 --from-key f",
+        "f --from a:1", "f --cancel", "f --from-ca f", "http://a:1",
     ]) func `contradictory options are refused`(words: String) {
         #expect(throws: (any Error).self) { try EtcdImportCommand.parse(words.split(separator: " ").map(String.init)) }
     }
