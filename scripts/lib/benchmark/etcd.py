@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import shutil
 import subprocess
 import time
 import urllib.request
@@ -18,8 +19,13 @@ TRANSACTION_PUTS_MAX = 128
 QUOTA_BYTES = 8 << 30
 
 
+def snapshot_tool() -> str:
+    """The program that checks and restores snapshot files; etcd 3.4 has no etcdutl."""
+    return "etcdutl" if shutil.which("etcdutl") else "etcdctl"
+
+
 class Etcd:
-    def __init__(self, folder: Path, owner: contextlib.ExitStack, nodes: int = 3) -> None:
+    def __init__(self, folder: Path, owner: contextlib.ExitStack, nodes: int = 3, snapshot: Path | None = None) -> None:
         ports = free_ports(2 * nodes)
         peers = {port: f"http://127.0.0.1:{peer}" for port, peer in zip(ports[:nodes], ports[nodes:], strict=True)}
         members = ",".join(f"e{port}={peer}" for port, peer in peers.items())
@@ -29,11 +35,15 @@ class Etcd:
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
         for port, peer in peers.items():
             client = f"http://127.0.0.1:{port}"
-            words = ["etcd", "--name", f"e{port}", "--data-dir", f"{folder}/e{port}", "--initial-cluster", members,
-                     "--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer,
-                     "--initial-advertise-peer-urls", peer, "--logger", "zap", "--log-level", "error",
+            member = ["--name", f"e{port}", "--data-dir", f"{folder}/e{port}", "--initial-cluster", members,
+                      "--initial-advertise-peer-urls", peer]
+            words = ["etcd", *member, "--listen-client-urls", client, "--advertise-client-urls", client,
+                     "--listen-peer-urls", peer, "--logger", "zap", "--log-level", "error",
                      "--quota-backend-bytes", str(QUOTA_BYTES)]
             with open(folder / f"e{port}.log", "wb") as log:
+                restore = [snapshot_tool(), "snapshot", "restore", str(snapshot), *member]
+                if snapshot and subprocess.call(restore, stdout=log, stderr=log, env=environment):
+                    raise ClusterError(f"{snapshot} cannot be restored; see e{port}.log")
                 process = owner.enter_context(subprocess.Popen(words, stdout=log, stderr=log, env=environment))
             owner.callback(process.kill)
             self.processes[port] = process

@@ -17,6 +17,8 @@ final class TestCluster: Sendable {
         let respCluster: Int
         /// The port for clients of Redis Sentinel; 0 unless the test asked for sentinels.
         let respSentinel: Int
+        /// The port for clients of etcd; 0 without the option `--etcd`.
+        let etcd: Int
     }
 
     let folder: TemporaryFolder
