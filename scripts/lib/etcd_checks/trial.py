@@ -55,9 +55,9 @@ class Trial(Testbed):
         patience = {"request.timeout": "100s", "request.leader_wait": "1m"} if nodes == 1 else {}
         return self.cluster({**patience, **(settings or {})}, nodes=nodes, has_etcd=True)
 
-    def single_etcd(self) -> int:
+    def single_etcd(self, snapshot: Path | None = None) -> int:
         """Starts an etcd of one member, and returns its port."""
-        return Etcd(self.new_folder("etcd"), self, nodes=1).leader()
+        return Etcd(self.new_folder("etcd"), self, nodes=1, snapshot=snapshot).leader()
 
     def own(self, process: subprocess.Popen[bytes]) -> subprocess.Popen[bytes]:
         self.callback(process.wait)
