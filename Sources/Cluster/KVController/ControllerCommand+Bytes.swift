@@ -41,6 +41,12 @@ extension ControllerCommand {
         case .placementPaused(let isPaused): bytes.append(fields: ControllerFormat.placementPaused, isPaused)
         case .divideAgreed(let mayDivide): bytes.append(fields: ControllerFormat.divideAgreed, mayDivide)
         case .zoneSet(let node, let zone): bytes.append(fields: ControllerFormat.zoneSet, node, zone)
+        case .zoneRolesSet(let roles, let acceptsFewer):
+            bytes.append(fields: ControllerFormat.zoneRolesSet, roles, acceptsFewer)
+        case .standbyAdded(let group, let node): bytes.append(fields: ControllerFormat.standbyAdded, group, node)
+        case .standbyDropped(let group, let node): bytes.append(fields: ControllerFormat.standbyDropped, group, node)
+        case .replicaVoteChanged(let group, let node, let isVoter):
+            bytes.append(fields: ControllerFormat.replicaVoteChanged, group, node, isVoter)
         case .drainSet(let node, let isDraining): bytes.append(fields: ControllerFormat.drainSet, node, isDraining)
         case .replicaMoved(let group, let source, let target):
             bytes.append(fields: ControllerFormat.replicaMoved, group, source, target)
@@ -124,6 +130,15 @@ extension ControllerCommand {
         case ControllerFormat.divideAgreed: self = .divideAgreed(try reader.readFlag())
         case ControllerFormat.zoneSet:
             self = .zoneSet(NodeID(try reader.readVarint()), try reader.readText(atMost: ControllerFormat.textBytesMax))
+        case ControllerFormat.zoneRolesSet:
+            self = .zoneRolesSet(try reader.readZoneRoles(), acceptsFewerReplicas: try reader.readFlag())
+        case ControllerFormat.standbyAdded:
+            self = .standbyAdded(try reader.readGroup(), on: NodeID(try reader.readVarint()))
+        case ControllerFormat.standbyDropped:
+            self = .standbyDropped(try reader.readGroup(), from: NodeID(try reader.readVarint()))
+        case ControllerFormat.replicaVoteChanged:
+            let (group, node) = (try reader.readGroup(), NodeID(try reader.readVarint()))
+            self = .replicaVoteChanged(group, on: node, isVoter: try reader.readFlag())
         case ControllerFormat.drainSet: self = .drainSet(NodeID(try reader.readVarint()), try reader.readFlag())
         case ControllerFormat.replicaMoved:
             self = .replicaMoved(

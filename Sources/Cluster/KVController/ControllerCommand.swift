@@ -100,6 +100,16 @@ package enum ControllerCommand: Sendable, Equatable {
     case divideAgreed(Bool)
     /// A node reports its zone.
     case zoneSet(NodeID, String)
+    /// Replaces the roles of the zones.
+    ///
+    /// With `acceptsFewerReplicas`, the main site may be left with fewer nodes than a group should have voters.
+    case zoneRolesSet(ZoneRoles, acceptsFewerReplicas: Bool)
+    /// A data group gets a standby replica on a node.
+    case standbyAdded(GroupID, on: NodeID)
+    /// A data group gives up a standby replica, or a former one.
+    case standbyDropped(GroupID, from: NodeID)
+    /// A former standby replica becomes a voter, or a voter in a standby zone becomes a standby replica.
+    case replicaVoteChanged(GroupID, on: NodeID, isVoter: Bool)
     /// Starts or cancels the draining of a node.
     case drainSet(NodeID, Bool)
     /// A group gets a new voter, which replaces the voter on another node.

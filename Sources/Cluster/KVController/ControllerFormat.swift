@@ -36,6 +36,7 @@ package enum ControllerFormat {
     static let evictionVersion: UInt8 = 1
     static let recordsVersion: UInt8 = 1
     static let splitsVersion: UInt8 = 1
+    static let zonesVersion: UInt8 = 1
     static let initialize: UInt8 = 1
     static let nodeAnnounced: UInt8 = 2
     static let nodeAdded: UInt8 = 3
@@ -71,6 +72,10 @@ package enum ControllerFormat {
     static let recordSet: UInt8 = 33
     static let splitPlanned: UInt8 = 34
     static let shardSplit: UInt8 = 35
+    static let zoneRolesSet: UInt8 = 36
+    static let standbyAdded: UInt8 = 37
+    static let standbyDropped: UInt8 = 38
+    static let replicaVoteChanged: UInt8 = 39
 
     enum Flag {
         static let hasIncarnation: UInt8 = 1

@@ -39,11 +39,18 @@ extension ControllerState {
     mutating func add(_ group: GroupID, like model: GroupID, isManual: Bool, _ plantedBugs: PlantedBugs) -> Outcome {
         if let reason = refusalOfDataGroup(model) { return .refused(reason) }
         if group != model, founders[group] != nil, nodes(of: group) == nodes(of: model) { return .unchanged }
-        if let reason = refusalOfGroup ?? refusalOfNumber(group) ?? refusalWhileChanging(model) {
+        if let reason = refusalOfGroup ?? refusalOfNumber(group) ?? refusalWhileMainReplicasChange(model) {
             return .refused(reason)
         }
         var placements: [ReplicaID: Placement] = [:]
-        for (replica, placement) in (groups[model] ?? [:]).ordered(by: { $0.value.node < $1.value.node }) {
+        // The standby replicas keep their order, because the placement driver retains the newest one.
+        func rank(_ id: ReplicaID, _ placement: Placement) -> (UInt64, NodeID) {
+            (isStandbyPlacement(placement) ? id.rawValue : 0, placement.node)
+        }
+        for (replica, placement) in (groups[model] ?? [:]).ordered(by: {
+            rank($0.key, $0.value) < rank($1.key, $1.value)
+        })
+        where !placement.isLeaving {
             placements[plantedBugs.contains(.reusesGroupNumber) ? replica : takeReplicaID()] = placement
         }
         found(group, placements)

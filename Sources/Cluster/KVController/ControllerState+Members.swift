@@ -26,9 +26,9 @@ extension ControllerState {
         return found.isEmpty ? nil : found
     }
 
-    /// The nodes that vote in the desired membership.
+    /// The nodes that vote in the desired membership; the nodes of the standby do not.
     package var voters: [NodeID] {
-        nodes.filter { $0.value.isVoter && !$0.value.isLeaving }.keys.ordered()
+        nodes.filter { $0.value.isVoter && !$0.value.isLeaving && !isStandby($0.key) }.keys.ordered()
     }
 
     var refusalWhileMembersChange: String? {
@@ -90,6 +90,9 @@ extension ControllerState {
         guard !known.isLeaving else { return .refused("node \(old) is already leaving") }
         guard new == old || nodes[new] == nil else { return .refused("node \(new) is already a member") }
         if let reason = fullness ?? refusalWhileShardsMove(on: old) { return .refused(reason) }
+        guard !isStandby(old) || !hasVote(old) else {
+            return .refused("node \(old) still has voters, which are moving to the main site; wait, or remove the node")
+        }
         var node = Node(addresses: addresses)
         node.isVoter = known.isVoter
         node.replaces = old
@@ -100,6 +103,8 @@ extension ControllerState {
                 )
             }
             refuseForEver(old, incarnation)
+            // The lost replicas must keep their role until the new host has told its zone.
+            if !zoneRoles.standby.isEmpty { node.zone = known.zone }
         }
         nodes[new] = node
         return .applied

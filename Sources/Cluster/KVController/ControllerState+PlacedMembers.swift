@@ -1,4 +1,4 @@
-import KVBase
+package import KVBase
 
 // Assigns and removes replicas when nodes join or leave while placement is on.
 //
@@ -10,7 +10,7 @@ extension ControllerState {
     mutating func placeNewcomer(_ id: NodeID, _ node: Node) {
         if let old = node.replaces, replica(of: .controller, on: old) != nil { return handReplicas(of: old, to: id) }
         nodes[id]?.replaces = nil
-        let votesEverywhere = node.isVoter && hasNoSpareNode
+        let votesEverywhere = node.isVoter && !isStandby(id) && hasNoSpareNode
         place(.controller, on: id, isVoter: votesEverywhere)
         for group in dataGroups where !node.isVoter || (votesEverywhere && !isMovingShards(group)) {
             place(group, on: id, isVoter: node.isVoter)
@@ -31,12 +31,15 @@ extension ControllerState {
     ///
     /// If a group then has too many voters, the placement driver removes the extra ones.
     mutating func promoteReplicas(on id: NodeID) {
+        guard !isStandby(id) else { return }
         for group in groups.keys where group != .controller || hasNoSpareNode {
             if let own = replica(of: group, on: id) { setVote(own.id, of: group, true) }
         }
     }
 
     /// Marks a node as leaving, and withdraws those of its data replicas that are learners or are still being added.
+    ///
+    /// A complete standby replica stays until the placement driver has replaced it.
     mutating func beginLeaving(_ id: NodeID) -> Outcome {
         let before = self
         if let old = nodes[id]?.replaces, old != id, let own = replica(of: .controller, on: id),
@@ -54,9 +57,9 @@ extension ControllerState {
             return .refused("node \(id) is the last voter")
         }
         for group in dataGroups {
-            guard let own = replica(of: group, on: id), own.placement.isArriving || !own.placement.isVoter else {
-                continue
-            }
+            guard let own = replica(of: group, on: id),
+                own.placement.isArriving || (!own.placement.isVoter && !isStandby(id))
+            else { continue }
             _ = withdraw(own.id, of: group)
         }
         return .applied
@@ -67,11 +70,14 @@ extension ControllerState {
         let leaving = nodes.filter(\.value.isLeaving).keys.ordered()
         guard !leaving.isEmpty else { return }
         let staying = joinedVoters
+        let hasStayingStandby = standbyNodes.contains { nodes[$0]?.isLeaving == false }
         for id in leaving {
             let held = dataGroups.filter { placements(of: $0).contains { $0.node == id } }
             // If every remaining node already has a replica of the group, there is nowhere to move this replica, so
             // drop it. A refused drop is retried after the next state change.
             for group in held where staying.isSubset(of: voterNodes(of: group)) { _ = dropReplica(of: group, on: id) }
+            // Likewise, nothing can replace a standby replica if no node stays in the standby.
+            for group in held where !hasStayingStandby || !isStandby(id) { _ = dropStandbyReplica(of: group, on: id) }
             guard held.isEmpty, let own = replica(of: .controller, on: id) else { continue }
             let others = placements(of: .controller).count { $0.isVoter && !$0.isArriving && staying.contains($0.node) }
             if !own.placement.isVoter || others >= min(PlacementPolicy.replicasRange.lowerBound, staying.count) {
@@ -82,7 +88,7 @@ extension ControllerState {
     }
 
     /// The members that have a replica of group 0, may vote, and are not leaving.
-    private var joinedVoters: Set<NodeID> { Set(voters).intersection(nodes(of: .controller)) }
+    package var joinedVoters: Set<NodeID> { Set(voters).intersection(nodes(of: .controller)) }
 
     /// Whether the number of voting nodes is at most the replication factor, so that every group needs all of them.
     private var hasNoSpareNode: Bool { voters.count <= placement?.replicas ?? .max }

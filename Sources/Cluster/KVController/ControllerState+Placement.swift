@@ -37,18 +37,21 @@ extension ControllerState {
 
     /// Partitions the data groups into sets that share the same nodes; the sets are ordered by their lowest group id.
     package var groupsByNodes: [Set<GroupID>] {
-        Dictionary(grouping: dataGroups) { nodes(of: $0) }.values.ordered { $0[0] < $1[0] }.map { Set($0) }
+        Dictionary(grouping: dataGroups) { mainNodes(of: $0) }.values.ordered { $0[0] < $1[0] }.map { Set($0) }
     }
 
     /// Returns the reason why shards cannot move between two groups, or nil if the groups are co-located.
+    ///
+    /// Standby replicas do not count, so that an unreachable standby stops no move. If the shard is not on the node of
+    /// the target's standby replica, that replica takes a snapshot.
     package func refusalOfColocation(_ one: GroupID, _ other: GroupID) -> String? {
-        let (own, others) = (nodes(of: one), nodes(of: other))
+        let (own, others) = (mainNodes(of: one), mainNodes(of: other))
         guard own == others else {
             return "group \(one) is on nodes \(Self.list(own)) and group \(other) is on nodes \(Self.list(others)),"
                 + " but shards move only between groups on the same nodes: use 'kvctl group move' first,"
                 + " or 'kvctl group add --like \(one)'"
         }
-        if let reason = refusalWhileChanging(one) ?? refusalWhileChanging(other) { return reason }
+        if let reason = refusalWhileMainReplicasChange(one) ?? refusalWhileMainReplicasChange(other) { return reason }
         // A pending node replacement would change both groups as soon as the new host announces itself.
         let replaced = nodes.values.filter { $0.incarnation == nil }.compactMap(\.replaces).filter(own.contains).min()
         return replaced.map { "node \($0) is being replaced; wait until that has finished" }
@@ -73,7 +76,7 @@ extension ControllerState {
     }
 
     /// Returns an error message if a replica that matches the predicate is arriving or leaving; otherwise nil.
-    func refusalWhileChanging(_ group: GroupID, counts: (Placement) -> Bool = { _ in true }) -> String? {
+    func refusalWhileChanging(_ group: GroupID, counts: (Placement) -> Bool) -> String? {
         let counted = placements(of: group).filter(counts)
         if let node = counted.filter(\.isArriving).map(\.node).min() {
             return "group \(group) is still getting a replica on node \(node); wait until that has finished"
@@ -81,6 +84,10 @@ extension ControllerState {
         return counted.filter(\.isLeaving).map(\.node).min().map {
             "group \(group) is still leaving node \($0); wait until that has finished"
         }
+    }
+
+    func refusalWhileMainReplicasChange(_ group: GroupID) -> String? {
+        refusalWhileChanging(group) { !isStandbyPlacement($0) }
     }
 
     // MARK: Commands
@@ -118,8 +125,13 @@ extension ControllerState {
         guard zone.utf8.count <= ControllerFormat.textBytesMax else {
             return .refused("the zone of node \(id) is longer than \(ControllerFormat.textBytesMax) bytes: shorten it")
         }
-        nodes[id]?.zone = zone
-        return node.zone == zone ? .unchanged : .applied
+        guard node.zone != zone else { return .unchanged }
+        var next = self
+        next.nodes[id]?.zone = zone
+        if let reason = refusalOfZoneChange(of: id, resultingIn: next) { return .refused(reason) }
+        next.stopVotesInStandby(since: self)
+        self = next
+        return .applied
     }
 
     mutating func setDraining(_ id: NodeID, _ isDraining: Bool) -> Outcome {

@@ -16,7 +16,7 @@ extension ControllerState {
             bytes.append(varint: lastMultiSlotUse[group] ?? 0)
             bytes.append(varint: recoveries[group] ?? 0)
             for (_, replica) in replicas.ordered(by: { $0.key < $1.key }) {
-                bytes.append(bits: replica.isVoter, replica.isArriving)
+                bytes.append(bits: replica.isVoter, replica.isArriving, replica.isLosingVote)
             }
         }
         for shard in moves.keys.ordered() { bytes.append(bits: startedShards.contains(shard)) }
@@ -38,7 +38,7 @@ extension ControllerState {
             read.nodes[id]?.zone = try reader.readText(atMost: ControllerFormat.textBytesMax)
         }
         for (group, replicas) in groups.ordered(by: { $0.key < $1.key }) {
-            let (isPinned, isManual) = try reader.readTwoFlags()
+            let (isPinned, isManual, _) = try reader.readFlags(count: 2)
             if isPinned { read.pinnedGroups.insert(group) }
             if isManual { read.manualGroups.insert(group) }
             let time = try reader.readVarint()
@@ -46,7 +46,7 @@ extension ControllerState {
             let recovery = try reader.readVarint()
             if recovery > 0 { read.recoveries[group] = recovery }
             for (id, var replica) in replicas.ordered(by: { $0.key < $1.key }) {
-                (replica.isVoter, replica.isArriving) = try reader.readTwoFlags()
+                (replica.isVoter, replica.isArriving, replica.isLosingVote) = try reader.readFlags(count: 3)
                 read.groups[group]?[id] = replica
             }
         }
@@ -67,13 +67,13 @@ extension ByteReader {
         guard PlacementPolicy.replicasRange.contains(policy.replicas) else {
             throw .invalid(offset: 1, what: "\(policy.replicas) replicas")
         }
-        (policy.isPaused, policy.mayDivide) = try readTwoFlags()
+        (policy.isPaused, policy.mayDivide, _) = try readFlags(count: 2)
         return policy
     }
 
-    fileprivate mutating func readTwoFlags() throws(DecodingError) -> (Bool, Bool) {
+    fileprivate mutating func readFlags(count: Int) throws(DecodingError) -> (Bool, Bool, Bool) {
         let byte = try readByte()
-        guard byte < 4 else { throw .invalid(offset: offset - 1, what: "flags \(byte)") }
-        return (byte & 1 != 0, byte & 2 != 0)
+        guard byte >> count == 0 else { throw .invalid(offset: offset - 1, what: "flags \(byte)") }
+        return (byte & 1 != 0, byte & 2 != 0, byte & 4 != 0)
     }
 }

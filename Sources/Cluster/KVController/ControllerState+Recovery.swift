@@ -15,6 +15,8 @@ extension ControllerState {
     package var mayRecoverGroups: Bool {
         guard let placement else { return false }
         let controllerVoters = voterNodes(of: .controller)
+        // Once a switch of sites is recorded, group 0 and the data groups may move at different times.
+        if controllerVoters.contains(where: isStandby) { return true }
         return voters.count > placement.replicas || dataGroups.contains { voterNodes(of: $0) != controllerVoters }
     }
 

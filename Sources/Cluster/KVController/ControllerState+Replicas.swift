@@ -16,6 +16,7 @@ extension ControllerState {
         }
         if node.isLeaving { return "node \(id) is leaving the cluster: choose another node" }
         if node.isDraining { return "node \(id) is being drained: run 'kvctl member drain \(id) --cancel' first" }
+        if isStandby(id) { return "node \(id) is in the standby zone \(node.zone), which has no voters" }
         if !node.isVoter { return "node \(id) is a learner: run 'kvctl member promote \(id)' first" }
         return node.incarnation == nil ? "node \(id) has not joined yet: start it first" : nil
     }
@@ -50,14 +51,7 @@ extension ControllerState {
             let isLeaving = placements(of: group).contains { $0.node == node && $0.isLeaving }
             return isLeaving ? .unchanged : .refused(absence(of: group, on: node))
         }
-        if let reason = refusalWhileShardsMove(group) ?? refusalWhileVoterArrives(group) { return .refused(reason) }
-        let remaining = voterNodes(of: group).count - 1
-        let needed = nodes[node]?.isLeaving == true ? 1 : placement?.replicas ?? 1
-        guard remaining >= needed else {
-            return .refused(
-                "group \(group) would keep \(remaining) replicas but needs \(needed): move the replica instead"
-            )
-        }
+        if let reason = refusalOfLosingVoter(of: group, on: node) { return .refused(reason) }
         markLeaving(old.id, of: group)
         return .applied
     }
@@ -80,6 +74,7 @@ extension ControllerState {
         }
         guard own.placement.isVoter != isVoter else { return .unchanged }
         if isVoter {
+            if isStandby(node), let reason = refusalOfTarget(node) { return .refused(reason) }
             guard nodes[node]?.isVoter == true, nodes[node]?.isLeaving == false else {
                 return .refused("node \(node) cannot vote in group 0: it is a learner, or is leaving")
             }
@@ -106,7 +101,10 @@ extension ControllerState {
 
     private mutating func markReady(_ replicas: [ControllerCommand.Replica]) -> Outcome {
         let arrived = replicas.filter { groups[$0.group]?[$0.replica]?.isArriving == true }
-        for ready in arrived { groups[ready.group]?[ready.replica]?.isArriving = false }
+        for ready in arrived {
+            groups[ready.group]?[ready.replica]?.isArriving = false
+            groups[ready.group]?[ready.replica]?.isLosingVote = false
+        }
         return arrived.isEmpty ? .unchanged : .applied
     }
 
@@ -164,23 +162,35 @@ extension ControllerState {
         reversals &+= 1
     }
 
+    /// Why a data group cannot do without its voter on a node; nil if it can.
+    func refusalOfLosingVoter(of group: GroupID, on node: NodeID) -> String? {
+        if let reason = refusalWhileShardsMove(group) ?? refusalWhileVoterArrives(group) { return reason }
+        let voters = voterNodes(of: group)
+        let cannotMove = nodes[node]?.isLeaving == true || (isStandby(node) && joinedVoters.isSubset(of: voters))
+        let (remaining, needed) = (voters.count - 1, cannotMove ? 1 : placement?.replicas ?? 1)
+        return remaining >= needed
+            ? nil : "group \(group) would keep \(remaining) replicas but needs \(needed): move the replica instead"
+    }
+
     private func refusalWhileVoterArrives(_ group: GroupID) -> String? {
         refusalWhileChanging(group) { $0.isVoter && $0.isArriving }
     }
 
     private func refusalOfArrival(_ group: GroupID, on target: NodeID) -> String? {
         if let reason = refusalOfTarget(target) { return reason }
-        if let reason = refusalWhileChanging(group, counts: { $0.isVoter || $0.node == target }) { return reason }
+        if let reason = refusalWhileChanging(group, counts: { $0.mayVote || $0.node == target }) { return reason }
         guard replica(of: group, on: target) == nil else {
             return "group \(group) already has a replica on node \(target): choose another node"
         }
-        guard placements(of: group).count < ControllerFormat.replicasMax else {
-            return "group \(group) has \(ControllerFormat.replicasMax) replicas, which is the limit"
-        }
-        return refusalWhileShardsMove(group)
+        return refusalOfFurtherReplica(group) ?? refusalWhileShardsMove(group)
     }
 
-    private func absence(of group: GroupID, on node: NodeID) -> String {
+    func refusalOfFurtherReplica(_ group: GroupID) -> String? {
+        placements(of: group).count < ControllerFormat.replicasMax
+            ? nil : "group \(group) has \(ControllerFormat.replicasMax) replicas, which is the limit"
+    }
+
+    func absence(of group: GroupID, on node: NodeID) -> String {
         "group \(group) has no voting replica on node \(node); its nodes are \(Self.list(voterNodes(of: group)))"
     }
 }

@@ -3,7 +3,7 @@ extension ControllerState {
     ///
     /// See docs/formats/controller.md.
     package enum Row: String {
-        case controller, shards, placement, changes, eviction, records, splits
+        case controller, shards, placement, changes, eviction, records, splits, zones
     }
 
     /// The state, encoded as rows; unused rows are omitted.
@@ -11,7 +11,7 @@ extension ControllerState {
         let all: [(Row, [UInt8]?)] = [
             (.controller, encoded), (.shards, encodedShards), (.placement, encodedPlacement),
             (.changes, retention.encoded), (.eviction, eviction.encoded), (.records, records.encoded),
-            (.splits, encodedSplits),
+            (.splits, encodedSplits), (.zones, encodedZones),
         ]
         return all.compactMap { row, bytes in bytes.map { (row, $0) } }
     }

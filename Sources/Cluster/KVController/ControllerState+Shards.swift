@@ -77,9 +77,9 @@ extension ControllerState {
     /// Why the replicas on a node cannot change now; nil if they can.
     package func refusalWhileShardsMove(on node: NodeID) -> String? {
         guard placement != nil else { return nil }
-        return dataGroups.first { replica(of: $0, on: node) != nil && isMovingShards($0) }.flatMap(
-            refusalWhileShardsMove(_:)
-        )
+        return dataGroups.first { group in
+            replica(of: group, on: node).map { !isStandbyPlacement($0.placement) } == true && isMovingShards(group)
+        }.flatMap(refusalWhileShardsMove(_:))
     }
 
     private func lowestShard(movingAt group: GroupID) -> ShardID? {

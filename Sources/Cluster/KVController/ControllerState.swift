@@ -17,7 +17,7 @@ package struct ControllerState: Sendable, Equatable {
         package var incarnation: Incarnation?
         /// The node's addresses by protocol: `resp` and `http` for clients, `peer` for other nodes.
         package var addresses: [String: String]
-        /// Whether the node's replicas should vote once they have caught up.
+        /// Whether the node's replicas should vote once they have caught up, unless the node is in a standby zone.
         package var isVoter = true
         /// Whether the node is being removed from its groups and from the cluster.
         package var isLeaving = false
@@ -50,6 +50,11 @@ package struct ControllerState: Sendable, Equatable {
         package var isVoter: Bool
         /// Whether the group has yet to confirm the replica's role; always false while placement is off.
         package var isArriving = false
+        /// Whether the replica is becoming a standby replica, but its group may still count its vote.
+        package var isLosingVote = false
+
+        /// Whether the replica should vote, or has yet to stop voting.
+        package var mayVote: Bool { isVoter || isLosingVote }
 
         /// Whether both replicas are on the same incarnation of the same node.
         package func isSameLife(as other: Placement) -> Bool {
@@ -96,7 +101,14 @@ package struct ControllerState: Sendable, Equatable {
     ///
     /// Without placement, every group is on every node, and the properties below are empty.
     package internal(set) var placement: PlacementPolicy?
-    package internal(set) var zoneRoles = ZoneRoles()
+    package internal(set) var zoneRoles = ZoneRoles() {
+        didSet { if zoneRoles != ZoneRoles() { hasHadZoneRoles = true } }
+    }
+    /// Whether a zone has ever had a role.
+    ///
+    /// Until then, group 0 must decide exactly as releases without roles do. Afterwards, the row `zones` is always
+    /// written, because rows are never deleted.
+    package internal(set) var hasHadZoneRoles = false
     /// The groups that the placement driver must not move when it rebalances the cluster.
     package internal(set) var pinnedGroups: Set<GroupID> = []
     /// The groups that an operator added, which the placement driver neither fills with shards nor removes.
@@ -188,6 +200,11 @@ package struct ControllerState: Sendable, Equatable {
         case .placementPaused(let isPaused): changePolicy { $0.isPaused = isPaused }
         case .divideAgreed(let mayDivide): changePolicy { $0.mayDivide = mayDivide }
         case .zoneSet(let node, let zone): setZone(of: node, zone)
+        case .zoneRolesSet(let roles, let acceptsFewer): setZoneRoles(roles, acceptsFewerReplicas: acceptsFewer)
+        case .standbyAdded(let group, let node): addStandbyReplica(of: group, on: node)
+        case .standbyDropped(let group, let node): dropStandbyReplica(of: group, on: node)
+        case .replicaVoteChanged(let group, let node, let isVoter):
+            isVoter ? promoteReplica(of: group, on: node) : demoteReplica(of: group, on: node)
         case .drainSet(let node, let isDraining): setDraining(node, isDraining)
         case .replicaMoved(let group, let source, let target): moveReplica(of: group, from: source, to: target)
         case .replicaAdded(let group, let node): addReplica(of: group, on: node)
@@ -256,6 +273,7 @@ package struct ControllerState: Sendable, Equatable {
                 "node \(id) had incarnation \(before) and now reports \(incarnation): it lost its data and must be replaced"
             )
         }
+        if known.incarnation == nil, let reason = refusalOfNewcomer(id) { return .refused(reason) }
         var node = known
         node.incarnation = incarnation
         node.addresses = addresses

@@ -33,6 +33,21 @@ extension ControllerState {
         return state
     }
 
+    /// Nodes 1 to 3 in zones a, b and c, and nodes 4 and 5 in the standby zone dr.
+    ///
+    /// Group 1 and the empty group 2 both have their standby replica on node 4.
+    static func withStandby() throws -> ControllerState {
+        var state = try founded(nodes: 3, level: 13)
+        for (node, zone) in zip(1..., ["a", "b", "c"]) { try state.accept(.zoneSet(NodeID(UInt64(node)), zone)) }
+        try state.accept(.standby("dr"))
+        try state.join(4, in: "dr")
+        try state.join(5, in: "dr")
+        try state.accept(.standbyAdded(GroupID(1), on: NodeID(4)))
+        try state.accept(.colocatedGroupAdded(GroupID(2), like: GroupID(1), isManual: false))
+        state.finishReplicaChanges()
+        return state
+    }
+
     /// Encodes, decodes and applies commands; each must change the state.
     mutating func accept(_ commands: ControllerCommand..., at location: SourceLocation = #_sourceLocation) throws {
         for command in commands {
@@ -41,8 +56,9 @@ extension ControllerState {
         }
     }
 
-    mutating func join(_ node: UInt64, isVoter: Bool = true) throws {
+    mutating func join(_ node: UInt64, in zone: String? = nil, isVoter: Bool = true) throws {
         try accept(.nodeAdded(NodeID(node), isVoter: isVoter, addresses: [:]))
+        if let zone { try accept(.zoneSet(NodeID(node), zone)) }
         try accept(.nodeAnnounced(NodeID(node), Incarnation(node), addresses: [:]))
     }
 
@@ -71,11 +87,16 @@ extension ControllerState {
         try retention.encoded?.withUnsafeBytes { try read.takeRetention($0) }
         try eviction.encoded?.withUnsafeBytes { try read.takeEviction($0) }
         try records.encoded?.withUnsafeBytes { try read.takeRecords($0) }
+        try rows.first { $0.row == .zones }?.bytes.withUnsafeBytes { try read.takeZones($0) }
         return read
     }
 }
 
 extension ControllerCommand {
+    static func standby(_ zones: String..., acceptsFewer: Bool = false) -> Self {
+        .zoneRolesSet(ZoneRoles(standby: Set(zones)), acceptsFewerReplicas: acceptsFewer)
+    }
+
     static func move(group: UInt32, from source: UInt64, to target: UInt64) -> Self {
         .replicaMoved(GroupID(group), from: NodeID(source), to: NodeID(target))
     }
