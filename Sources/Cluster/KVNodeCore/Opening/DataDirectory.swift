@@ -176,13 +176,15 @@ package enum DataDirectory {
     ///
     /// `identity` is nil if the node does not know the cluster yet.
     package static func joinHello(_ settings: NodeSettings, _ identity: NodeIdentity?) -> PeerHello {
-        PeerHello(
+        var addresses = settings.addresses
+        if !settings.zone.isEmpty { addresses[PeerProtocol.zoneName] = settings.zone }
+        return PeerHello(
             cluster: identity?.cluster ?? ClusterID(high: 0, low: 0),
             node: settings.node,
             incarnation: identity?.incarnation ?? Incarnation(0),
             protocolRange: PeerProtocol.supported,
             featureLevel: settings.featureLevel,
-            addresses: settings.addresses,
+            addresses: addresses,
             isBlank: true
         )
     }

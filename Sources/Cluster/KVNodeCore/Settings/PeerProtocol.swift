@@ -6,4 +6,6 @@ package enum PeerProtocol {
     ///
     /// At this level, nodes can still be downgraded to the previous release.
     package static let usualFeatureLevel: UInt32 = 1
+    /// The name under which a join request lists the host's zone among its addresses.
+    package static let zoneName = "node.zone"
 }

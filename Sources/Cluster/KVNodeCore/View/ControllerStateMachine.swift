@@ -19,6 +19,7 @@ package final class ControllerStateMachine: GroupStateMachine {
     private static let evictionRow = TabletRows.internalKey(ControllerState.Row.eviction.rawValue)
     private static let recordsRow = TabletRows.internalKey(ControllerState.Row.records.rawValue)
     private static let splitsRow = TabletRows.internalKey(ControllerState.Row.splits.rawValue)
+    private static let zonesRow = TabletRows.internalKey(ControllerState.Row.zones.rawValue)
     private static let accessRow = TabletRows.internalKey(AccessFormat.rowName)
     private static let manyGroups = 32
     private static let entriesPerFlush: LogIndex = 64
@@ -55,6 +56,7 @@ package final class ControllerStateMachine: GroupStateMachine {
         if let stored = try stored(Self.splitsRow) { try stored.withUnsafeBytes { try state.takeSplits($0) } }
         if let stored = try stored(Self.shardsRow) { try stored.withUnsafeBytes { try state.takeShards($0) } }
         if let stored = try stored(Self.placementRow) { try stored.withUnsafeBytes { try state.takePlacement($0) } }
+        if let stored = try stored(Self.zonesRow) { try stored.withUnsafeBytes { try state.takeZones($0) } }
         if let stored = try stored(Self.changesRow) { try stored.withUnsafeBytes { try state.takeRetention($0) } }
         if let stored = try stored(Self.evictionRow) { try stored.withUnsafeBytes { try state.takeEviction($0) } }
         if let stored = try stored(Self.recordsRow) { try stored.withUnsafeBytes { try state.takeRecords($0) } }

@@ -16,9 +16,11 @@ package struct GroupHolders {
 
     init(_ state: ControllerState, seenFrom node: NodeID) {
         let zone = state.nodes[node]?.zone
-        // Prefer the same zone, and then the next higher node id, so that different nodes read from different replicas.
+        // Prefer the same zone, then the same site, and then the next higher node id, so that different nodes read from
+        // different replicas.
         func distance(_ other: NodeID) -> (Int, UInt64) {
-            (state.nodes[other]?.zone == zone ? 0 : 1, other.rawValue &- node.rawValue)
+            let sameSite = state.isStandby(other) == state.isStandby(node)
+            return (state.nodes[other]?.zone == zone ? 0 : sameSite ? 1 : 2, other.rawValue &- node.rawValue)
         }
         isScattered = state.nodes[node] == nil
         for (group, placements) in state.groups where group != .controller {
