@@ -28,6 +28,8 @@ package final class GroupHost: @unchecked Sendable {
     package let clock: SteadyClock
     /// The nodes whose wall clocks disagree with the majority, possibly including this node.
     package var wrongClocks: Set<NodeID> = []
+    /// How suitable each node's zone is for leaders; lower is better, and the default is 0.
+    package var leaderRanks: [NodeID: Int] = [:]
     /// Randomizes election timeouts.
     package let randomness: any Randomness
     /// The write-ahead log that all groups on this node share.

@@ -55,7 +55,8 @@ extension GroupReplica {
                 match: progress.match,
                 hasWrongClock: host.wrongClocks.contains(node),
                 isDiskFull: isDiskFull(on: node),
-                isDiskSuspect: hasSuspectDisk(on: node)
+                isDiskSuspect: hasSuspectDisk(on: node),
+                zoneRank: host.leaderRanks[node] ?? 0
             )
         }
         return Leadership.successor(among: candidates, lastTarget: leaderTerm?.lastTransferTarget)

@@ -11,6 +11,8 @@ struct Leadership {
         var hasWrongClock = false
         var isDiskFull = false
         var isDiskSuspect = false
+        /// See `GroupHost.leaderRanks`.
+        var zoneRank = 0
     }
 
     private(set) var electionsBegun: UInt64 = 0
@@ -53,6 +55,7 @@ struct Leadership {
     /// - The target of the last transfer, which may be unable to take over.
     /// - A node with a wrong clock, which would transfer leadership again.
     /// - A node with a full disk, which would refuse writes.
+    /// - A node in a standby zone, or outside the preferred zones.
     static func successor(among candidates: [Candidate], lastTarget: NodeID?) -> NodeID? {
         let preferences: [(Candidate) -> Bool] = [
             { !$0.isDiskSuspect }, { $0.node != lastTarget }, { !$0.hasWrongClock }, { !$0.isDiskFull },
@@ -61,7 +64,7 @@ struct Leadership {
             let preferred = candidates.filter(isPreferred)
             return preferred.isEmpty ? candidates : preferred
         }
-        return best.max { $0.match < $1.match }?.node
+        return best.max { ($1.zoneRank, $0.match) < ($0.zoneRank, $1.match) }?.node
     }
 
     /// Whether enough time has passed since the last transfer.
