@@ -8,7 +8,7 @@ public struct ClusterMembers: Sendable, Equatable, Codable {
         public var id: String
         /// The random id of the node's data directory; nil until the node has connected.
         public var incarnation: String?
-        /// The intended role: `voter` or `learner`.
+        /// The intended role: `voter`, `learner`, or `standby` for a node in a standby zone that is not a learner.
         public var role: String
         /// `steady`, `awaited`, `catching_up` or `leaving`.
         public var state: String
@@ -25,12 +25,13 @@ public struct ClusterMembers: Sendable, Equatable, Codable {
             addresses: [String: String],
             isReachable: Bool,
             isVoter: Bool,
+            isStandby: Bool = false,
             state: State,
             replicas: [Replica]
         ) {
             self.id = id.description
             self.incarnation = incarnation?.description
-            self.role = isVoter ? "voter" : "learner"
+            self.role = !isVoter ? "learner" : isStandby ? "standby" : "voter"
             self.state = state.rawValue
             self.isReachable = isReachable
             self.addresses = addresses

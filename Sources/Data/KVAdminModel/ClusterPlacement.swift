@@ -22,12 +22,15 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         public var replicas: Int = 0
         /// The number of groups that the node leads.
         public var leaders: Int = 0
+        /// Whether the node is in a standby zone.
+        public var isStandby: Bool = false
 
-        private enum CodingKeys: String, CodingKey {
+        private enum CodingKeys: String, LenientKey {
             case id, zone
             case isReachable = "reachable"
             case isDraining = "draining"
             case bytes, usedBytes, capacityBytes, replicas, leaders
+            case isStandby = "standby"
         }
 
         package init(id: NodeID) { self.id = id.description }
@@ -47,10 +50,13 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         public var bytes: UInt64 = 0
         /// Whether the balancer is prevented from moving this group.
         public var isPinned: Bool = false
+        /// The part of `nodes` whose replicas are standby replicas.
+        public var standbyNodes: [String] = []
 
-        private enum CodingKeys: String, CodingKey {
+        private enum CodingKeys: String, LenientKey {
             case id, leader, nodes, shards, bytes
             case isPinned = "pinned"
+            case standbyNodes
         }
 
         package init(id: GroupID) { self.id = id.description }
@@ -58,7 +64,7 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
 
     /// A goal of the driver.
     public struct Goal: Sendable, Equatable, Codable {
-        /// The goal's name: `replicas`, `drain`, `zones`, `disks`, `bytes` or `leaders`.
+        /// The goal's name: `replicas`, `drain`, `zones`, `standby`, `disks`, `bytes` or `leaders`.
         public var goal: String
         /// Whether the goal is met.
         public var isMet: Bool
@@ -153,12 +159,16 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
     public var steps: [Step] = []
     /// Why the driver is holding back further steps.
     public var waiting: [Wait] = []
+    /// The zones whose nodes hold standby replicas instead of voters.
+    public var standbyZones: [String] = []
+    /// The zones that should hold the leaders; empty if any zone may.
+    public var preferredZones: [String] = []
 
-    private enum CodingKeys: String, CodingKey {
+    private enum CodingKeys: String, LenientKey {
         case isEnabled = "enabled"
         case isPaused = "paused"
         case isAtRest = "atRest"
-        case replicas, driver, controllers, nodes, groups, goals, steps, waiting
+        case replicas, driver, controllers, nodes, groups, goals, steps, waiting, standbyZones, preferredZones
     }
 
     package init() {}
