@@ -16,6 +16,7 @@ package struct AdminOperations: Sendable {
     package let members = MemberOperations()
     package let shards = ShardOperations()
     package let placement = PlacementOperations()
+    package let zones = ZoneOperations()
     package let users = UserOperations()
     package let backups = BackupOperations()
     package let node = NodeOperations()
