@@ -44,7 +44,9 @@ extension PlacementDriver {
                     + " \(Words.list("group", groups)). To avoid that, add a node in another zone."
             )
         }
-        if present.state.featureLevel < FeatureLevel.splits, future.state.featureLevel >= FeatureLevel.splits {
+        if future.state.zoneRoles != present.state.zoneRoles {
+            plan.notes += future.state.notesOnRoles(since: present.state)
+        } else if present.state.featureLevel < FeatureLevel.splits, future.state.featureLevel >= FeatureLevel.splits {
             plan.notes.append(
                 "The first split raises the feature level, so earlier releases can no longer open the data."
             )
@@ -61,6 +63,26 @@ extension PlacementDriver {
             if let use { plan.notes.append(use) }
         }
         return plan
+    }
+}
+
+extension ControllerState {
+    /// The consequences of a change of the zones' roles that the steps do not show.
+    fileprivate func notesOnRoles(since before: ControllerState) -> [String] {
+        var notes: [String] = []
+        if before.placement == nil { notes.append("This turns placement on, which cannot be undone.") }
+        if featureLevel > before.featureLevel {
+            notes.append("This raises the feature level, so earlier releases can no longer open the data.")
+        }
+        let empty = zoneRoles.standby.subtracting(before.zoneRoles.standby).subtracting(nodes.values.map(\.zone))
+        for zone in empty.ordered() {
+            notes.append(
+                "No node is in zone \(zone) yet. Set node.zone to \(zone) on its hosts, and run 'kvctl member add'."
+            )
+        }
+        let demoted = before.zoneRoles.preferred.intersection(zoneRoles.standby).ordered()
+        if !demoted.isEmpty { notes.append("Leaders no longer prefer \(Words.list("zone", demoted)).") }
+        return notes
     }
 }
 

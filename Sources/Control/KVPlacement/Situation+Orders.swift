@@ -9,6 +9,7 @@ extension Situation {
     /// Translates an operator's request into commands for group 0.
     /// - Throws: if the request is refused, with the reason and the remedy.
     package func commands(for change: ParsedPlacementChange) throws(ServiceError) -> [ControllerCommand] {
+        if case .zones(let change) = change { return try commands(for: change) }
         let command = try command(for: change)
         var next = state
         let outcome = next.apply(command)
@@ -52,12 +53,13 @@ extension Situation {
         case .removeGroup(let group): return .groupRemoved(group)
         case .drain(let node): return .drainSet(node, true)
         case .cancelDrain(let node): return .drainSet(node, false)
+        case .zones: preconditionFailure("a change of roles takes several commands")
         }
     }
 
     private func namesUnknown(_ change: ParsedPlacementChange) -> Bool {
         switch change {
-        case .turnOn, .pause, .resume, .agreeToDivide: false
+        case .turnOn, .pause, .resume, .agreeToDivide, .zones: false
         case .move(let group, let source, let target):
             state.groups[group] == nil || state.nodes[source] == nil || state.nodes[target] == nil
         case .pin(let group), .unpin(let group), .addGroup(let group), .removeGroup(let group):
@@ -92,7 +94,8 @@ extension Situation {
         var layout = Layout(self)
         guard state.placement != nil, let host = layout.hostIndexes[node] else { return nil }
         let held = "\(Words.size(layout.hosts[host].bytes)) in \(Words.count(layout.hosts[host].groups.count, "group"))"
-        let staying = Set(state.voters).intersection(state.nodes(of: .controller))
+        let staying = state.joinedVoters
+        if let reason = refusalOfEmptyingStandby(host, layout, isRemoval: isRemoval) { return reason }
         // First simulate emptying the nodes that are already being drained or removed, because their data also needs
         // space.
         for source in layout.hosts.indices.filter({ layout.hosts[$0].isEmptying && $0 != host }) + [host] {
@@ -112,12 +115,34 @@ extension Situation {
         return nil
     }
 
+    /// Explains why the other nodes of the standby cannot take a host's standby replicas; nil if they can.
+    ///
+    /// Removing a node that is down, or the last node of the standby, gives its replicas up and is always allowed.
+    private func refusalOfEmptyingStandby(_ host: Int, _ present: Layout, isRemoval: Bool) -> String? {
+        var layout = present
+        let (node, fill) = (layout.hosts[host].id, Layout.urgentFillMax)
+        let isLast = !state.standbyNodes.contains { $0 != node && state.nodes[$0]?.isLeaving == false }
+        guard !isRemoval || (layout.hosts[host].isUp && !isLast) else { return nil }
+        let held = layout.groups.indices.filter { layout.groups[$0].standbys == [host] }
+        for index in held.ordered(by: { layout.groups[$0].bytes > layout.groups[$1].bytes }) {
+            guard let target = layout.bestStandbyTarget(for: index, upTo: fill) else {
+                return "the standby replica of group \(layout.groups[index].id) cannot leave node \(node), because "
+                    + layout.lackOfStandbyTarget(for: index, upTo: fill)
+                    + (isRemoval ? ". To give the replica up, stop the node first" : "")
+            }
+            layout.shiftStandby(index, to: target)
+        }
+        return nil
+    }
+
     /// A warning that an added node will get no data, because the only data group may not be divided.
     ///
     /// If nothing prevents dividing, the warning instead names the members that are too old for transactions across
     /// groups.
     package var noteOnDividing: String? {
-        guard state.placement != nil, state.voters.count > replicas else { return nil }
+        // A node that has not joined yet may be in the standby.
+        let voterCount = state.zoneRoles.standby.isEmpty ? state.voters.count : state.joinedVoters.count
+        guard state.placement != nil, voterCount > replicas else { return nil }
         let upgrade = DividingCosts.warning(about: oldNodes)
         guard !state.hasFurtherGroups else { return upgrade }
         let never = "the cluster has one group and placement.divide is never. Set it to ask or auto to use more nodes"

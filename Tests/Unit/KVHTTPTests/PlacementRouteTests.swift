@@ -21,6 +21,9 @@ extension FakeAdmin {
             AdminHandler(\.placement.change) { [plan] body, _ in
                 try self.answer("\(body.parsed()) \(body.dryRun == true)", with: plan)
             },
+            AdminHandler(\.zones.standby) { [plan] body, _ in try self.answer("\(body.parsed())", with: plan) },
+            AdminHandler(\.zones.switchSites) { [plan] body, _ in try self.answer("\(body.parsed())", with: plan) },
+            AdminHandler(\.zones.prefer) { [plan] body, _ in try self.answer("\(body.parsed())", with: plan) },
         ]
     }
 }
@@ -40,7 +43,9 @@ struct PlacementRouteTests {
         try await HTTPHarness.run(admin: FakeAdmin()) { http async throws in
             let placement = try await http.send(.get, Self.path).body
             #expect(
-                placement.contains(#"{"id":"2","leader":null,"nodes":["4","5"],"shards":[],"bytes":0,"pinned":false}"#)
+                placement.contains(
+                    #"{"id":"2","leader":null,"nodes":["4","5"],"shards":[],"bytes":0,"pinned":false,"standbyNodes":[]}"#
+                )
             )
             #expect(placement.contains(#""waiting":[{"goal":"drain","blocked":true,"text":"zone \"a\" is full"}]"#))
             let plan = try await http.send(.get, Self.path + "/plan").body
@@ -73,6 +78,23 @@ struct PlacementRouteTests {
             #expect(answer.status == 400 && answer.body.contains(reason), "\(answer.body)")
         }
         #expect(admin.calls.isEmpty)
+    }
+
+    @Test func `a change of roles reaches the node only with valid names of zones`() async throws {
+        let admin = FakeAdmin()
+        try await HTTPHarness.run(admin: admin) { http async throws in
+            for (path, body, status) in [
+                ("standby", #"{"zones":"dr","cancel":true}"#, 202), ("switch", #"{"zones":"dr"}"#, 202),
+                ("preference", #"{"zones":""}"#, 202), ("preference", "{}", 400), ("switch", #"{"zones":""}"#, 400),
+                ("standby", #"{"zones":"a,,b"}"#, 400),
+            ] {
+                #expect(try await http.send(.post, "/admin/v1/zones/" + path, body: body).status == status, "\(body)")
+            }
+        }
+        let changes: [ZoneChange] = [
+            .cancelStandby(["dr"]), .switchSites(to: ["dr"], acceptsFewerReplicas: false), .prefer([]),
+        ]
+        #expect(admin.calls == changes.map { "\($0)" })
     }
 
     @Test func `a refused order is 409 with the reason`() async throws {

@@ -9,7 +9,8 @@ import Testing
         var cluster = try ModelCluster("---")
         cluster.round()
         #expect(cluster.status.isAtRest && cluster.last.commands.isEmpty)
-        #expect(cluster.status.goals.map(\.isMet) == PlacementGoal.allCases.map { _ in true })
+        let met = cluster.status.goals.filter(\.isMet).map(\.goal)
+        #expect(met == ["replicas", "drain", "zones", "disks", "bytes", "leaders"])
     }
 
     @Test(arguments: ["abc", "abcabc", "------", "abcabcabcabc", "------------"])

@@ -144,6 +144,7 @@ struct ModelCluster {
 
     private mutating func start(_ id: NodeID, in zone: Character) {
         self[id.rawValue].zone = zone == "-" ? "" : String(zone)
+        if !state.zoneRoles.standby.isEmpty { apply(.zoneSet(id, self[id.rawValue].zone)) }
         apply(.nodeAnnounced(id, Incarnation(id.rawValue), addresses: [:]))
     }
 
@@ -199,7 +200,8 @@ struct ModelCluster {
         for group in state.groups.keys.filter(state.isChanging).sorted() where leaders[group] != nil {
             guard dice.next() % slowness == 0, let replicas = state.groups[group] else { continue }
             let stuck = replicas.filter {
-                $1.isArriving && $1.isVoter && down.contains($1.node) && seated[group]?.contains($0) != true
+                let needsData = $1.isVoter || (group != .controller && state.isStandbyPlacement($1))
+                return $1.isArriving && needsData && down.contains($1.node) && seated[group]?.contains($0) != true
             }
             for (id, replica) in replicas where stuck[id] == nil {
                 if replica.isArriving { ready.append(.init(group, id)) }
@@ -219,7 +221,8 @@ struct ModelCluster {
         }
         for (group, placements) in state.groups {
             let voters = placements.filter {
-                $1.isVoter && (seated[group]?.contains($0) == true || !($1.isArriving || $1.isLeaving))
+                let isSeated = seated[group]?.contains($0) == true || state.recoveringReplica(of: group) == $0
+                return $1.isVoter && (isSeated || !($1.isArriving || $1.isLeaving))
             }
             seated[group] = Set(voters.keys)
             let live = voters.values.map(\.node).filter { !down.contains($0) }
@@ -246,6 +249,12 @@ struct ModelCluster {
                 reports[node]?.foreignBytes[shard] = max(1, shardBytes[Int(shard.rawValue)])
             }
         }
-        observations.note(reports, members: state.nodes.keys.sorted(), ranges: state.shardMap?.ranges, now: now)
+        observations.note(
+            reports,
+            members: state.nodes.keys.sorted(),
+            standby: state.standbyNodes,
+            ranges: state.shardMap?.ranges,
+            now: now
+        )
     }
 }

@@ -9,9 +9,14 @@ extension PlacementRound {
     /// How far loads may differ while shard weights are still estimates, as a fraction of a node's target load.
     private static let unsettledTolerance = 0.5
 
+    /// How far the loads of two nodes may differ, as a fraction of a node's target load.
+    var loadTolerance: Double { situation.observations.sizes.isSettled ? Shares.tolerance : Self.unsettledTolerance }
+
     mutating func balanceBytes() {
         guard division == .done, layout.holders.count > situation.replicas else { return }
-        if let goal = PlacementGoal.allCases.first(where: { $0 != .bytes && pendingGoals.contains($0) }) {
+        if let goal = PlacementGoal.allCases.first(where: {
+            $0 != .bytes && $0 != .standby && pendingGoals.contains($0)
+        }) {
             if bestMove(where: isAllowed) != nil { wait(.bytes, "the goal '\(goal.rawValue)' comes first") }
             return
         }
@@ -83,7 +88,7 @@ extension PlacementRound {
     ///
     /// It prefers the emptiest target, then the fullest source, and then the largest group.
     private func bestMove(to targets: [Int]? = nil, where passes: (Move) -> Bool) -> Move? {
-        let tolerance = situation.observations.sizes.isSettled ? Shares.tolerance : Self.unsettledTolerance
+        let tolerance = loadTolerance
         let ascending = liveHoldersByLoad
         for target in targets ?? ascending {
             for source in ascending.reversed() {
@@ -106,7 +111,9 @@ extension PlacementRound {
     private func gap(of move: Move) -> Double { hosts[move.source].load - hosts[move.target].load }
 
     private func keepsZones(_ move: Move) -> Bool {
-        layout.zoneGain(groups[move.group].voters, from: move.source, to: move.target) >= 0
+        let voters = groups[move.group].voters
+        return layout.zoneGain(voters, from: move.source, to: move.target) >= 0
+            && !layout.leavesPreferredZones(voters, from: move.source, to: move.target)
     }
 
     private func hasRoom(_ move: Move) -> Bool {
@@ -151,9 +158,11 @@ extension PlacementRound {
             }
         } else if let move = bestMove(where: { _ in true }) {
             let (source, target) = (hosts[move.source], hosts[move.target])
+            let isPreference = layout.zoneGain(groups[move.group].voters, from: move.source, to: move.target) >= 0
+            let cause = isPreference ? "zone \(source.zoneName) is preferred" : "zone \(target.zoneName) has more nodes"
             remarks[.bytes] =
                 "node \(target.id) has \(Words.percent(target.load, of: source.load)) of the share of node \(source.id),"
-                + " because zone \(target.zoneName) has more nodes: zones win over bytes"
+                + " because \(cause): zones win over bytes"
         } else if let worst = layout.holders.max(by: { deviation($0) < deviation($1) }),
             deviation(worst) > Shares.tolerance
         {

@@ -19,14 +19,20 @@ extension PlacementRound {
             guard let host = layout.hostIndexes[placement.node], let node = state.nodes[placement.node],
                 node.isVoter, !node.isLeaving, !placement.isLeaving
             else { continue }
-            if placement.isVoter { voters.append(host) } else { learners.append(host) }
+            if placement.isVoter { voters.append(host) } else if !hosts[host].isStandby { learners.append(host) }
             if hosts[host].isUp, reported[replica]?.isCaughtUp == true { caughtUp.insert(host) }
         }
-        let wanted = policy.controllerVoters(forNodes: voters.count + learners.count)
+        let mainVoters = voters.count { !hosts[$0].isStandby }
+        var wanted = policy.controllerVoters(forNodes: mainVoters + learners.count)
+        // During a switch to a small site, the old voters leave only after the new site has all its voters.
+        if mainVoters < min(wanted, voters.count) { wanted = max(wanted, min(policy.replicas, voters.count)) }
         let count = "group 0 has \(Words.count(voters.count, "voter")) and needs \(wanted)"
-        func rank(_ host: Int) -> (Int, Int, Int, Int, Int) {
+        func rank(_ host: Int) -> (Int, Int, Int, Int, Int, Int) {
             let crowd = layout.crowd(at: host, among: voters, without: host)
-            return (flaw(host), crowd, caughtUp.contains(host) ? 0 : 1, hosts[host].id == report.leader ? 0 : 1, host)
+            return (
+                flaw(host), crowd, hosts[host].isPreferred ? 0 : 1, caughtUp.contains(host) ? 0 : 1,
+                hosts[host].id == report.leader ? 0 : 1, host
+            )
         }
         guard let worst = voters.max(by: { rank($0) < rank($1) }) ?? learners.first else { return }
         if voters.count > wanted {
@@ -38,7 +44,10 @@ extension PlacementRound {
         }
         let able = learners.filter { hosts[$0].isUp && !hosts[$0].isLogFull && !isLost(.controller, on: $0) }
         let staying = voters.count < wanted ? voters : voters.filter { $0 != worst }
-        func merit(_ host: Int) -> (Int, Int) { (flaw(host), layout.crowd(at: host, among: staying, without: nil)) }
+        func merit(_ host: Int) -> (Int, Int, Int) {
+            let hasPreferred = layout.hasPreferred(among: staying + [host])
+            return (flaw(host), layout.crowd(at: host, among: staying, without: nil), hasPreferred ? 0 : 1)
+        }
         guard let best = able.min(by: { merit($0) < merit($1) }), voters.count < wanted || merit(best) < merit(worst)
         else { return }
         guard caughtUp.contains(best) else {
@@ -46,14 +55,23 @@ extension PlacementRound {
         }
         guard voters.count == wanted else { return changeVote(of: hosts[best].id, to: true, .replicas, count) }
         let (goal, cause): (PlacementGoal, String) =
-            flaw(best) == flaw(worst)
-            ? (.zones, "shares a zone with other voters")
-            : isLost(.controller, on: worst) ? (.replicas, "does not answer") : (.drain, "is being drained")
+            if hosts[worst].isStandby {
+                (.zones, "is in a standby zone")
+            } else if flaw(best) != flaw(worst) {
+                isLost(.controller, on: worst) ? (.replicas, "does not answer") : (.drain, "is being drained")
+            } else {
+                (
+                    .zones,
+                    merit(best).1 < merit(worst).1 ? "shares a zone with other voters" : "is not in a preferred zone"
+                )
+            }
         changeVote(of: hosts[best].id, to: true, goal, "node \(hosts[worst].id) \(cause)")
     }
 
-    /// Rates how unsuitable a host is as a voter: 2 if its replica is lost, 1 if it is being emptied, and 0 otherwise.
-    private func flaw(_ host: Int) -> Int { isLost(.controller, on: host) ? 2 : hosts[host].isEmptying ? 1 : 0 }
+    /// Rates how unsuitable a host is as a voter, from 0 for a healthy host of the main site.
+    private func flaw(_ host: Int) -> Int {
+        isLost(.controller, on: host) ? 3 : hosts[host].isStandby ? 2 : hosts[host].isEmptying ? 1 : 0
+    }
 
     private mutating func changeVote(of node: NodeID, to isVoter: Bool, _ goal: PlacementGoal, _ reason: String) {
         let step = PlacementStep(.vote, .controller, from: isVoter ? nil : node, to: isVoter ? node : nil)

@@ -138,6 +138,8 @@ extension PlacementRound {
     }
 
     /// Assigns a group's excess shards to co-located groups, and counts how many more such groups are needed.
+    ///
+    /// The groups' standby replicas must share a node too, so that the standby needs no snapshot.
     private func distribute(
         _ index: Int,
         _ bound: Bound,
@@ -145,7 +147,7 @@ extension PlacementRound {
     ) -> (links: [(shard: ShardID, colocated: Int)], lacking: Int) {
         let colocatedGroups = groups.indices.filter {
             sizes[$0] < bound.sizeMax && groups[$0].voters == groups[index].voters && isOwn(groups[$0])
-                && !isAheadOfTime(groups[$0])
+                && groups[$0].standbys.last == groups[index].standbys.last && !isAheadOfTime(groups[$0])
         }
         var links: [(shard: ShardID, colocated: Int)] = []
         var (kept, lacking) = (0.0, [Double]())

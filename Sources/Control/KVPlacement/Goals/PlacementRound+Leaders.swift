@@ -14,12 +14,12 @@ extension PlacementRound {
         memory.loadWeights.review(situation.observations.loads, layout, plantedBugs: situation.plantedBugs)
         let parts = memory.loadWeights.parts
         if parts.isEmpty { memory.restingLeaders = [:] }
-        let chosenByHand = Set(situation.observations.nodes.values.flatMap(\.handedGroups))
+        let chosenByHand = situation.groupsLedByChoice
         var assignment = Assignment(loads: hosts.map { _ in 0 })
         var movable: [(group: GroupID, leader: Int)] = []
         for group in groups {
             guard let leader = group.leader else { continue }
-            let weight = parts.isEmpty ? group.width : parts[group.id] ?? 0
+            let weight = leaderWeight(of: group)
             if let next = memory.handovers[group.id].flatMap({ layout.hostIndexes[$0.target] }), next != leader {
                 assignment.loads[next] += weight
                 wait(.leaders, "node \(hosts[next].id) is taking over group \(group.id)")
@@ -31,7 +31,11 @@ extension PlacementRound {
             } else if !group.isBusy, isSendingSnapshot(group.id) {
                 wait(.leaders, "group \(group.id) keeps its leader until a replica has received its snapshot")
             } else if !group.isBusy, memory.restingLeaders[group.id]?.node != hosts[leader].id {
-                let able = group.fit.filter { mayLead(hosts[$0]) }
+                // A leader never leaves the preferred zones for balance, and enters them only in
+                // `returnLeadersToPreferredZones`.
+                let able = group.fit.filter {
+                    hosts[leader].isPreferred ? isReadyForLeaders($0) : !hosts[$0].isPreferred && mayLead(hosts[$0])
+                }
                 assignment.items.append(Assignment.Item(weight: weight, chosen: [leader], candidates: able))
                 movable.append((group.id, leader))
             }
@@ -48,7 +52,7 @@ extension PlacementRound {
         if parts.isEmpty {
             assignment.level()
         } else {
-            let mean = total / Double(max(1, layout.holders.count { hosts[$0].isUp }))
+            let mean = total / Double(max(1, layout.leaderHostCount))
             var leveler = LoadLeveler(assignment)
             leveler.level(mean: mean)
             assignment = leveler.assignment
@@ -57,25 +61,46 @@ extension PlacementRound {
         }
         for ((group, leader), item) in zip(movable, assignment.items) where item.chosen != [leader] {
             let (source, target) = (hosts[leader].id, hosts[item.chosen[0]].id)
-            let step = PlacementStep(.lead, group, from: source, to: target)
             let (more, fewer) = (
                 Words.percent(before[leader], of: total), Words.percent(before[item.chosen[0]], of: total)
             )
             let reason =
                 "node \(source) leads \(more) of the \(parts.isEmpty ? "slots" : "load"), and node \(target) leads \(fewer)"
-            if let delay = memory.delay(of: .lead(group, target), now: situation.now) {
-                wait(.leaders, "\(step.action): the last attempt did not last; the next is in \(Words.time(delay))")
-            } else if begin(step, nil, .leaders, reason) {
-                memory.note(.lead(group, target), now: situation.now)
-                if !parts.isEmpty { memory.restingLeaders[group] = (target, situation.now) }
-                memory.handovers[group] = (target, situation.now + Self.handoverNanoseconds)
+            if handOver(group, from: source, to: target, .leaders, reason), !parts.isEmpty {
+                memory.restingLeaders[group] = (target, situation.now)
             }
         }
     }
 
+    /// How much a group counts when leaders are balanced.
+    func leaderWeight(of group: Layout.Group) -> Double {
+        memory.loadWeights.parts.isEmpty ? group.width : memory.loadWeights.parts[group.id] ?? 0
+    }
+
+    /// Begins a transfer of leadership, unless the same transfer was tried recently; returns whether it did.
+    @discardableResult
+    mutating func handOver(
+        _ group: GroupID,
+        from source: NodeID,
+        to target: NodeID,
+        _ goal: PlacementGoal,
+        _ reason: String
+    ) -> Bool {
+        let step = PlacementStep(.lead, group, from: source, to: target)
+        if let delay = memory.delay(of: .lead(group, target), now: situation.now) {
+            wait(goal, "\(step.action): the last attempt did not last; the next is in \(Words.time(delay))")
+            return false
+        }
+        guard begin(step, nil, goal, reason) else { return false }
+        memory.note(.lead(group, target), now: situation.now)
+        memory.handovers[group] = (target, situation.now + Self.handoverNanoseconds)
+        return true
+    }
+
     /// Lets the next round divide groups if they are too few to balance the load; returns whether it will.
     private mutating func askForMoreGroups() -> Bool {
-        let wanted = layout.holders.count * Self.groupsPerNodeMin
+        let preferredCount = layout.holders.count { hosts[$0].isPreferred }
+        let wanted = (preferredCount > 0 ? preferredCount : layout.holders.count) * Self.groupsPerNodeMin
         let weight = (layout.totalWeight / Double(wanted)).binade
         // A group with most of the load probably has a hot slot, which dividing cannot relieve.
         guard choosesGroupSizes, groups.count < wanted, weight < memory.grain.groupWeightMax,
@@ -99,7 +124,7 @@ extension PlacementRound {
         return "\(text); node \(hosts[host].id) has \(Words.percent(loads[host], of: mean)) of the mean, but \(cause)"
     }
 
-    private func mayLead(_ host: Layout.Host) -> Bool {
+    func mayLead(_ host: Layout.Host) -> Bool {
         // If an operator recently moved leadership off this node, do not move other leaders onto it.
         let wasRelieved = situation.observations.nodes[host.id]?.handedGroups.isEmpty == false
         // Skip a node whose replica of group 0 is failing. A leader needs the state of group 0 to adopt shards and to

@@ -7,7 +7,7 @@ import KVService
 
 extension PlacementRound {
     /// How long a new replica may be down before its move is cancelled; long enough for a quick restart.
-    private static let arrivalPatienceNanoseconds: UInt64 = 30_000_000_000
+    static let arrivalPatienceNanoseconds: UInt64 = 30_000_000_000
     private static let failedTargetsMax = 4
 
     /// How long the group's replica on a host has been failing, in nanoseconds; nil if it is healthy.
@@ -98,7 +98,7 @@ extension PlacementRound {
         send(index, from: source, to: target, goal, reason)
     }
 
-    private func failureText(_ group: GroupID, on host: Int) -> String {
+    func failureText(_ group: GroupID, on host: Int) -> String {
         let node = hosts[host].id
         if let since = situation.observations.silentSince[node] {
             return "node \(node) has been unreachable for \(Words.time(situation.now - since))"

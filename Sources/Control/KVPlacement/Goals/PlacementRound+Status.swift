@@ -28,7 +28,9 @@ extension PlacementRound {
         findMissingMajorities()
         findCrowdedZones()
         findStuckSplit()
-        for goal in PlacementGoal.allCases { judge(goal) }
+        // Releases without standby zones cannot decode the name of that goal.
+        let hasStandby = !state.zoneRoles.standby.isEmpty || pendingGoals.contains(.standby)
+        for goal in PlacementGoal.allCases where goal != .standby || hasStandby { judge(goal) }
     }
 
     private func waits(of goal: PlacementGoal) -> [ClusterPlacement.Wait] {
@@ -80,11 +82,18 @@ extension PlacementRound {
             let note =
                 unnamed.isEmpty ? "" : "; without a zone, and so counted as separate: \(Words.list("node", unnamed))"
             return "no group has two replicas in one zone" + note
+        case .standby:
+            return hosts.contains(where: \.isStandby)
+                ? "every group has a standby replica" : "the standby has no node yet"
         case .disks: return "no node is above \(Words.percent(Layout.urgentFillMax)) of its capacity"
         case .bytes:
             return layout.holders.count > situation.replicas
-                ? "every node is close to its share" : "every node holds every group"
-        case .leaders: return "leaders are spread as evenly as the groups allow"
+                ? "every node is close to its share"
+                : "every node \(hosts.contains(where: \.isStandby) ? "of the main site " : "")holds every group"
+        case .leaders:
+            let zones = state.zoneRoles.preferred.ordered()
+            return
+                "leaders are spread \(zones.isEmpty ? "" : "over \(Words.list("zone", zones)) ")as evenly as the groups allow"
         }
     }
 
@@ -92,7 +101,7 @@ extension PlacementRound {
 
     private mutating func findMissingReplicas() {
         let patience = min(Self.alarmAfterNanoseconds, situation.settings.repairAfterNanoseconds)
-        let members = situation.state.nodes.values.count { $0.isVoter && !$0.isLeaving && $0.incarnation != nil }
+        let members = situation.state.voters.count { situation.state.nodes[$0]?.incarnation != nil }
         let wanted = min(situation.replicas, members)
         let lacking = groups.map(\.id).filter { id in
             let placements = situation.state.groups[id] ?? [:]
@@ -135,9 +144,9 @@ extension PlacementRound {
 
     /// Raises an alarm if a group has a majority of its voters in one zone.
     ///
-    /// With fewer than three zones that is unavoidable, so no alarm is raised.
+    /// With fewer than three zones in the main site, that is unavoidable, so no alarm is raised.
     private mutating func findCrowdedZones() {
-        guard Set(hosts.map(\.zoneName)).subtracting([""]).count >= 3 else { return }
+        guard Set(hosts.filter { !$0.isStandby }.map(\.zoneName)).subtracting([""]).count >= 3 else { return }
         let exposed = groups.filter { group in
             group.voters.count >= 3 && !group.isBusy && group.voters.count <= situation.replicas
                 && group.voters.contains {

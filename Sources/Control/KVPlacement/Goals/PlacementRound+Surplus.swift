@@ -6,7 +6,9 @@ import KVRequests
 
 extension PlacementRound {
     mutating func dropSurplus() {
-        let surplus = groups.indices.filter { groups[$0].voters.count > situation.replicas }
+        let surplus = groups.indices.filter { index in
+            groups[index].voters.count > situation.replicas && !groups[index].voters.contains { hosts[$0].isStandby }
+        }
         guard !surplus.isEmpty else { return }
         let subject = "the surplus replicas of \(Words.list("group", surplus.map { groups[$0].id })) stay until"
         switch division {
@@ -41,9 +43,10 @@ extension PlacementRound {
         var sharedGroups = hosts.map { _ in hosts.map { _ in 0 } }
         for group in order.map({ groups[$0] }) {
             var kept: [Int] = []
-            func rank(_ host: Int) -> (Int, Double, Int, Int) {
+            func rank(_ host: Int) -> (Int, Int, Double, Int, Int) {
                 (
-                    layout.crowd(at: host, among: kept, without: nil), assignment.loads[host],
+                    layout.crowd(at: host, among: kept, without: nil),
+                    layout.hasPreferred(among: kept + [host]) ? 0 : 1, assignment.loads[host],
                     kept.reduce(0) { $0 + sharedGroups[host][$1] }, host == group.leader ? 0 : 1
                 )
             }
@@ -58,7 +61,9 @@ extension PlacementRound {
             }
             assignment.items.append(Assignment.Item(weight: group.weight, chosen: kept, candidates: group.voters))
         }
-        assignment.level { layout.zoneGain($0, from: $1, to: $2) >= 0 }
+        assignment.level {
+            layout.zoneGain($0, from: $1, to: $2) >= 0 && !layout.leavesPreferredZones($0, from: $1, to: $2)
+        }
         return zip(order, assignment.items).map { ($0, $1.chosen) }
     }
 }

@@ -53,8 +53,12 @@ struct PlacementRound {
     ///
     /// These facts must stay known even if the node that reported them goes down.
     mutating func recordFacts() {
-        for host in hosts where host.zoneName != state.nodes[host.id]?.zone {
-            _ = propose(.zoneSet(host.id, host.zoneName))
+        for host in hosts {
+            guard let zone = situation.observations.nodes[host.id]?.zone, zone != state.nodes[host.id]?.zone,
+                propose(.zoneSet(host.id, zone)) != nil, let refusal = state.refusal(of: .zoneSet(host.id, zone))
+            else { continue }
+            let change = zone.isEmpty ? "without a zone" : "in zone \(zone)"
+            block(.zones, "node \(host.id) restarted \(change), and still counts for zone \(host.zoneName): \(refusal)")
         }
         guard groups.count == 1, let time = situation.reportedMultiSlotUse else { return }
         if state.lastMultiSlotUse[groups[0].id].map({ time >= $0 + Self.multiSlotIntervalMilliseconds }) ?? true {
@@ -118,7 +122,7 @@ struct PlacementRound {
         decision.steps.append(step.explained(goal, reason))
         if let shard = step.shard {
             memory.splitCause = (shard, reason)
-        } else if command != nil {
+        } else if command != nil, goal != .standby {
             memory.causes[step.group] = (goal, reason)
         }
         return true
@@ -159,8 +163,12 @@ struct PlacementRound {
     /// Moves or adds a replica.
     ///
     /// If the step has to wait, the rest of the round still treats it as done, so that the next group chooses a
-    /// different target.
+    /// different target. A former standby replica on the target is promoted instead, and a later round drops `source`.
     mutating func send(_ index: Int, from source: Int?, to target: Int, _ goal: PlacementGoal, _ reason: String) {
+        guard !groups[index].formerStandbys.contains(target) else {
+            changeVote(index, on: target, to: true, goal, reason)
+            return layout.shift(index, from: source, to: target)
+        }
         let (step, node) = (step(sending: index, from: source, to: target), hosts[target].id)
         let command: ControllerCommand =
             step.source.map { .replicaMoved(step.group, from: $0, to: node) } ?? .replicaAdded(step.group, on: node)
@@ -174,6 +182,14 @@ struct PlacementRound {
             layout.countTransfer(of: index, to: target)
             memory.moved.insert(step.group)
         }
+    }
+
+    /// Gives a vote to a replica of a data group, or takes it away.
+    mutating func changeVote(_ index: Int, on host: Int, to isVoter: Bool, _ goal: PlacementGoal, _ reason: String) {
+        let (group, node) = (groups[index].id, hosts[host].id)
+        let step = PlacementStep(.vote, group, from: isVoter ? nil : node, to: isVoter ? node : nil)
+        begin(step, .replicaVoteChanged(group, on: node, isVoter: isVoter), goal, reason)
+        layout.groups[index].isBusy = true
     }
 
     /// Drops a replica if the remaining voters have a working majority.

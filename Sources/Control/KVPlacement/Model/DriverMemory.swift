@@ -42,6 +42,10 @@ struct DriverMemory: Sendable {
     var loadWeights = LoadWeights()
     /// The leaders that load balancing chose recently; they are not moved again until their cooldown ends.
     var restingLeaders: [GroupID: (node: NodeID, since: UInt64)] = [:]
+    /// When each node in a preferred zone was last seen down.
+    var lastDown: [NodeID: UInt64] = [:]
+    /// When no node of the standby answered for the last time.
+    var lastStandbyOutage: UInt64?
     private(set) var restingSince: [GroupID: UInt64] = [:]
     private var attempts: [Attempt: (count: Int, retryAt: UInt64)] = [:]
     private var liveHolders: [NodeID] = []
@@ -80,6 +84,8 @@ struct DriverMemory: Sendable {
 
     /// Adds the goal and the reason to a step in progress, if the driver began it.
     func explained(_ step: PlacementStep) -> PlacementStep {
+        // A standby replica can change together with a voter, and `causes` has the reason for the voter.
+        guard step.goal != .standby else { return step.explained(.standby, nil) }
         guard let shard = step.shard else {
             return step.explained(causes[step.group]?.goal, causes[step.group]?.reason)
         }

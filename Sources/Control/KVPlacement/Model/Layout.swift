@@ -17,8 +17,13 @@ struct Layout {
         let isLost: Bool
         /// Whether the node is being drained or removed.
         let isEmptying: Bool
-        /// Whether the node should hold a share of the data.
+        /// Whether the node should hold a share of the voters.
         let isHolder: Bool
+        let isStandby: Bool
+        /// Whether the node should hold a share of the standby replicas.
+        let isStandbyHolder: Bool
+        /// Whether the node's zone should hold the leaders.
+        let isPreferred: Bool
         let isLogFull: Bool
         /// The node's storage capacity in bytes, or 0 if it is unknown.
         let capacityBytes: UInt64
@@ -26,6 +31,8 @@ struct Layout {
         var groups: [Int] = []
         /// The total weight of the groups in which this node votes.
         var load = 0.0
+        /// The total weight of the groups whose newest standby replica is on this node.
+        var standbyLoad = 0.0
         /// The load that this node would have in a balanced cluster.
         var share = 0.0
         var bytes: UInt64 = 0
@@ -64,7 +71,12 @@ struct Layout {
         var isSplitting = false
         var bytes: UInt64 = 0
         var voters: [Int] = []
+        /// The replicas on nodes that were added as learners, outside the standby.
         var learners: [Int] = []
+        /// The standby replicas, oldest first; the driver keeps the newest one that works.
+        var standbys: [Int] = []
+        /// The replicas without a vote whose zone has left the standby.
+        var formerStandbys: [Int] = []
         /// The voters that are up and have caught up.
         var fit: [Int] = []
         var leader: Int?
@@ -94,6 +106,8 @@ struct Layout {
     private(set) var groupIndexes: [GroupID: Int] = [:]
     /// The hosts that should hold a share of the data.
     private(set) var holders: [Int] = []
+    /// The hosts that should hold a share of the standby replicas.
+    private(set) var standbyHolders: [Int] = []
     private(set) var totalWeight = 0.0
 
     init(_ situation: Situation) {
@@ -103,7 +117,11 @@ struct Layout {
         var zoneSizes = hosts.map { _ in 0 }
         for host in holders { zoneSizes[hosts[host].zone] += 1 }
         let zones = zoneSizes.indices.filter { zoneSizes[$0] > 0 }
-        let parts = Shares.parts(zoneSizes: zones.map { zoneSizes[$0] }, replicas: situation.replicas)
+        let parts = Shares.parts(
+            zoneSizes: zones.map { zoneSizes[$0] },
+            replicas: situation.replicas,
+            isPreferred: zones.map { hosts[$0].isPreferred }
+        )
         let partOfZone = Dictionary(uniqueKeysWithValues: zip(zones, parts))
         for host in holders { hosts[host].share = totalWeight * (partOfZone[hosts[host].zone] ?? 0) }
     }
@@ -122,29 +140,77 @@ struct Layout {
         crowd(at: source, among: voters, without: source) - crowd(at: target, among: voters, without: source)
     }
 
+    /// Whether one of the voters, other than `source`, is in a preferred zone and can stay there.
+    func hasPreferred(among voters: [Int], without source: Int? = nil) -> Bool {
+        voters.contains { $0 != source && hosts[$0].isPreferred && hosts[$0].isHolder }
+    }
+
+    /// Whether a move takes a group's last voter out of the preferred zones.
+    func leavesPreferredZones(_ voters: [Int], from source: Int, to target: Int) -> Bool {
+        hosts[source].isPreferred && !hosts[target].isPreferred && !hasPreferred(among: voters, without: source)
+    }
+
+    /// The number of live hosts among which the leaders are spread.
+    var leaderHostCount: Int {
+        let preferred = holders.count { hosts[$0].isUp && hosts[$0].isPreferred }
+        return preferred > 0 ? preferred : holders.count { hosts[$0].isUp }
+    }
+
     /// The hosts that could get a replica of a group if they have room.
     func spareHosts(for group: Int) -> [Int] { holders.filter { hosts[$0].isUp && !groups[group].voters.contains($0) } }
 
     /// Picks a new host for a replica.
     ///
-    /// It prefers hosts outside `avoided`, then the zone with the fewest of the group's voters, and then the lowest
-    /// load.
+    /// It prefers hosts outside `avoided`, then a host that has the data already, and then the zone with the fewest of
+    /// the group's voters. Next come a preferred zone if the group would otherwise have none, and the lowest load.
     func bestTarget(for group: Int, from source: Int?, upTo fill: Double, avoiding avoided: [NodeID] = []) -> Int? {
-        func rank(_ host: Int) -> (Int, Int, Double) {
-            let crowd = crowd(at: host, among: groups[group].voters, without: source)
-            return (avoided.contains(hosts[host].id) ? 1 : 0, crowd, hosts[host].load)
+        let (voters, withData) = (groups[group].voters, groups[group].formerStandbys)
+        let needsPreferred = !hasPreferred(among: voters, without: source)
+        func rank(_ host: Int) -> (Int, Int, Int, Int, Double) {
+            (
+                avoided.contains(hosts[host].id) ? 1 : 0, withData.contains(host) ? 0 : 1,
+                crowd(at: host, among: voters, without: source), needsPreferred && hosts[host].isPreferred ? 0 : 1,
+                hosts[host].load
+            )
         }
-        let roomy = spareHosts(for: group).filter { hosts[$0].hasRoom(for: groups[group].bytes, upTo: fill) }
+        let roomy = spareHosts(for: group).filter {
+            hosts[$0].hasRoom(for: withData.contains($0) ? 0 : groups[group].bytes, upTo: fill)
+        }
         return roomy.min { rank($0) < rank($1) }
+    }
+
+    /// The hosts that could get a standby replica of a group if they have room.
+    func spareStandbyHosts(for group: Int) -> [Int] {
+        standbyHolders.filter {
+            hosts[$0].isUp && !groups[group].standbys.contains($0) && !groups[group].voters.contains($0)
+        }
+    }
+
+    /// Picks a host for a standby replica: one of `favored` if possible, and otherwise the one with the lowest load.
+    func bestStandbyTarget(for group: Int, upTo fill: Double, favoring favored: [Int] = []) -> Int? {
+        func rank(_ host: Int) -> (Int, Double) { (favored.contains(host) ? 0 : 1, hosts[host].standbyLoad) }
+        let roomy = spareStandbyHosts(for: group).filter { hosts[$0].hasRoom(for: groups[group].bytes, upTo: fill) }
+        return roomy.min { rank($0) < rank($1) }
+    }
+
+    /// Why `bestStandbyTarget` found no host.
+    func lackOfStandbyTarget(for group: Int, upTo fill: Double) -> String {
+        let spare = spareStandbyHosts(for: group)
+        return spare.isEmpty
+            ? "no other node of the standby is available. Start or add one" : lackOfRoom(on: spare, for: group, fill)
     }
 
     /// Why `bestTarget` found no host.
     func lackOfTarget(for group: Int, upTo fill: Double) -> String {
-        let spare = spareHosts(for: group).map { hosts[$0] }
+        let spare = spareHosts(for: group)
         guard !spare.isEmpty else {
             return "every other node has the group already, is unreachable or is being drained. Start or add a node"
         }
-        let fills = spare.prefix(4).map(\.fillText)
+        return lackOfRoom(on: spare, for: group, fill)
+    }
+
+    private func lackOfRoom(on spare: [Int], for group: Int, _ fill: Double) -> String {
+        let fills = spare.prefix(4).map { hosts[$0].fillText }
         return "no node can take \(Words.size(groups[group].bytes)) more and stay below \(Words.percent(fill))"
             + " of its capacity (with the planned moves, \(fills.joined(separator: ", "))). Add a node or free up space"
     }
@@ -168,8 +234,22 @@ struct Layout {
             groups[index].voters.append(target)
             hosts[target].groups.append(index)
             hosts[target].load += weight
-            hosts[target].bytes += bytes
+            if !groups[index].formerStandbys.contains(target) { hosts[target].bytes += bytes }
+            groups[index].formerStandbys.removeAll { $0 == target }
         }
+    }
+
+    /// Updates the layout as if a group had a new standby replica, which takes the place of its earlier ones.
+    mutating func shiftStandby(_ index: Int, to target: Int) {
+        let (weight, bytes) = (groups[index].weight, groups[index].bytes)
+        if let source = groups[index].standbys.last {
+            hosts[source].standbyLoad -= weight
+            hosts[source].bytes -= bytes
+            hosts[source].leavingBytes += bytes
+        }
+        groups[index].standbys.append(target)
+        hosts[target].standbyLoad += weight
+        hosts[target].bytes += bytes
     }
 
     /// Adds a transfer's cost to the receiver, and to the group's leader as the sender.
@@ -184,7 +264,7 @@ struct Layout {
         var zones: [String: Int] = [:]
         for (id, node) in situation.state.nodes.ordered(by: { $0.key < $1.key }) {
             let report = situation.observations.nodes[id]
-            let name = report?.zone ?? node.zone
+            let name = situation.zone(of: id)
             if name.isEmpty || zones[name] == nil { zones[name] = hosts.count }
             // If a node's replica of group 0 has stopped, for example after losing its log, the node cannot open new
             // replicas.
@@ -195,6 +275,7 @@ struct Layout {
             let isEmptying = node.isDraining || node.isLeaving
             // A founding node has replicas even before group 0 knows its incarnation.
             let hasJoined = node.incarnation != nil || situation.state.replica(of: .controller, on: id) != nil
+            let (mayHold, isStandby) = (node.isVoter && hasJoined && !isEmptying, situation.state.isStandby(id))
             hostIndexes[id] = hosts.count
             hosts.append(
                 Host(
@@ -204,13 +285,17 @@ struct Layout {
                     isUp: report?.isStopping == false && !hasStopped,
                     isLost: isLost,
                     isEmptying: isEmptying,
-                    isHolder: node.isVoter && hasJoined && !isLost && !isEmptying,
+                    isHolder: mayHold && !isLost && !isStandby,
+                    isStandby: isStandby,
+                    isStandbyHolder: mayHold && !isLost && isStandby,
+                    isPreferred: situation.state.zoneRoles.preferred.contains(name),
                     isLogFull: report?.isLogFull ?? false,
                     capacityBytes: report?.capacityBytes ?? 0
                 )
             )
         }
         holders = hosts.indices.filter { hosts[$0].isHolder }
+        standbyHolders = hosts.indices.filter { hosts[$0].isStandbyHolder }
     }
 
     private mutating func addGroups(_ situation: Situation) {
@@ -244,17 +329,27 @@ struct Layout {
         let isBlind = situation.plantedBugs.contains(.ignoresWhatIsUnderWay)
         for (replica, placement) in (situation.state.groups[id] ?? [:]).ordered(by: { $0.value.node < $1.value.node }) {
             guard let host = hostIndexes[placement.node] else { continue }
-            if placement.isVoter, placement.isArriving || placement.isLeaving { groups[index].isBusy = true }
+            if placement.mayVote, placement.isArriving || placement.isLeaving { groups[index].isBusy = true }
             if isBlind ? placement.isArriving : placement.isLeaving {
                 hosts[host].leavingBytes += groups[index].bytes
             } else if placement.isVoter {
                 shift(index, from: nil, to: host)
                 if placement.isArriving { countTransfer(of: index, to: host) }
                 if hosts[host].isUp, report?.isFit(replica) == true { groups[index].fit.append(host) }
-            } else {
+            } else if !hosts[host].isStandby {
                 hosts[host].bytes += groups[index].bytes
-                groups[index].learners.append(host)
+                if situation.state.nodes[placement.node]?.isVoter == true {
+                    groups[index].formerStandbys.append(host)
+                } else {
+                    groups[index].learners.append(host)
+                }
             }
+        }
+        for (_, placement) in situation.state.standbyReplicas(of: id) where !placement.isLeaving {
+            guard let host = hostIndexes[placement.node] else { continue }
+            shiftStandby(index, to: host)
+            // The sender is not charged, so that the voters' transfers never wait for the standby.
+            if placement.isArriving, !placement.isLosingVote { hosts[host].incoming += groups[index].transferCost }
         }
     }
 }

@@ -24,7 +24,7 @@ struct LoadWeights: Sendable {
         let periods = loads.periods.suffix(isChasing ? 1 : GroupLoads.periodsMax)
         // A single group always has all the load, which says nothing about hot keys.
         guard layout.groups.count > 1, loads.periods.count == GroupLoads.periodsMax else { return }
-        let nodeCount = Double(layout.holders.count { layout.hosts[$0].isUp })
+        let nodeCount = Double(layout.leaderHostCount)
         var measured: [GroupID: Double] = [:]
         // For each host, its load in each period as a multiple of the mean.
         var series = layout.hosts.map { _ in [Double]() }

@@ -33,6 +33,20 @@ enum Shares {
         return sizes.map { copies($0, at: high) / Double(max($0, 1)) }
     }
 
+    /// Like `parts(zoneSizes:replicas:)`, but the preferred zones together hold at least one complete copy.
+    static func parts(zoneSizes sizes: [Int], replicas: Int, isPreferred: [Bool]) -> [Double] {
+        var parts = parts(zoneSizes: sizes, replicas: replicas)
+        let (preferred, others) = (sizes.indices.filter { isPreferred[$0] }, sizes.indices.filter { !isPreferred[$0] })
+        guard !preferred.isEmpty, preferred.reduce(0, { $0 + parts[$1] * Double(sizes[$1]) }) < 1 - slack else {
+            return parts
+        }
+        for (zones, copies) in [(preferred, 1), (others, replicas - 1)] {
+            let own = Self.parts(zoneSizes: zones.map { sizes[$0] }, replicas: copies)
+            for (zone, part) in zip(zones, own) { parts[zone] = part }
+        }
+        return parts
+    }
+
     /// Returns the greatest shard width, a power of two up to 1, with which equal shards can balance the cluster.
     ///
     /// A node holds a whole number of shards, so its share is rounded up or down. Both results must be within

@@ -10,7 +10,8 @@ extension Situation {
         for (id, member) in state.nodes {
             let report = observations.nodes[id]
             var node = ClusterPlacement.Node(id: id)
-            node.zone = report?.zone ?? member.zone
+            node.zone = zone(of: id)
+            node.isStandby = state.isStandby(id)
             node.isReachable = report != nil
             node.isDraining = member.isDraining || member.isLeaving
             node.usedBytes = report?.usedBytes ?? 0
@@ -27,6 +28,7 @@ extension Situation {
             var group = ClusterPlacement.Group(id: id)
             group.leader = leader?.description
             group.nodes = holders.map(\.description)
+            group.standbyNodes = Set(state.standbyReplicas(of: id).map(\.placement.node)).ordered().map(\.description)
             group.shards = owned.map(\.description)
             group.bytes = owned.reduce(0) { $0 + observations.sizes.bytes(of: $1) }
             group.isPinned = state.pinnedGroups.contains(id)
@@ -43,6 +45,8 @@ extension Situation {
         overview.replicas = replicas
         overview.driver = observations.groups[.controller]?.leader.description
         overview.controllers = state.voterNodes(of: .controller).map(\.description)
+        overview.standbyZones = state.zoneRoles.standby.ordered()
+        overview.preferredZones = state.zoneRoles.preferred.ordered()
         return overview
     }
 
@@ -66,14 +70,17 @@ extension Situation {
         let replaced = placements.values.filter(\.isArriving).compactMap(\.replaces)
         return placements.ordered { $0.key < $1.key }.compactMap { id, placement in
             let node = placement.node
-            if placement.isLeaving { return replaced.contains(id) ? nil : PlacementStep(.drop, group, from: node) }
+            let goal: PlacementGoal? = group != .controller && state.isStandbyPlacement(placement) ? .standby : nil
+            if placement.isLeaving {
+                return replaced.contains(id) ? nil : PlacementStep(.drop, group, from: node).serving(goal)
+            }
             guard placement.isArriving else { return nil }
-            if group == .controller {
+            if group == .controller || placement.isLosingVote {
                 return placement.isVoter
                     ? PlacementStep(.vote, group, to: node) : PlacementStep(.vote, group, from: node)
             }
             let source = placement.replaces.flatMap { placements[$0]?.node }
-            var step = PlacementStep(source == nil ? .add : .move, group, from: source, to: node)
+            var step = PlacementStep(source == nil ? .add : .move, group, from: source, to: node).serving(goal)
             step.bytes = report?.shardBytes.values.reduce(0, +) ?? 0
             if let replica = report?.replica(id) {
                 step.arrivedBytes = replica.isCaughtUp ? step.bytes : min(replica.arrivedBytes, step.bytes)

@@ -7,10 +7,10 @@ import KVController
 extension Situation {
     /// Why the replicas of a shard are not ready for a split, with the remedy; nil if they are.
     ///
-    /// Nodes that do not answer are ignored. They split and clean when they return.
+    /// Nodes that do not answer are ignored. They split and clean when they return. The standby is ignored too.
     package func refusalOfSplit(_ shard: ShardID) -> String? {
         guard let map = state.shardMap, shard.rawValue < map.shardCount else { return nil }
-        let nodes = state.nodes(of: map.owner(of: shard).group)
+        let nodes = state.mainNodes(of: map.owner(of: shard).group)
         return unfinishedCleaning(of: shard, on: nodes).map { $0 + "; try again when that has finished" }
             ?? lackOfRoom(toClean: shard, on: nodes)
     }

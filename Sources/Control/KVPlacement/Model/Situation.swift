@@ -20,6 +20,8 @@ package struct Situation: Sendable {
     package var oldNodes: [NodeID] = []
     /// Why the feature level cannot rise to `FeatureLevel.splits`; nil if it can, or already has.
     package var refusalOfSplitLevel: String?
+    /// The newest feature level that the leader of group 0 supports.
+    package var featureLevelMax = UInt32(FeatureLevel.zoneRoles)
     /// Bugs that a test switched on.
     package var plantedBugs: PlantedBugs = []
 
@@ -34,6 +36,13 @@ package struct Situation: Sendable {
 
     /// The desired number of voters of each data group.
     var replicas: Int { state.placement?.replicas ?? state.voters.count }
+
+    /// A node's zone.
+    ///
+    /// If there is a standby, a zone counts only once group 0 has accepted it, because it decides whether the node votes.
+    func zone(of node: NodeID) -> String {
+        (state.zoneRoles.standby.isEmpty ? observations.nodes[node]?.zone : nil) ?? state.nodes[node]?.zone ?? ""
+    }
 
     /// The time of the latest multi-slot request that any node has reported, in milliseconds since 1970.
     var reportedMultiSlotUse: UInt64? {

@@ -33,10 +33,11 @@ extension PlacementStep {
     /// The step in words, without its reason.
     var action: String {
         let (from, to) = (source.map { "node \($0)" } ?? "", target.map { "node \($0)" } ?? "")
+        let subject = (goal == .standby ? "the standby replica of " : "") + "group \(group)"
         return switch kind {
-        case .move: "move group \(group) (\(Words.size(bytes))) from \(from) to \(to)"
-        case .add: "copy group \(group) (\(Words.size(bytes))) to \(to)"
-        case .drop: "drop group \(group) from \(from)"
+        case .move: "move \(subject) (\(Words.size(bytes))) from \(from) to \(to)"
+        case .add: "copy \(subject) (\(Words.size(bytes))) to \(to)"
+        case .drop: "drop \(subject) from \(from)"
         case .cancel: "cancel the move of group \(group) to \(to)"
         case .divide: "divide group \(group)"
         case .split: "split \(shard.map { "shard \($0)" } ?? "a shard") of group \(group)"
@@ -45,9 +46,14 @@ extension PlacementStep {
         }
     }
 
-    func explained(_ goal: PlacementGoal?, _ reason: String?) -> PlacementStep {
+    func serving(_ goal: PlacementGoal?) -> PlacementStep {
         var step = self
         step.goal = goal
+        return step
+    }
+
+    func explained(_ goal: PlacementGoal?, _ reason: String?) -> PlacementStep {
+        var step = serving(goal)
         step.text = action + (reason.map { ": " + $0 } ?? "")
         return step
     }

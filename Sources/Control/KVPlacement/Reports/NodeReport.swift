@@ -15,6 +15,8 @@ package struct NodeReport: Sendable, Equatable {
     package var isStopping = false
     /// Whether the node's log has no room.
     package var isLogFull = false
+    /// Whether the node recently gave up a leadership because it was unfit; set only if a zone is preferred.
+    package var hasSteppedAway = false
     /// The groups whose replica on this node has stopped.
     package var stoppedGroups: [GroupID] = []
     /// How many seconds ago the node last saw a request over several slots; nil if it saw none.

@@ -23,7 +23,15 @@ package struct Observations: Sendable {
     package init() {}
 
     /// Records one round of reports; a member without a report counts as unreachable.
-    package mutating func note(_ reports: [NodeID: NodeReport], members: [NodeID], ranges: ShardRanges?, now: UInt64) {
+    ///
+    /// The cleaning on the `standby` nodes is ignored, so that no step waits for it.
+    package mutating func note(
+        _ reports: [NodeID: NodeReport],
+        members: [NodeID],
+        standby: [NodeID] = [],
+        ranges: ShardRanges?,
+        now: UInt64
+    ) {
         let (wasSilent, wasFailing) = (silentSince, failingSince)
         (nodes, groups, silentSince, failingSince) = (reports, [:], [:], [:])
         var failing: [Place] = []
@@ -34,7 +42,7 @@ package struct Observations: Sendable {
                 continue
             }
             failing += report.stoppedGroups.map { Place(group: $0, node: node) }
-            foreignBytes.merge(report.foreignBytes, uniquingKeysWith: max)
+            if !standby.contains(node) { foreignBytes.merge(report.foreignBytes, uniquingKeysWith: max) }
             // A deposed leader may still report the group, so the highest term wins.
             for group in report.groups where group.term >= groups[group.id]?.term ?? 0 { groups[group.id] = group }
         }

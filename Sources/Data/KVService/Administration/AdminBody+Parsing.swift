@@ -119,3 +119,29 @@ extension PlacementBody {
         }
     }
 }
+
+extension StandbyBody {
+    package func parsed() throws(ServiceError) -> ZoneChange {
+        try cancel == true ? .cancelStandby(zoneNames(zones)) : .standby(zoneNames(zones))
+    }
+}
+
+extension SwitchBody {
+    package func parsed() throws(ServiceError) -> ZoneChange {
+        try .switchSites(to: zoneNames(zones), acceptsFewerReplicas: acceptFewerReplicas == true)
+    }
+}
+
+extension PreferenceBody {
+    package func parsed() throws(ServiceError) -> ZoneChange { try .prefer(zones == "" ? [] : zoneNames(zones)) }
+}
+
+private func zoneNames(_ text: String?) throws(ServiceError) -> Set<String> {
+    // The setting `node.zone` has the same limit.
+    let bytesMax = 64
+    let names = (text ?? "").split(separator: ",", omittingEmptySubsequences: false)
+    guard names.allSatisfy({ (1...bytesMax).contains($0.utf8.count) }) else {
+        throw .invalid("zones", text, expected: "names of zones with 1 to \(bytesMax) bytes, separated by commas")
+    }
+    return Set(names.map(String.init))
+}

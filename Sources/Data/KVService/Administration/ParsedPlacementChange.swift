@@ -21,6 +21,19 @@ package enum ParsedPlacementChange: Sendable, Equatable {
     /// Moves all data off a node, which stays a member.
     case drain(NodeID)
     case cancelDrain(NodeID)
+    case zones(ZoneChange)
+}
+
+/// An administrator's request to change the roles of zones.
+package enum ZoneChange: Sendable, Equatable {
+    /// Adds zones to the standby.
+    case standby(Set<String>)
+    /// Returns zones from the standby to the main site.
+    case cancelStandby(Set<String>)
+    /// Makes these zones the main site, and all other zones the standby.
+    case switchSites(to: Set<String>, acceptsFewerReplicas: Bool)
+    /// Replaces the zones that should hold the leaders.
+    case prefer(Set<String>)
 }
 
 /// The goals of the placement driver, most important first; a later goal never undoes an earlier one.
@@ -29,8 +42,10 @@ package enum PlacementGoal: String, Sendable, CaseIterable {
     case replicas
     /// Drained or removed nodes should hold no data.
     case drain
-    /// The replicas of a group should be in different zones.
+    /// The replicas of a group should be in different zones, with one voter in a preferred zone and none in the standby.
     case zones
+    /// Every data group should have one standby replica, and these replicas should be spread over the standby.
+    case standby
     /// No node's disk should be nearly full.
     case disks
     /// The data should be balanced across the nodes.

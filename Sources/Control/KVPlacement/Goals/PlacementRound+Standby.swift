@@ -1,0 +1,189 @@
+import KVBase
+import KVController
+import KVService
+
+// Implements the goal `standby`: each data group has one standby replica, and the nodes of the standby share them by
+// weight. To move such a replica, the driver adds a new one, and drops the old one once the new one has caught up.
+
+extension PlacementRound {
+    mutating func placeStandbyReplicas() {
+        let standby = hosts.indices.filter { hosts[$0].isStandby && state.nodes[hosts[$0].id]?.incarnation != nil }
+        guard !standby.isEmpty else { return }
+        dropFromRemovedDeadNodes()
+        if let host = standby.first(where: { host in
+            hosts[host].isEmptying && groups.contains { $0.standbys.contains(host) }
+        }) {
+            remarks[.drain] = "node \(hosts[host].id) still has standby replicas, which the goal 'standby' moves"
+        }
+        guard standby.contains(where: { hosts[$0].isUp }) else {
+            memory.lastStandbyOutage = situation.now
+            return block(
+                .standby,
+                "no node of the standby answers, so its replicas stay where they are. Check"
+                    + " \(Words.list("node", layout.ids(standby))) and the network between the sites"
+            )
+        }
+        let links = state.shardsInTransit
+        for index in groups.indices.ordered(by: { groups[$0].weight > groups[$1].weight })
+        where groups[index].leader != nil {
+            if let kept = keptStandby(of: groups[index]) {
+                dropOtherStandbys(index, than: kept)
+            } else if !groups[index].voters.contains(where: { hosts[$0].isStandbyHolder && hosts[$0].isUp }) {
+                // Otherwise, that voter becomes the standby replica, and no data has to be sent.
+                rebuildStandby(index, links)
+            }
+        }
+        guard division != .underWay, !pendingGoals.contains(.zones),
+            layout.standbyHolders.allSatisfy({ hosts[$0].isUp })
+        else { return }
+        balanceStandby()
+    }
+
+    mutating func dropStandby(_ index: Int, from host: Int, _ reason: String) {
+        let (group, node) = (groups[index].id, hosts[host].id)
+        let step = PlacementStep(.drop, group, from: node).serving(.standby)
+        begin(step, .standbyDropped(group, from: node), .standby, reason)
+    }
+
+    // MARK: One replica for each group
+
+    /// A node that is down has nothing to offer, so its removal does not wait for the new replicas.
+    private mutating func dropFromRemovedDeadNodes() {
+        for (index, group) in groups.enumerated() {
+            for host in group.standbys where !hosts[host].isUp && state.nodes[hosts[host].id]?.isLeaving == true {
+                dropStandby(index, from: host, "node \(hosts[host].id) is being removed")
+            }
+        }
+    }
+
+    /// Whether the operator added the node as a learner, so that it holds every group.
+    private func holdsEverything(_ host: Int) -> Bool {
+        state.nodes[hosts[host].id].map { !$0.isVoter && !$0.isLeaving } == true
+    }
+
+    private func isArriving(_ group: GroupID, on host: Int) -> Bool {
+        state.replica(of: group, on: hosts[host].id)?.placement.isArriving == true
+    }
+
+    private func hasCaughtUp(_ group: GroupID, on host: Int) -> Bool {
+        state.replica(of: group, on: hosts[host].id).map { situation.hasCaughtUp($0.id, $0.placement, of: group) }
+            == true
+    }
+
+    /// Why a standby replica must be replaced; nil if it can stay.
+    private func defect(of group: GroupID, on host: Int) -> String? {
+        let node = hosts[host].id
+        if hosts[host].isEmptying {
+            return "node \(node) is being \(state.nodes[node]?.isLeaving == false ? "drained" : "removed")"
+        }
+        let isNew = isArriving(group, on: host)
+        if isNew, hosts[host].isLogFull || hosts[host].isFilled(above: 1) { return "node \(node) is full" }
+        guard let age = failureAge(group, on: host) else { return nil }
+        // After an outage of the whole standby, its nodes return one by one. The first must not be given all replicas.
+        let sinceOutage = memory.lastStandbyOutage.map { situation.now - $0 } ?? .max
+        let patience = min(isNew ? Self.arrivalPatienceNanoseconds : .max, situation.settings.repairAfterNanoseconds)
+        return min(age, sinceOutage) >= patience ? failureText(group, on: host) : nil
+    }
+
+    private func keptStandby(of group: Layout.Group) -> Int? {
+        let sound = group.standbys.filter { defect(of: group.id, on: $0) == nil }
+        return sound.first(where: holdsEverything) ?? sound.last
+    }
+
+    private mutating func dropOtherStandbys(_ index: Int, than kept: Int) {
+        let group = groups[index].id
+        let isReady = hasCaughtUp(group, on: kept)
+        for host in groups[index].standbys where host != kept && !holdsEverything(host) {
+            guard let old = state.replica(of: group, on: hosts[host].id)?.placement else { continue }
+            if isReady || (old.isArriving && !old.isLosingVote) {
+                dropStandby(
+                    index,
+                    from: host,
+                    defect(of: group, on: host) ?? "node \(hosts[kept].id) has the group now"
+                )
+            } else {
+                wait(.standby, "group \(group) keeps its old standby replica until the new one has caught up")
+            }
+        }
+        guard failureAge(group, on: kept) != nil else { return }
+        let (text, limit) = (failureText(group, on: kept), Words.time(situation.settings.repairAfterNanoseconds))
+        if layout.spareStandbyHosts(for: index).isEmpty {
+            block(.standby, "\(text), and no other node of the standby is available. Start or add one")
+        } else {
+            wait(.standby, "\(text); its standby replicas are rebuilt after \(limit) (placement.repair_after)")
+        }
+    }
+
+    private mutating func rebuildStandby(_ index: Int, _ links: [ShardReassignment]) {
+        let (group, fill) = (groups[index], Layout.urgentFillMax)
+        let reason = group.standbys.last.flatMap { defect(of: group.id, on: $0) } ?? "the group has none"
+        // Groups that exchange shards, or may do so soon, belong on one node. The standby can then link the tables.
+        var partners = links.filter { $0.source == group.id || $0.target == group.id }
+            .flatMap { [$0.source, $0.target] }.compactMap { layout.groupIndexes[$0] }
+        if group.shards.isEmpty { partners += groups.indices.filter { groups[$0].voters == group.voters }.prefix(1) }
+        let favored = partners.compactMap { groups[$0].standbys.last }
+        guard let target = layout.bestStandbyTarget(for: index, upTo: fill, favoring: favored) else {
+            let lack = layout.lackOfStandbyTarget(for: index, upTo: fill)
+            let goal: PlacementGoal = group.standbys.contains { hosts[$0].isEmptying } ? .drain : .standby
+            return block(goal, "group \(group.id) needs a standby replica because \(reason), but \(lack)")
+        }
+        addStandby(index, on: target, reason)
+    }
+
+    /// Adds a standby replica; the rest of the round treats the step as done, even if it has to wait.
+    @discardableResult
+    private mutating func addStandby(_ index: Int, on target: Int, _ reason: String) -> Bool {
+        let (group, node) = (groups[index], hosts[target].id)
+        let step = step(sending: index, from: nil, to: target).serving(.standby)
+        layout.shiftStandby(index, to: target)
+        guard canReceive(target, cost: group.transferCost, for: .standby) else {
+            wait(.standby, "\(step.action): node \(node) is receiving other groups")
+            return false
+        }
+        guard begin(step, .standbyAdded(group.id, on: node), .standby, reason) else { return false }
+        layout.hosts[target].incoming += group.transferCost
+        return true
+    }
+
+    // MARK: Balance
+
+    /// Moves standby replicas off full nodes, and from the most loaded node to the least loaded.
+    ///
+    /// As for voters, each move for balance lowers the sum of the squared loads, and fills no node far enough to be
+    /// relieved. The moves therefore end.
+    private mutating func balanceStandby() {
+        let linked = Set(state.shardsInTransit.flatMap { [$0.source, $0.target] })
+        var movable = groups.indices.ordered { groups[$0].weight > groups[$1].weight }.filter { index in
+            let group = groups[index]
+            return group.weight > 0 && group.standbys.count == 1 && hosts[group.standbys[0]].isStandbyHolder
+                && !linked.contains(group.id) && group.leader != nil && !isArriving(group.id, on: group.standbys[0])
+        }
+        for index in movable {
+            let source = groups[index].standbys[0]
+            guard hosts[source].isFilled(above: Layout.urgentFillMax) else { continue }
+            if let target = layout.bestStandbyTarget(for: index, upTo: Layout.fillMax) {
+                addStandby(index, on: target, hosts[source].fillText)
+            } else {
+                block(.standby, "\(hosts[source].fillText). Add a node to the standby, or free up space")
+            }
+        }
+        let gapMin = layout.totalWeight / Double(max(1, layout.standbyHolders.count)) * loadTolerance
+        for target in layout.standbyHolders.ordered(by: { hosts[$0].standbyLoad < hosts[$1].standbyLoad }) {
+            movable.removeAll { groups[$0].isPinned || groups[$0].standbys.count > 1 }
+            while let index = bestStandbyMove(among: movable, to: target, gapMin: gapMin) {
+                let source = hosts[groups[index].standbys[0]].id
+                guard addStandby(index, on: target, "node \(source) holds more of the standby") else { break }
+            }
+        }
+    }
+
+    /// The heaviest group on the most loaded node whose move to `target` improves the balance.
+    private func bestStandbyMove(among movable: [Int], to target: Int, gapMin: Double) -> Int? {
+        func gap(_ index: Int) -> Double { hosts[groups[index].standbys[0]].standbyLoad - hosts[target].standbyLoad }
+        return movable.filter { index in
+            groups[index].standbys.count == 1 && gap(index) > gapMin
+                && gap(index) >= groups[index].weight * Assignment.gapMin && !groups[index].voters.contains(target)
+                && hosts[target].hasRoom(for: groups[index].bytes, upTo: Layout.fillMax)
+        }.max { gap($0) < gap($1) }
+    }
+}

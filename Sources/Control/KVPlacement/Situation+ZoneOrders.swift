@@ -1,0 +1,122 @@
+import KVBase
+import KVController
+import KVRequests
+import KVService
+
+// Validates operators' changes to the roles of zones. Group 0 checks the rules that need no reports.
+
+extension Situation {
+    /// Translates a change of roles into commands for group 0; there are none if the zones have these roles already.
+    /// - Throws: if the change is refused, with the reason and the remedy.
+    func commands(for change: ZoneChange) throws(ServiceError) -> [ControllerCommand] {
+        let roles = try roles(after: change)
+        guard roles != state.zoneRoles else { return [] }
+        var commands: [ControllerCommand] = []
+        if state.featureLevel < featureLevelMax, case .standby = change {
+            // A later rise would need every node of the standby to be connected.
+            commands.append(.levelRaised(featureLevelMax))
+        } else if state.featureLevel < FeatureLevel.zoneRoles {
+            commands.append(.levelRaised(UInt32(FeatureLevel.zoneRoles)))
+        }
+        if state.placement == nil { commands.append(try commandToTurnPlacementOn()) }
+        // With a standby, the driver has recorded the zones already, or group 0 has refused them.
+        for (id, node) in state.nodes.ordered(by: { $0.key < $1.key }) where zone(of: id) != node.zone {
+            commands.append(.zoneSet(id, zone(of: id)))
+        }
+        var acceptsFewer = false
+        if case .switchSites(let main, let accepts) = change {
+            if let reason = refusalOfSwitch(to: main, acceptsFewer: accepts) { throw ServiceError(.conflict, reason) }
+            acceptsFewer = accepts
+        }
+        commands.append(.zoneRolesSet(roles, acceptsFewerReplicas: acceptsFewer))
+        var next = state
+        for command in commands {
+            if case .refused(let reason) = next.apply(command) { throw ServiceError(.conflict, reason) }
+        }
+        return commands
+    }
+
+    /// The zones that have a member.
+    private var knownZones: Set<String> { Set(state.nodes.keys.map(zone(of:))).subtracting([""]) }
+
+    private func roles(after change: ZoneChange) throws(ServiceError) -> ZoneRoles {
+        var roles = state.zoneRoles
+        switch change {
+        case .standby(let zones): roles.standby.formUnion(zones)
+        case .cancelStandby(let zones): roles.standby.subtract(zones)
+        case .prefer(let zones):
+            try requireKnown(zones.subtracting(roles.standby))
+            roles.preferred = zones
+        case .switchSites(let main, _):
+            try requireKnown(main)
+            guard !roles.standby.isEmpty else {
+                throw ServiceError(
+                    .conflict,
+                    "the cluster has no standby to switch to: see 'kvctl zone standby --help'"
+                )
+            }
+            let present = knownZones.subtracting(roles.standby)
+            guard main == present || !main.isDisjoint(with: roles.standby) else {
+                throw ServiceError(
+                    .conflict,
+                    "the main site has \(Words.list("zone", present.ordered())) already. Name the zones that should"
+                        + " take over; the standby has \(Words.list("zone", roles.standby.ordered()))"
+                )
+            }
+            roles.standby = roles.standby.union(knownZones).subtracting(main)
+            roles.preferred.formIntersection(main)
+        }
+        return roles
+    }
+
+    private func requireKnown(_ zones: Set<String>) throws(ServiceError) {
+        guard let unknown = zones.subtracting(knownZones).min() else { return }
+        let known =
+            knownZones.isEmpty
+            ? "no node has a zone. Set node.zone" : "the nodes are in \(Words.list("zone", knownZones.ordered()))"
+        throw ServiceError(.notFound, "no node is in zone \(unknown); \(known)")
+    }
+
+    /// Turns placement on only if no group loses a replica by that.
+    private func commandToTurnPlacementOn() throws(ServiceError) -> ControllerCommand {
+        let replicas = PlacementPolicy.replicasRange.lowerBound
+        guard state.voters.count <= replicas else {
+            throw ServiceError(
+                .conflict,
+                "the roles of zones need placement, which is off: choose the number of replicas with"
+                    + " 'kvctl placement on --replicas 3' or '--replicas 5' first"
+            )
+        }
+        return .placementOn(replicas: replicas)
+    }
+
+    private func refusalOfSwitch(to main: Set<String>, acceptsFewer: Bool) -> String? {
+        let site = "the new main site (\(Words.list("zone", main.ordered())))"
+        let nodes = state.nodes(of: .controller).filter { id in
+            state.nodes[id].map { main.contains($0.zone) && $0.isVoter && !$0.isLeaving && !$0.isDraining } == true
+        }
+        guard !nodes.isEmpty else { return "\(site) has no node that can take voters: add nodes to it first" }
+        let needed = min(replicas, state.nodesForVoters.count)
+        guard nodes.count >= needed || acceptsFewer else {
+            return "\(site) has \(Words.count(nodes.count, "node")) for voters, but each group has \(needed). Add nodes"
+                + " to it, or use --accept-fewer-replicas (over HTTP, \"acceptFewerReplicas\": true)"
+        }
+        let down = nodes.filter { observations.nodes[$0]?.isStopping != false }
+        guard down.isEmpty || nodes.count - down.count >= replicas else {
+            return "\(site) is not reachable: no answer from \(Words.list("node", down)). Start or remove these"
+                + " nodes, or check the network between the sites"
+        }
+        // Voters count too, because a switch that is reversed half way finds some in the new main site.
+        let behind = state.groups.keys.ordered().filter { group in
+            !(state.groups[group] ?? [:]).contains { id, placement in
+                !placement.isLeaving && state.nodes[placement.node].map { main.contains($0.zone) } == true
+                    && observations.groups[group]?.replica(id)?.isCaughtUp == true
+            }
+        }
+        guard behind.isEmpty else {
+            return "\(site) is far behind in \(Words.list("group", behind)): try again when 'kvctl zone list' shows"
+                + " no remaining work"
+        }
+        return nil
+    }
+}

@@ -1,0 +1,255 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVPlacement
+import KVRequests
+import KVService
+import Testing
+
+extension ModelCluster {
+    /// A cluster at rest, with 12 groups and a standby in zone s.
+    static func withStandby(_ main: String = "abc", _ standby: String = "ss", seed: UInt64 = 1) throws -> ModelCluster {
+        var cluster = try ModelCluster(main, shards: 24, perGroup: 2, seed: seed)
+        cluster.settle()
+        try cluster.order(.zones(.standby(["s"])))
+        cluster.add(standby)
+        cluster.settle()
+        return cluster
+    }
+
+    /// The distinct layouts of the data groups, as in "abc+s" for three voters and a standby replica.
+    var layouts: Set<String> {
+        Set(
+            status.groups.map { group in
+                zones(of: group.nodes.filter { !group.standbyNodes.contains($0) }) + "+" + zones(of: group.standbyNodes)
+            }
+        )
+    }
+
+    var zoneList: ClusterZones { situation.zones(with: status) }
+
+    /// The text of the refusal; empty if the change is accepted.
+    mutating func refusal(of change: ParsedPlacementChange) -> String {
+        do { try order(change) } catch { return error.message }
+        return ""
+    }
+
+    mutating func switchSites(to zones: String, acceptsFewer: Bool = false) throws {
+        try order(.zones(.switchSites(to: Set(zones.map(String.init)), acceptsFewerReplicas: acceptsFewer)))
+    }
+}
+
+@Suite struct StandbyTests {
+    @Test func `each group gets one standby replica, and the standby's nodes share them`() throws {
+        var cluster = try ModelCluster.withStandby()
+        #expect(cluster.layouts == ["abc+s"] && cluster.replicaCounts == [12, 12, 12, 6, 6])
+        #expect(cluster.status.controllers == ["1", "2", "3"] && cluster.sentBytes == 24 * gibibyte)
+        let zone = try #require(cluster.zoneList.zones.last)
+        #expect([zone.voters, zone.leaders, zone.standbyReplicas] == [0, 0, 14] && cluster.zoneList.remaining.isEmpty)
+        cluster.add("s")
+        cluster.settle()
+        #expect(cluster.replicaCounts.suffix(3) == [4, 4, 4] && cluster.sentBytes == 8 * gibibyte)
+    }
+
+    @Test func `voters of a zone that becomes a standby stay as its standby replicas`() throws {
+        var cluster = try ModelCluster.settled("abcss")
+        let held = cluster.status.groups.count { cluster.zones(of: $0.nodes).contains("s") }
+        try cluster.order(.zones(.standby(["s"])))
+        cluster.settle()
+        #expect(cluster.layouts == ["abc+s"] && cluster.status.controllers == ["1", "2", "3"])
+        #expect(cluster.steps.count { $0.kind == .vote && $0.group != .controller } == held)
+    }
+
+    @Test func `dividing keeps the standby replicas together, and spreads them afterwards`() throws {
+        var cluster = try ModelCluster("abc", shards: 16)
+        try cluster.order(.zones(.standby(["s"])))
+        cluster.add("ss")
+        cluster.settle()
+        cluster.add("abc")
+        for _ in 0..<60 {
+            cluster.round()
+            for (shard, move) in cluster.state.moves {
+                let nodes = [cluster.group(of: shard), move.target].map(cluster.state.nodes(of:))
+                #expect(nodes[0] == nodes[1])
+            }
+        }
+        cluster.settle()
+        #expect(cluster.layouts == ["abc+s"] && Set(cluster.status.nodes.map(\.bytes)) == [8 * gibibyte])
+    }
+
+    @Test func `a dead node's standby replicas are rebuilt after the delay, or when it is removed`() throws {
+        var cluster = try ModelCluster.withStandby("abc", "sss")
+        cluster.down = [NodeID(4)]
+        for _ in 0..<9 { cluster.round(after: 60 * second) }
+        #expect(cluster.replicaCounts.suffix(3) == [4, 4, 4])
+        cluster.settle(every: 60 * second)
+        #expect(cluster.replicaCounts.suffix(3) == [0, 6, 6])
+        cluster.down.insert(NodeID(5))
+        cluster.apply(.nodeRemoved(NodeID(5)))
+        cluster.settle(rounds: 100)
+        #expect(cluster.replicaCounts.suffix(2) == [0, 12])
+    }
+
+    @Test func `while the whole standby is away, its replicas stay and the main site keeps changing`() throws {
+        var cluster = try ModelCluster.withStandby()
+        cluster.down = [NodeID(4), NodeID(5)]
+        cluster.add("a")
+        cluster.settle(every: 600 * second)
+        #expect(cluster.replicaCounts == [6, 12, 12, 6, 6, 6])
+        #expect(cluster.explanations.contains("no node of the standby answers"))
+        (cluster.down, cluster.steps) = ([NodeID(5)], [])
+        for _ in 0..<5 { cluster.round(after: 60 * second) }
+        #expect(cluster.steps.isEmpty)
+    }
+
+    @Test func `a drained node keeps each standby replica until another has caught up`() throws {
+        var cluster = try ModelCluster.withStandby()
+        try cluster.order(.drain(NodeID(4)))
+        for _ in 0..<80 {
+            cluster.round()
+            #expect(cluster.zoneList.remaining.isEmpty)
+        }
+        #expect(cluster.replicaCounts.suffix(2) == [0, 12])
+        #expect(cluster.refusal(of: .drain(NodeID(5))).contains("no other node of the standby"))
+    }
+
+    @Test func `a learner in the standby holds every group, so no other replica is needed`() throws {
+        var cluster = try ModelCluster.withStandby("abc", "s")
+        cluster.add("s", isVoter: false)
+        cluster.settle()
+        #expect(cluster.replicaCounts.suffix(2) == [0, 12])
+        cluster.apply(.nodePromoted(NodeID(5)))
+        cluster.settle()
+        #expect(cluster.layouts == ["abc+s"] && cluster.replicaCounts.suffix(2) == [6, 6])
+    }
+
+    @Test(arguments: UInt64(1)...4)
+    func `a switch keeps three voters, reuses two replicas of each group, and is not repeated`(seed: UInt64) throws {
+        var cluster = try ModelCluster.withStandby("abc", "sss", seed: seed)
+        try cluster.order(.zones(.prefer(["a"])))
+        try cluster.switchSites(to: "s")
+        cluster.steps = []
+        for round in 0..<120 {
+            if round == 5 { cluster.restartDriver() }
+            cluster.round()
+            #expect(cluster.state.groups.keys.allSatisfy { cluster.state.voterNodes(of: $0).count >= 3 })
+        }
+        #expect(Set(cluster.layouts.map { $0.prefix(4) }) == ["sss+"] && cluster.status.controllers == ["4", "5", "6"])
+        #expect(cluster.replicaCounts == [4, 4, 4, 12, 12, 12] && cluster.leaderCounts == [0, 0, 0, 4, 4, 4])
+        #expect(cluster.sentBytes == 2 * 24 * gibibyte)
+        #expect(cluster.status.isAtRest && cluster.last.problems.isEmpty && cluster.zoneList.remaining.isEmpty)
+        try cluster.switchSites(to: "s")
+        #expect(cluster.state.zoneRoles == ZoneRoles(standby: ["a", "b", "c"]))
+    }
+
+    @Test(arguments: [1, 3, 6, 12]) func `a switch can be reversed half way`(rounds: Int) throws {
+        var cluster = try ModelCluster.withStandby("abc", "sss")
+        try cluster.switchSites(to: "s")
+        for _ in 0..<rounds { cluster.round() }
+        try cluster.switchSites(to: "abc")
+        cluster.settle()
+        #expect(cluster.layouts == ["abc+s"] && cluster.status.controllers == ["1", "2", "3"])
+    }
+
+    @Test func `a switch is refused if the new site is too small, unreachable or behind`() throws {
+        var cluster = try ModelCluster.withStandby()
+        func order(_ zone: String, acceptsFewer: Bool = true) -> ParsedPlacementChange {
+            .zones(.switchSites(to: [zone], acceptsFewerReplicas: acceptsFewer))
+        }
+        #expect(cluster.refusal(of: order("s", acceptsFewer: false)).contains("--accept-fewer-replicas"))
+        #expect(cluster.refusal(of: order("x")).contains("no node is in zone x"))
+        #expect(cluster.refusal(of: order("a")).contains("the standby has zone s"))
+        cluster.down = [NodeID(5)]
+        #expect(cluster.refusal(of: order("s")).contains("no answer from node 5"))
+        cluster.down = []
+        let holder = try #require(cluster.state.standbyReplicas(of: GroupID(1)).first?.placement.node)
+        cluster.apply(.standbyDropped(GroupID(1), from: holder))
+        #expect(cluster.refusal(of: order("s")).contains("far behind in group 1"))
+        cluster.settle()
+        try cluster.order(order("s"))
+        cluster.settle()
+        #expect(cluster.layouts == ["ss+a", "ss+b", "ss+c"] && cluster.status.controllers == ["4", "5"])
+    }
+
+    @Test func `without the role, standby replicas become voters where needed, and otherwise go`() throws {
+        var cluster = try ModelCluster.withStandby("ab", "s")
+        try cluster.order(.zones(.cancelStandby(["s"])))
+        cluster.settle()
+        #expect(cluster.layouts == ["abs+"] && cluster.sentBytes == 0 && cluster.status.controllers.count == 3)
+        cluster = try ModelCluster.withStandby()
+        try cluster.order(.zones(.cancelStandby(["s"])))
+        cluster.settle()
+        #expect(cluster.status.groups.allSatisfy { $0.nodes.count == 3 } && cluster.status.controllers.count == 5)
+    }
+
+    @Test(arguments: [false, true]) func `a recovered group gets its standby replica back`(fromStandby: Bool) throws {
+        var cluster = try ModelCluster.withStandby()
+        let replicas = try #require(cluster.state.groups[GroupID(1)])
+        let survivor = try #require(replicas.filter { $1.isVoter != fromStandby }.keys.min())
+        cluster.apply(.groupRecovered(GroupID(1), survivor: survivor))
+        cluster.settle()
+        #expect(cluster.layouts == ["abc+s"])
+    }
+
+    @Test func `a node that restarts in the standby's zone keeps its voters if they have no other place`() throws {
+        var cluster = try ModelCluster.withStandby()
+        cluster[3].zone = "s"
+        cluster.settle()
+        #expect(cluster.steps.isEmpty && cluster.explanations.contains("node 3 restarted in zone s, and still counts"))
+        cluster.add("c")
+        cluster.settle()
+        #expect(cluster.layouts == ["abc+s"] && !cluster.state.hasVote(NodeID(3)))
+    }
+
+    @Test func `a standby turns placement on only if no replica is lost by that`() throws {
+        var cluster = try ModelCluster("abc", replicas: nil)
+        try cluster.order(.zones(.standby(["s"])))
+        #expect(cluster.state.placement?.replicas == 3 && cluster.state.featureLevel == 13)
+        cluster = try ModelCluster("abca", replicas: nil)
+        #expect(cluster.refusal(of: .zones(.standby(["s"]))).contains("kvctl placement on"))
+    }
+
+    @Test(arguments: UInt64(1)...40)
+    func `after random events the roles hold, and the driver stays at rest`(seed: UInt64) throws {
+        var dice = Dice(seed: seed)
+        var cluster = try ModelCluster("abc", shards: 16, perGroup: seed % 2 == 0 ? 4 : 0, seed: seed)
+        (cluster.settings.repairAfterNanoseconds, cluster.settings.splitBytes) = (3 * second, 0)
+        try cluster.order(.zones(.standby(["s"])))
+        cluster.add("sss")
+        for _ in 0..<60 {
+            let node = try #require(cluster.state.nodes.keys.sorted().randomElement(using: &dice))
+            let zone = ["a", "b", "c", "s"][Int(dice.next() % 4)]
+            switch dice.next() % 24 {
+            case 0: cluster.add(zone)
+            case 1, 2: cluster.down = [node]
+            case 3, 4: cluster.down = []
+            case 5: cluster.restartDriver()
+            case 6: try? cluster.order(.drain(node))
+            case 7 where cluster.state.voters.count > 3 || cluster.state.isStandby(node):
+                cluster.apply(.nodeRemoved(node))
+            case 8, 9: try? cluster.switchSites(to: "s")
+            case 10: try? cluster.switchSites(to: "abc")
+            case 11: try? cluster.order(.zones(dice.next() % 3 == 0 ? .cancelStandby([zone]) : .standby([zone])))
+            case 12: try? cluster.order(.zones(.prefer([zone])))
+            default: break
+            }
+            cluster.round()
+        }
+        cluster.down = []
+        for node in cluster.state.nodes.keys.sorted() { try? cluster.order(.cancelDrain(node)) }
+        for _ in 0..<3 { cluster.settle(every: 600 * second) }
+        let (state, status) = (cluster.state, cluster.status)
+        #expect(status.waiting.isEmpty && !state.standbyNodes.contains(where: state.hasVote))
+        let hasPreferred = state.voters.contains(where: state.isPreferred)
+        #expect(cluster.zoneList.remaining.allSatisfy { !hasPreferred && $0.goal == "leaders" })
+        for group in status.groups {
+            #expect(group.standbyNodes.count == min(1, state.standbyNodes.count))
+            #expect(group.nodes.count - group.standbyNodes.count == min(3, state.voters.count))
+        }
+        cluster.restartDriver()
+        for _ in 0..<2 {
+            cluster.round(after: 600 * second)
+            #expect(cluster.status.isAtRest)
+        }
+    }
+}
