@@ -181,7 +181,8 @@ package final class Administration: @unchecked Sendable {
                 return false
             }
             return isSteady(node) && refusalOfKnown(node, known, true) == nil
-        case .promote(let node): return nodes[node]?.isVoter == true && isSteady(node)
+        case .promote(let node):
+            return nodes[node]?.isVoter == true && isSteady(node) && !core.controller.state.isStandby(node)
         case .remove: return false
         case .replace(let old, let new, let address, let isKnownLost):
             if let present = nodes[new], present.replaces == old {
@@ -225,6 +226,11 @@ package final class Administration: @unchecked Sendable {
                 ?? (core.cluster.isPlaced ? nil : memberList.refusalOfConcurrentChange(besides: nil))
         case .promote(let node):
             guard let known = nodes[node] else { return unknown(node) }
+            if known.isVoter, core.controller.state.isStandby(node) {
+                let text =
+                    "node \(node) is in the standby zone \(known.zone), which has no voters: see 'kvctl zone switch --help'"
+                return ServiceError(.conflict, text)
+            }
             if known.isVoter { return nil }
             // Refuse to promote an unresponsive node. Leaders postpone a promotion only if the learner is disconnected,
             // and a hung process still looks connected.

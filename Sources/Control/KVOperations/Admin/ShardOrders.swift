@@ -285,7 +285,7 @@ package final class ShardOrders: @unchecked Sendable {
     }
 
     private func lackOfColocation(_ group: GroupID) -> ServiceError {
-        let nodes = core.controller.state.nodes(of: group).map(\.description).joined(separator: ", ")
+        let nodes = core.controller.state.mainNodes(of: group).map(\.description).joined(separator: ", ")
         return ServiceError(
             .conflict,
             "no other group with shards is on the nodes of group \(group) (\(nodes)), and shards move only between groups"

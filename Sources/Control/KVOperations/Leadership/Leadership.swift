@@ -1,5 +1,6 @@
 package import KVAdminModel
 package import KVBase
+import KVController
 import KVEnvironment
 import KVNodeCore
 import KVReplication
@@ -18,10 +19,20 @@ package final class Leadership: @unchecked Sendable {
     private let reports: Reports
     private let quorumCheck: QuorumCheck
 
+    private var zoneRoles = ZoneRoles()
+
     init(_ core: NodeCore, _ reports: Reports, _ quorumCheck: QuorumCheck) {
         self.core = core
         self.reports = reports
         self.quorumCheck = quorumCheck
+    }
+
+    /// Makes this node's transfers favor the preferred zones and avoid the standby; called when group 0 changes.
+    package func followZoneRoles() {
+        core.host.leaderRanks = core.controller.state.leaderRanks
+        // The operator's latest order wins, so new roles end the earlier choices of leaders.
+        if zoneRoles != core.controller.state.zoneRoles { reports.forgetLeadersChosenByHand() }
+        zoneRoles = core.controller.state.zoneRoles
     }
 
     package func transferLeadership(

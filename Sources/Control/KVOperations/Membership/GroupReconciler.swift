@@ -55,9 +55,14 @@ struct GroupReconciler {
     }
 
     /// The command that reports finished changes to group 0; send it only after `Seals.proves` returns true.
-    var fact: ControllerCommand? {
+    ///
+    /// A standby replica has arrived only once it is among the `fit` replicas, so that it never serves reads while empty.
+    func fact(fit: Set<ReplicaID>) -> ControllerCommand? {
         guard !configuration.isJoint else { return nil }
-        let arrived = replicas { $1.isArriving && hasRole($0, $1) }.map { ControllerCommand.Replica(group, $0) }
+        let arrived = replicas { id, placement in
+            placement.isArriving && hasRole(id, placement)
+                && (group == .controller || !state.isStandbyPlacement(placement) || fit.contains(id))
+        }.map { ControllerCommand.Replica(group, $0) }
         let departed = departed
         guard !arrived.isEmpty || !departed.isEmpty else { return nil }
         return .replicasConfirmed(ready: arrived, gone: departed, reversals: state.reversals)

@@ -1,4 +1,5 @@
 package import KVBase
+import KVController
 import KVEnvironment
 import KVNodeCore
 import KVReplication
@@ -169,9 +170,22 @@ package final class Handshakes: @unchecked Sendable {
             return answer
         }
         answer.text = "node \(hello.node) is about to get its replicas"
+        var newcomer = hello
+        let zone = newcomer.addresses.removeValue(forKey: PeerProtocol.zoneName) ?? ""
         guard let group = core.groups[.controller], group.isLeader, !group.hasControlInFlight,
-            let command = hello.announcement(known: known.addresses)
+            let command = newcomer.announcement(known: known.addresses)
         else { return answer }
+        // The announcement may give the host voters, so group 0 must know first whether the host is in the standby.
+        if !state.zoneRoles.standby.isEmpty {
+            let zoneSet = ControllerCommand.zoneSet(hello.node, zone)
+            var trial = state
+            for step in [zoneSet, command] {
+                guard case .refused(let reason) = trial.apply(step) else { continue }
+                (answer.state, answer.text) = (.refused, reason)
+                return answer
+            }
+            group.proposeControl(zoneSet.encoded)
+        }
         group.proposeControl(command.encoded)
         return answer
     }

@@ -43,6 +43,7 @@ final class MemberList: @unchecked Sendable {
                 addresses: node.addresses,
                 isReachable: core.cluster.isReachable(id),
                 isVoter: node.isVoter,
+                isStandby: state.isStandby(id),
                 state: memberState(id, node, replicas),
                 replicas: replicas
             )
@@ -133,9 +134,14 @@ final class MemberList: @unchecked Sendable {
     /// change.
     ///
     /// If placement is on, automatic moves are not a reason to refuse. Group 0 then prevents conflicts between shard
-    /// moves and replica changes itself.
+    /// moves and replica changes itself. The change of a standby node affects no majority, so it runs next to any other.
     func refusalOfConcurrentChange(besides node: NodeID?) -> ServiceError? {
         let state = core.controller.state
+        func isOnlyStandby(_ id: NodeID) -> Bool {
+            let holder = state.nodes[id]?.replaces ?? id
+            return state.isStandby(holder) && !state.hasVote(holder)
+        }
+        if let node, isOnlyStandby(node) { return nil }
         let hasSpareNode = state.voters.count > state.placement?.replicas ?? .max
         if !core.cluster.isPlaced, let (shard, move) = state.currentMove {
             let text =
@@ -144,6 +150,7 @@ final class MemberList: @unchecked Sendable {
         }
         for listed in currentMembers.members where listed.id != node?.description && !listed.isSteady {
             let member = (id: NodeID(reported: listed.id), state: ClusterMembers.State(rawValue: listed.state))
+            if isOnlyStandby(member.id) { continue }
             if member.state == .leaving, let node, mayBlockDeparture(node, of: member.id) { continue }
             if hasSpareNode, member.state == .catchingUp, state.nodes[member.id]?.replaces == nil { continue }
             let what =

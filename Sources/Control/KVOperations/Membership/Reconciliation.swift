@@ -22,6 +22,7 @@ package final class Reconciliation: @unchecked Sendable {
     private let leadership: Leadership
 
     private var seals = Seals()
+    private var catchUpMarks = CatchUpMarks()
     private var notedView: (index: LogIndex, until: UInt64) = (0, 0)
     private var isCheckingDepartures = false
 
@@ -91,7 +92,8 @@ package final class Reconciliation: @unchecked Sendable {
         guard !core.controller.state.isGone(group.replica, of: group.id) else { return }
         let isFenced = group.membershipStamp?.fences(core.controller.appliedIndex) == true
         guard !isFenced || core.settings.plantedBugs.contains(.pursuesOldAim) else { return }
-        let step = reconciler.step(standing(ofLed: group)) { excluded in
+        let standing = standing(ofLed: group)
+        let step = reconciler.step(standing) { excluded in
             group.successor { core.cluster.couldLead($0, group) && $0 != core.settings.node && !excluded.contains($0) }
         }
         switch step {
@@ -103,12 +105,18 @@ package final class Reconciliation: @unchecked Sendable {
             let text = items.map { "\($0.step) \($0.replica)" }.joined(separator: ", ")
             core.log.notice("changing the configuration", metadata: ["group": "\(group.id)", "change": "\(text)"])
         case .handOver(let node): leadership.handOver(group, to: node)
-        case nil: if core.cluster.isPlaced, let fact = reconciler.fact { sealAndReport(fact, of: group) }
+        case nil:
+            if core.cluster.isPlaced, let fact = reconciler.fact(fit: standing.fit) { sealAndReport(fact, of: group) }
         }
     }
 
     private func standing(ofLed group: GroupReplica) -> GroupReconciler.Standing {
-        let caughtUp = group.progress.filter { $0.state == .replicate && $0.match + Self.lagMax >= group.lastIndex }
+        var needed = group.lastIndex - min(Self.lagMax, group.lastIndex)
+        if core.controller.state.hasHadZoneRoles {
+            let now = core.clock.monotonicNanoseconds
+            needed = min(needed, catchUpMarks.recentEnd(of: group.id, lastIndex: group.lastIndex, now: now))
+        }
+        let caughtUp = group.progress.filter { $0.state == .replicate && $0.match >= needed }
         let lacking = group.shortfalls?.map(\.replica)
         let fit = group.replicaNodes.filter { replica, node in
             // The placement driver's moves do not go through `QuorumCheck`. So with placement on, count a replica only

@@ -64,6 +64,7 @@ package final class PlacementRunner: @unchecked Sendable {
                 situation.refusalOfSplitLevel = error.message
             }
         }
+        situation.featureLevelMax = core.settings.featureLevel
         situation.plantedBugs = core.settings.plantedBugs
         return situation
     }
@@ -181,6 +182,22 @@ package final class PlacementRunner: @unchecked Sendable {
         return status
     }
 
+    /// Lists the zones; fails with `notLeader` if a connected peer leads group 0.
+    package func zones(completion: @escaping @Sendable (Result<ClusterZones, ServiceError>) -> Void) {
+        core.home.perform { [self] in
+            if let retirement = core.lifecycle.retirement { return completion(.failure(retirement)) }
+            if let leader = core.cluster.controllerLeader, core.cluster.isConnected(leader) {
+                return completion(.failure(ServiceError(.notLeader, "node \(leader) leads group 0", leader: leader)))
+            }
+            reports.collectReports { [self] in
+                let (present, leads) = (situation, core.groups[.controller]?.hasAppliedItsTerm == true)
+                let status = leads ? withOlderNodes(placing.driver.status(present)) : placementWithoutDriver
+                if leads, !status.isAtRest { placing.pace.hurry() }
+                completion(.success(present.zones(with: status)))
+            }
+        }
+    }
+
     package func placementPlan(completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void) {
         withFreshReports(completion) { [self] _ in forecast(situation, after: [], completion) }
     }
@@ -213,6 +230,16 @@ package final class PlacementRunner: @unchecked Sendable {
         switch change {
         case .agreeToDivide, .addGroup:
             return try [core.cluster.riseForDividing].compactMap(\.self) + present.commands(for: change)
+        case .zones:
+            let commands = try present.commands(for: change)
+            if let level = commands.first?.raisedLevel {
+                _ = try core.cluster.rise(to: level, for: "the roles of zones")
+            }
+            if !commands.isEmpty, !core.cluster.isPlaced, let error = memberList.refusalOfConcurrentChange(besides: nil)
+            {
+                throw error
+            }
+            return commands
         default: break
         }
         guard case .turnOn = change, !core.cluster.isPlaced else { return try present.commands(for: change) }
@@ -256,12 +283,15 @@ extension PlacementRunner {
         [
             AdminHandler(\.placement.status) { _ in try await awaitResult(self.placement) },
             AdminHandler(\.placement.plan) { _ in try await awaitResult(self.placementPlan) },
-            AdminHandler(\.placement.change) { body, _ in
-                let change = try body.parsed()
-                return try await awaitResult {
-                    self.changePlacement(change, isDryRun: body.dryRun == true, completion: $0)
-                }
-            },
+            AdminHandler(\.placement.change) { body, _ in try await self.change(body.parsed(), body.dryRun) },
+            AdminHandler(\.zones.list) { _ in try await awaitResult(self.zones) },
+            AdminHandler(\.zones.standby) { body, _ in try await self.change(.zones(body.parsed()), body.dryRun) },
+            AdminHandler(\.zones.switchSites) { body, _ in try await self.change(.zones(body.parsed()), body.dryRun) },
+            AdminHandler(\.zones.prefer) { body, _ in try await self.change(.zones(body.parsed()), body.dryRun) },
         ]
+    }
+
+    private func change(_ order: ParsedPlacementChange, _ isDryRun: Bool?) async throws -> PlacementPlan {
+        try await awaitResult { changePlacement(order, isDryRun: isDryRun == true, completion: $0) }
     }
 }

@@ -17,7 +17,7 @@ extension ClusterPlacement {
         bytes.append(list: nodes) { bytes, node in
             bytes.append(varints: number(node.id), node.bytes, node.usedBytes, node.capacityBytes)
             bytes.append(varints: UInt64(node.replicas), UInt64(node.leaders))
-            bytes.append(bits: node.isReachable, node.isDraining)
+            bytes.append(bits: node.isReachable, node.isDraining, node.isStandby)
             bytes.append(text: node.zone)
         }
         bytes.append(list: groups) { bytes, group in
@@ -42,6 +42,10 @@ extension ClusterPlacement {
                 bytes.append(text: remark.2)
             }
         }
+        // The roles need no new format version: a cluster with roles has a feature level that excludes older nodes.
+        guard !standbyZones.isEmpty || !preferredZones.isEmpty else { return bytes }
+        for zones in [standbyZones, preferredZones] { bytes.append(list: zones) { $0.append(text: $1) } }
+        for group in groups { bytes.append(list: group.standbyNodes) { $0.append(varint: number($1)) } }
         return bytes
     }
 
@@ -61,6 +65,12 @@ extension ClusterPlacement {
             for _ in 0..<(try reader.readListCount()) {
                 status.waiting.append(try Wait(reader.readName(), isBlocked: reader.readBits().0, reader.readText()))
             }
+            guard !reader.isAtEnd else { return status }
+            for _ in 0..<(try reader.readListCount()) { status.standbyZones.append(try reader.readText()) }
+            for _ in 0..<(try reader.readListCount()) { status.preferredZones.append(try reader.readText()) }
+            for index in status.groups.indices {
+                status.groups[index].standbyNodes = try (reader.readIDs() as [NodeID]).map(\.description)
+            }
             return status
         }
     }
@@ -79,7 +89,7 @@ extension ByteReader {
         var node = ClusterPlacement.Node(id: try readID())
         (node.bytes, node.usedBytes, node.capacityBytes) = try (readVarint(), readVarint(), readVarint())
         (node.replicas, node.leaders) = try (readVarint(as: Int.self), readVarint(as: Int.self))
-        (node.isReachable, node.isDraining, _) = try readBits()
+        (node.isReachable, node.isDraining, node.isStandby) = try readBits()
         node.zone = try readText()
         return node
     }

@@ -17,7 +17,7 @@ extension NodeReport {
         var bytes: [UInt8] = []
         bytes.append(text: zone)
         bytes.append(varints: capacityBytes, usedBytes)
-        bytes.append(bits: isStopping, isLogFull)
+        bytes.append(bits: isStopping, isLogFull, hasSteppedAway)
         bytes.append(optional: multiSlotAgeSeconds)
         for ids in [stoppedGroups, handedGroups] { bytes.append(list: ids) { $0.append(varint: UInt64($1.rawValue)) } }
         bytes.append(list: groups) { $0.append($1) }
@@ -38,7 +38,7 @@ extension NodeReport {
             report.zone = try reader.readText()
             report.capacityBytes = try reader.readVarint()
             report.usedBytes = try reader.readVarint()
-            (report.isStopping, report.isLogFull, _) = try reader.readBits()
+            (report.isStopping, report.isLogFull, report.hasSteppedAway) = try reader.readBits()
             report.multiSlotAgeSeconds = try reader.readOptional()
             report.stoppedGroups = try reader.readIDs()
             report.handedGroups = try reader.readIDs()

@@ -41,11 +41,12 @@ struct ReportRounds {
     mutating func end(
         with reports: [NodeID: NodeReport],
         asked: [NodeID],
+        standby: [NodeID] = [],
         ranges: ShardRanges?,
         now: UInt64
     ) -> [Waiter] {
         latest = observations(now: now)
-        latest.note(reports, members: asked, ranges: ranges, now: now)
+        latest.note(reports, members: asked, standby: standby, ranges: ranges, now: now)
         endedAt = now
         defer { waiting = [] }
         return waiting

@@ -16,6 +16,8 @@ package final class Reports: @unchecked Sendable {
     /// Up to this much disk space is reserved for the log and compactions, and is not reported as capacity.
     private static let spareDiskBytesMax: UInt64 = 1 << 30
     private static let handedNanoseconds: UInt64 = 3_600_000_000_000
+    /// How long a node that was unfit to lead gets no leaders back for being in a preferred zone.
+    private static let steppedAwayNanoseconds: UInt64 = 60_000_000_000
 
     private let core: NodeCore
     private let router: Router
@@ -25,6 +27,7 @@ package final class Reports: @unchecked Sendable {
     private var rounds = ReportRounds()
     /// When an operator last chose each group's leader.
     private var handedAt: [GroupID: UInt64] = [:]
+    private var steppedAwayAt: UInt64?
     private var multiSlot: (count: UInt64, at: UInt64)?
 
     init(_ core: NodeCore, _ router: Router) {
@@ -60,13 +63,22 @@ package final class Reports: @unchecked Sendable {
             var reports: [NodeID: NodeReport] = [:]
             for (node, answer) in answers { reports[node] = try? NodeReport(decoding: answer.get()) }
             let (ranges, now) = (core.controller.state.shardMap?.ranges, core.clock.monotonicNanoseconds)
-            for waiter in rounds.end(with: reports, asked: asked, ranges: ranges, now: now) { waiter() }
+            let standby = core.controller.state.standbyNodes
+            for waiter in rounds.end(with: reports, asked: asked, standby: standby, ranges: ranges, now: now) {
+                waiter()
+            }
             beginRoundOfReports()
         }
     }
 
     /// Tells the driver that an operator chose a group's leader, so that balancing leaves the group alone.
     func noteLeaderChosenByHand(of group: GroupID) { noteHandover(of: group, now: core.clock.monotonicNanoseconds) }
+
+    /// Lets the driver move the leaders that an operator has chosen.
+    func forgetLeadersChosenByHand() { handedAt = [:] }
+
+    /// Tells the driver that this node gave up a leadership because it was unfit.
+    package func noteStepAway() { steppedAwayAt = core.clock.monotonicNanoseconds }
 
     /// Why the latest reports forbid splitting a shard, with the remedy; nil if they allow it.
     func refusalOfSplit(_ shard: ShardID) -> String? {
@@ -91,6 +103,9 @@ package final class Reports: @unchecked Sendable {
         report.capacityBytes = capacityBytes(holding: report.usedBytes)
         report.isStopping = core.lifecycle.shutdown.phase != .running
         report.isLogFull = core.host.log.isDiskFull
+        report.hasSteppedAway =
+            !core.controller.state.zoneRoles.preferred.isEmpty
+            && steppedAwayAt.map { now - $0 < Self.steppedAwayNanoseconds } == true
         report.stoppedGroups = core.groups.sorted.filter { $0.stopReason != nil }.map(\.id)
         report.multiSlotAgeSeconds = multiSlotAgeSeconds(now: now)
         report.handedGroups = handedGroups(now: now)

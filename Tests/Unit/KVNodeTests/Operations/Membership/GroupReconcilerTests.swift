@@ -68,11 +68,13 @@ struct GroupReconcilerTests {
         #expect(step(begun, fit: [1, 2, 3]) == .addLearner(ReplicaID(6), on: NodeID(4)))
         let copying = try reconciler(after: [move], voters: [1, 2, 3], learners: [6])
         #expect(step(copying, fit: [1, 2, 3]) == nil)
-        #expect(copying.fact == nil)
+        #expect(copying.fact(fit: []) == nil)
         #expect(
             step(copying, fit: [1, 2, 6]) == .change([.init(.addVoter, ReplicaID(6)), .init(.remove, ReplicaID(3))])
         )
-        #expect(try reconciler(after: [move], voters: [1, 2, 6]).fact == confirmed(ready: 6, gone: 3, reversals: 0))
+        #expect(
+            try reconciler(after: [move], voters: [1, 2, 6]).fact(fit: []) == confirmed(ready: 6, gone: 3, reversals: 0)
+        )
     }
 
     @Test func `a leaving leader hands over only when its replacement has caught up`() throws {
@@ -85,7 +87,7 @@ struct GroupReconcilerTests {
         let copying = try reconciler(after: [move, cancel], voters: [1, 2, 3], learners: [6])
         #expect(step(copying, fit: [1, 2]) == .change([.init(.remove, ReplicaID(6))]))
         let undone = try reconciler(after: [move, cancel], voters: [1, 2, 3])
-        #expect(undone.fact == confirmed(ready: 3, gone: 6, reversals: 1))
+        #expect(undone.fact(fit: []) == confirmed(ready: 3, gone: 6, reversals: 1))
     }
 
     @Test func `a move that is cancelled too late keeps three voters while it is undone`() throws {

@@ -72,7 +72,7 @@ struct SealModelTests {
             case .addLearner(let id, _): try commit([.init(.addLearner, id)], .init(viewIndex: view))
             case .change(let items): try commit(items, .init(viewIndex: view))
             case .handOver, nil:
-                guard let fact = reconciler.fact else { return }
+                guard let fact = reconciler.fact(fit: []) else { return }
                 let stamp = membership.stamp
                 if omitted == .seal || leaders[leader].seals.proves(fact, of: group, by: stamp, viewIndex: view) {
                     reports.append(fact)
