@@ -29,6 +29,7 @@ extension Node {
     func placementsChanged() {
         let former = core.cluster.shardMap
         core.cluster.followPlacements()
+        control.leadership.followZoneRoles()
         core.leaders.announceLeaders()
         if core.cluster.shardMap != former { requests.waitServer.dismissMisplacedWaiters() }
         if core.cluster.shardMap.shardCount != former.shardCount {

@@ -54,6 +54,7 @@ extension Node: GroupObserver {
     }
 
     package func groupStepsAway(_ group: GroupReplica, to node: NodeID) {
+        control.reports.noteStepAway()
         core.log.warning(
             "transferring leadership: this node has a full, slow or failing disk, a wrong clock, or an unhealthy replica",
             metadata: ["group": "\(group.id)", "to": "\(node)"]
