@@ -30,12 +30,16 @@ package final class OfflineRecovery: @unchecked Sendable {
         }
         if !isComplete { try checkKnowsNoMore(than: control.lastIndex, control) }
         var state = try loggedState()
-        guard let commands = try MissedSplits(core.groups.data, core.host.log).catchUp(&state) else {
+        guard var commands = try MissedSplits(core.groups.data, core.host.log).catchUp(&state) else {
             throw unknownSplits
+        }
+        // The recovered cluster's only voter must not be in a standby zone.
+        if state.isStandby(core.settings.node) {
+            commands.append(.zoneRolesSet(ZoneRoles(), acceptsFewerReplicas: true))
         }
         let lastIndex = control.lastIndex
         let shardCount = state.shardMap.flatMap { isComplete || $0.ranges.splits.isEmpty ? nil : $0.shardCount }
-        core.home.execute { [self] in
+        core.home.execute { [self, commands] in
             // If other surviving nodes will rejoin, jump to a much higher term. Those nodes may hold uncommitted
             // entries from the next few terms, so the terms must not be reused.
             standAlone(recovered[...], skipsTerms: !isComplete) { [self] error in
