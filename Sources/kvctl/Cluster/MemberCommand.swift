@@ -86,11 +86,11 @@ enum MemberChanges {
         }
     }
 
-    /// The placement, if the cluster has more nodes than replicas.
+    /// The placement, if the cluster has a standby, or more nodes than replicas.
     private static func spreadPlacement(_ client: KVClient) async -> ClusterPlacement? {
         // Errors are ignored, because older nodes have no placement and the change does not depend on it.
         guard let placement = try? await client.placement(), placement.isEnabled else { return nil }
-        return placement.nodes.count > placement.replicas ? placement : nil
+        return placement.nodes.count > placement.replicas || !placement.standbyZones.isEmpty ? placement : nil
     }
 
     /// The remarks on a change; only the first node beyond the number of replicas gets the costs of dividing.
@@ -100,7 +100,9 @@ enum MemberChanges {
         warnings: [String],
         hasWaited: Bool
     ) -> String {
-        let isFirst = consequence == .filling && placement.nodes.count == placement.replicas + 1
+        // With a standby, the node may be part of it. The driver still asks before it divides.
+        let isFirst =
+            consequence == .filling && placement.nodes.count == placement.replicas + 1 && placement.standbyZones.isEmpty
         let costs = isFirst && !warnings.contains { $0.contains(DividingCosts.text) } ? [DividingCosts.text] : []
         return (costs + warnings).map { "note: \($0)\n" }.joined()
             + (warnings.isEmpty ? note(on: consequence, placement, hasWaited: hasWaited) : "")
@@ -250,7 +252,7 @@ struct MemberPromoteCommand: AsyncParsableCommand {
         try await MemberChanges.carryOut(global, waiting, "promote node \(node)", member: node) { client, node in
             try await client.promoteMember(node)
         } isDone: { members, node, _ in
-            members.members.first { $0.id == node }.map { $0.isSteady && $0.role == "voter" } ?? false
+            members.members.first { $0.id == node }.map { $0.isSteady && $0.role != "learner" } ?? false
         }
     }
 }

@@ -25,12 +25,13 @@ enum ZoneWarnings {
         replacing zone: String,
         by new: String
     ) -> [String] {
+        guard !placement.standbyZones.contains(zone) else { return [] }
         let newZone = placement.nodes.first { $0.id == new }?.zone ?? ""
         guard !zone.isEmpty, newZone != zone else { return [] }
         guard newZone.isEmpty else {
             return texts(placement, learners: learners.subtracting([new]), cause: "With node \(new) in zone \(newZone)")
         }
-        let others = Set(placement.nodes.map(\.zone)).subtracting([""]).ordered()
+        let others = Set(placement.nodes.map(\.zone)).subtracting([""] + placement.standbyZones).ordered()
         guard others.count == 2, !others.contains(zone) else { return [] }
         return [
             "Node \(new) has not reported a zone. If it is in zone \(others[0]) or \(others[1]), the cluster will not"
@@ -46,7 +47,9 @@ enum ZoneWarnings {
     ) -> [String] {
         guard hasSeveralZones(placement) else { return [] }
         var groups: [(id: String, voters: Set<String>)] = [("0", Set(placement.controllers))]
-        for group in placement.groups { groups.append((group.id, Set(group.nodes).subtracting(learners))) }
+        for group in placement.groups {
+            groups.append((group.id, Set(group.nodes).subtracting(learners).subtracting(group.standbyNodes)))
+        }
         var warnings: [String] = []
         for zone in Set(placement.nodes.map(\.zone)).ordered() where !zone.isEmpty {
             let nodes: [String] = placement.nodes.filter { $0.zone == zone }.map(\.id)
@@ -65,8 +68,8 @@ enum ZoneWarnings {
         return warnings
     }
 
-    /// Whether the nodes span several zones; otherwise a warning about losing a zone is pointless.
+    /// Whether the main site spans several zones; otherwise a warning about losing a zone is pointless.
     private static func hasSeveralZones(_ placement: ClusterPlacement) -> Bool {
-        Set(placement.nodes.map(\.zone)).count > 1
+        Set(placement.nodes.map(\.zone)).subtracting(placement.standbyZones).count > 1
     }
 }

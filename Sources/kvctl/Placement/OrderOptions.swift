@@ -59,13 +59,18 @@ struct OrderOptions: ParsableArguments {
     }
 
     private func preview(_ change: PlacementChange, _ session: Session) async throws {
-        let plan = try await session.client.changePlacement(change, isDryRun: true)
+        try await preview(session.client.changePlacement(change, isDryRun: true), session)
+    }
+
+    /// Prints the result of a dry run.
+    func preview(_ plan: PlacementPlan, _ session: Session) async throws {
         guard printsTable else { return try writeJSON(plan) }
         write(PlacementText.plan(plan, from: try? await session.client.placement()))
         write("dry run: \(plan.isChanged ? "the change is possible" : "already done"), nothing was changed\n")
     }
 
-    private func report(_ plan: PlacementPlan, _ outcome: String) throws {
+    /// Prints the outcome of a change, with the notes and the blocked goals of its plan.
+    func report(_ plan: PlacementPlan, _ outcome: String) throws {
         guard printsTable else { return try writeJSON(plan) }
         var plan = plan
         plan.result.waiting.removeAll { !$0.isBlocked }

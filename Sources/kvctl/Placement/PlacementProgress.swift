@@ -47,7 +47,7 @@ enum PlacementTarget: Equatable {
 
     private static func reasonForOneGroup(_ placement: ClusterPlacement) -> String {
         let outcome = "the agreement is stored, but one group still holds all keys"
-        guard placement.nodes.count(where: { !$0.isDraining }) <= placement.replicas else {
+        guard placement.nodes.count(where: { !$0.isDraining && !$0.isStandby }) <= placement.replicas else {
             return "\(outcome); check in 'kvctl placement status' whether the group is pinned"
         }
         return "\(outcome). The cluster divides it only with more than \(counted(placement.replicas, "node")); "

@@ -6,7 +6,8 @@ enum PlacementText {
     /// The output of `placement status`.
     static func status(_ placement: ClusterPlacement) -> String {
         paragraphs([
-            headline(placement), nodes(placement), groups(placement), goals(placement), activity(placement),
+            headline(placement), nodes(placement), groups(placement), goals(placement),
+            activity(placement.steps, placement.waiting),
             verdict(placement),
         ])
     }
@@ -103,16 +104,18 @@ enum PlacementText {
     }
 
     private static func zone(_ node: ClusterPlacement.Node) -> String {
-        node.zone.isEmpty ? "-" : shownText(Array(node.zone.utf8))
+        ZoneText.name(node.zone) + (node.isStandby ? " (standby)" : "")
     }
 
     private static func groups(_ placement: ClusterPlacement) -> String {
         let down = Set(placement.nodes.filter { !$0.isReachable }.map(\.id))
         let rows = placement.groups.map { group -> [String] in
             let notes =
-                group.nodes.filter(down.contains).map { "node \($0) is down" } + (group.isPinned ? ["pinned"] : [])
+                group.standbyNodes.map { "standby on node \($0)" }
+                + group.nodes.filter(down.contains).map { "node \($0) is down" } + (group.isPinned ? ["pinned"] : [])
             return [
-                group.id, group.leader ?? "?", group.nodes.joined(separator: " "), sizeText(group.bytes),
+                group.id, group.leader ?? "?",
+                group.nodes.filter { !group.standbyNodes.contains($0) }.joined(separator: " "), sizeText(group.bytes),
                 ranges(group.shards), notes.joined(separator: ", "),
             ]
         }
@@ -127,12 +130,13 @@ enum PlacementText {
         )
     }
 
-    private static func activity(_ placement: ClusterPlacement) -> String {
-        let steps = placement.steps.map { step in
+    /// Lists the steps that are running, and why others wait.
+    static func activity(_ running: [ClusterPlacement.Step], _ waiting: [ClusterPlacement.Wait]) -> String {
+        let steps = running.map { step in
             let sent = " (\(sizeText(min(step.arrivedBytes, step.bytes))) of \(sizeText(step.bytes)) sent)"
             return "running: \(step.text)\(step.bytes > 0 ? sent : "")\n"
         }
-        return steps.joined() + waits(placement.waiting)
+        return steps.joined() + waits(waiting)
     }
 
     private static func verdict(_ placement: ClusterPlacement) -> String {

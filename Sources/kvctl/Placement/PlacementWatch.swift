@@ -6,7 +6,7 @@ enum PlacementWatch {
     /// How long the target must stay blocked before kvctl gives up.
     ///
     /// A newly elected leader of group 0 has incomplete information, and may briefly report a false block.
-    private static let blockedPatience = Duration.seconds(5)
+    static let blockedPatience = Duration.seconds(5)
 
     /// Waits until the target is reached; `hasWaited` is false if it was reached from the start.
     /// - Throws: `CtlFailure` if the time is up or the target is blocked.

@@ -49,6 +49,21 @@ struct PlacementTests {
         #expect(warnings(["", "", "c", ""], on: ["1", "2", "3"]).isEmpty)
     }
 
+    @Test func `a main site in one zone gets no warnings because of its standby`() {
+        var placement = cluster(groupOn: ["1", "2", "3", "4"])
+        for (index, zone) in ["dr", "dr", "dr", "a"].enumerated() { placement.nodes[index].zone = zone }
+        (placement.standbyZones, placement.groups[0].standbyNodes) = (["a"], ["4"])
+        #expect(ZoneWarnings.texts(placement, learners: []).isEmpty)
+    }
+
+    @Test func `a change of roles waits only for its own goals`() {
+        var zones = ClusterZones()
+        #expect(ZoneWatch(goals: ["leaders"]).verdict(zones) == .pending)
+        (zones.driver, zones.remaining) = ("1", [.init(goal: "standby", isBlocked: true, text: "away")])
+        #expect(ZoneWatch(goals: ["leaders"]).verdict(zones) == .reached)
+        #expect(ZoneWatch(goals: ["standby"]).verdict(zones) == .blocked("away"))
+    }
+
     @Test func `a replacement warns if the new node is or may be in a zone that is taken`() {
         func warning(_ zones: [String], replacing zone: String = "c") -> String {
             var placement = cluster(groupOn: ["1", "2", "3"])
