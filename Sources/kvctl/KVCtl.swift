@@ -24,7 +24,7 @@ struct KVCtl: AsyncParsableCommand {
             HotCommand.self, BigCommand.self, UserCommand.self,
             AuthCommand.self,
             BatchCommand.self, GroupCommand.self, ShardCommand.self, ConfigCommand.self, CompactCommand.self,
-            PlacementCommand.self, LocateCommand.self, EtcdKeyspaceCommand.self,
+            PlacementCommand.self, ZoneCommand.self, LocateCommand.self, EtcdKeyspaceCommand.self,
             InitCommand.self, HostCommand.self, CertificatesCommand.self,
             CheckCommand.self, DebugCommand.self, ContextCommand.self, ShellCommand.self, CompletionCommand.self,
         ]

@@ -8,6 +8,8 @@ enum PlacementScript {
         "group move 1 --from 1 --to 9", "group pin 1", "group pin one", "group unpin 1", "group add --like 1",
         "group remove 3 --wait", "member drain 1 --dry-run", "member drain 1 --cancel",
         "group recover 2", "group recover 2 --dry-run", "group recover 2 --accept-data-loss",
+        "zone list", "zone standby dr", "zone standby a,b", "zone prefer a --wait", "zone prefer",
+        "zone switch dr --dry-run",
     ].map { ($0, "") }
 
     static var pages: [String: FakeNode.Page] {
@@ -20,9 +22,20 @@ enum PlacementScript {
             "GET /admin/v1/placement/plan": FakeNode.Page(200, plan),
             "POST /admin/v1/placement": FakeNode.Page(202, plan),
             "POST /admin/v1/groups/recovery": FakeNode.Page(202, recovery),
+            "GET /admin/v1/zones": FakeNode.Page(200, zones),
+            "POST /admin/v1/zones/standby": FakeNode.Page(202, plan),
+            "POST /admin/v1/zones/preference": FakeNode.Page(202, plan),
+            "POST /admin/v1/zones/switch": FakeNode.Page(202, plan),
         ]
     }
 
+    private static let zones = """
+        {"driver":"1","zones":[
+        {"name":"a","role":"preferred","nodes":["1","2","3"],"unreachable":[],"voters":9,"leaders":3,"standbyReplicas":0},
+        {"name":"dr","role":"standby","nodes":["4"],"unreachable":["4"],"voters":0,"leaders":0,"standbyReplicas":3}],
+        "remaining":[{"goal":"standby","blocked":true,"text":"no standby replica has caught up: groups 0, 1, 2"}],
+        "steps":[],"waiting":[{"goal":"standby","blocked":true,"text":"no node of the standby answers"}]}
+        """
     private static let recovery = """
         {"accepted":true,"survivor":"2","lastIndex":120,"lastTimeMs":1700000000000,"discarded":["3","4"],"shards":["1"]}
         """
