@@ -41,6 +41,7 @@ enum RecordTargets {
             consume(try? state.takeShards(rest))
             state = RecordSeeds.placedState
             consume(try? state.takePlacement(rest))
+            consume(try? state.takeZones(rest))
             readSplits(rest)
         case 9:
             var reader = ByteReader(rest)

@@ -122,6 +122,7 @@ enum RecordSeeds {
             [4, 7, 1, 0, 1, 1, 0, 0, 0, 1, 1, 2, 1, 9, 1], [4, 0, 1, 9, 1],
             [7, 19, 1, 1, 2], [8] + (placedState.encodedPlacement ?? []),
             [7] + ControllerCommand.splitPlanned(ShardID(1), cut: 5_000).encoded, [8, 1, 2, 100, 1, 2, 50, 1, 3, 70],
+            [7, 36, 1, 2, 100, 114, 1, 1, 97, 0], [7, 39, 1, 1, 0], [8, 1, 1, 2, 100, 114, 2, 1, 97, 1, 98],
             [10] + Array("format = 1\ncluster = 1\nnode = 1\n".utf8), [11] + snapshot.encoded, [12, 1, 2, 3, 4, 5, 6],
         ]
     }
