@@ -22,6 +22,10 @@ extension Node {
         control.placementRunner.placementPlan(completion: completion)
     }
 
+    package func zones(completion: @escaping @Sendable (Result<ClusterZones, ServiceError>) -> Void) {
+        control.placementRunner.zones(completion: completion)
+    }
+
     package func changePlacement(
         _ change: ParsedPlacementChange,
         isDryRun: Bool,

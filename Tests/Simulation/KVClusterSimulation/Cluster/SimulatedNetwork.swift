@@ -62,6 +62,8 @@ final class SimulatedNetwork: @unchecked Sendable {
     var callDisorderProbability = 0.0
     /// The extra delay of Raft messages to each node, in nanoseconds.
     var lag: [NodeID: UInt64] = [:]
+    /// The nodes of a second site, and the extra delay of every message to or from the other nodes, in nanoseconds.
+    var farSite: (nodes: Set<NodeID>, delay: UInt64) = ([], 0)
     /// The time that each snapshot chunk takes to reach a node; chunks travel one at a time.
     var pieceNanoseconds: [NodeID: UInt64] = [:]
     private var lastPiece: [NodeID: UInt64] = [:]
@@ -268,7 +270,8 @@ final class SimulatedNetwork: @unchecked Sendable {
             totals.dropped += 1
             return
         }
-        let latency = 50_000 + UInt64(randomness.below(150_000))
+        let distance = farSite.nodes.contains(from) == farSite.nodes.contains(to) ? 0 : farSite.delay
+        let latency = distance + 50_000 + UInt64(randomness.below(150_000))
         if case .call(let call) = message, randomness.chance(callDisorderProbability) {
             totals.callsDisordered += 1
             deliver(message, from, to, connection, at: world.now + UInt64(randomness.below(2_000_000_000)))
