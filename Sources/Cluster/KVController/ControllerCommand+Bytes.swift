@@ -60,6 +60,7 @@ extension ControllerCommand {
             bytes.append(fields: ControllerFormat.multiSlotUsed, group, milliseconds)
         case .groupRecovered(let group, let survivor):
             bytes.append(fields: ControllerFormat.groupRecovered, group, survivor)
+        case .clusterRecovered(let layout): bytes.append(fields: ControllerFormat.clusterRecovered, layout)
         case .retentionSet(let milliseconds, let byteCount, let time):
             bytes.append(fields: ControllerFormat.retentionSet, milliseconds, byteCount, time)
         case .evictionSet(let rules, let generation):
@@ -155,6 +156,7 @@ extension ControllerCommand {
             self = .multiSlotUsed(try reader.readGroup(), atMilliseconds: try reader.readVarint())
         case ControllerFormat.groupRecovered:
             self = .groupRecovered(try reader.readGroup(), survivor: ReplicaID(try reader.readVarint()))
+        case ControllerFormat.clusterRecovered: self = .clusterRecovered(try RecoveredLayout(&reader))
         case ControllerFormat.retentionSet:
             let (milliseconds, byteCount) = (try reader.readVarint(), try reader.readVarint())
             self = .retentionSet(milliseconds: milliseconds, bytes: byteCount, atMilliseconds: try reader.readVarint())

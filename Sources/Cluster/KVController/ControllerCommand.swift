@@ -91,6 +91,8 @@ package enum ControllerCommand: Sendable, Equatable {
     case recordSet(String, [UInt8], base: UInt64)
     /// Enables placement permanently, or changes the number of replicas.
     case placementOn(replicas: Int)
+    /// The first command of a recovered cluster, which gives up the lost members and their replicas.
+    case clusterRecovered(RecoveredLayout)
 
     // The following commands are refused while placement is off.
 
@@ -143,7 +145,7 @@ package enum ControllerCommand: Sendable, Equatable {
         switch self {
         case .initialize, .nodeAnnounced, .nodeAdded, .nodePromoted, .nodeRemoved, .nodeReplaced, .replicasGone,
             .levelRaised, .groupAdded, .movesPlanned, .shardMoved, .moveGivenUp, .placementOn, .retentionSet,
-            .evictionSet, .recordSet, .splitPlanned, .shardSplit:
+            .evictionSet, .recordSet, .splitPlanned, .shardSplit, .clusterRecovered:
             false
         default: true
         }

@@ -66,6 +66,7 @@ package enum ControllerFormat {
     static let shardSettled: UInt8 = 28
     static let multiSlotUsed: UInt8 = 29
     static let groupRecovered: UInt8 = 30
+    static let clusterRecovered: UInt8 = 40
     static let retentionSet: UInt8 = 31
     static let evictionSet: UInt8 = 32
     static let recordSet: UInt8 = 33

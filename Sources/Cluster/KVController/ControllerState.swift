@@ -202,6 +202,7 @@ package struct ControllerState: Sendable, Equatable {
         case .shardSettled(let shard, let epoch): settle(shard, epoch)
         case .multiSlotUsed(let group, let milliseconds): noteMultiSlotUse(of: group, at: milliseconds)
         case .groupRecovered(let group, let survivor): recover(group, from: survivor)
+        case .clusterRecovered(let layout): recover(as: layout)
         case .retentionSet(let milliseconds, let bytes, let time):
             setRetention(milliseconds: milliseconds, bytes: bytes, at: time)
         case .evictionSet(let rules, let generation): setEviction(rules, generation: generation)
