@@ -73,6 +73,8 @@ package struct RaftCore: Sendable {
     /// If so, a leader skips its quorum checks, and a follower keeps waiting for its leader. This does not affect
     /// safety.
     package var toleratesSilence = false
+    /// Whether a recovery keeps this replica from campaigning; the host must then deliver no message.
+    package internal(set) var isFenced = false
     var forwardedReads: ForwardedReads
 
     /// The hard state that was last handed to the host to write; it may not be durable yet.
@@ -157,7 +159,7 @@ package struct RaftCore: Sendable {
             && (!isRebuilding || electionElapsed >= electionTimeout + Self.patienceTimeouts * settings.electionTicks)
     }
 
-    private var isSettledVoter: Bool { tracker.configuration.isVoter(replica) && installing == nil }
+    private var isSettledVoter: Bool { tracker.configuration.isVoter(replica) && installing == nil && !isFenced }
 
     /// How much longer than usual a rebuilding replica waits before it campaigns, in election timeouts.
     static let patienceTimeouts = 4

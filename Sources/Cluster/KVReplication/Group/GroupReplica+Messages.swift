@@ -16,7 +16,7 @@ extension GroupReplica {
     }
 
     package func receive(_ message: Message, from node: NodeID) {
-        guard message.to == replica, message.from.rawValue >= peerReplicaMin else { return }
+        guard message.to == replica, message.from.rawValue >= peerReplicaMin, !core.isFenced else { return }
         guard stopReason == nil else {
             let isFromLeader = message.payload.kind == .heartbeat || message.payload.kind == .append
             if isFromLeader { leadership.heardWhileStopped(fromLeader: node, term: message.term, ownTerm: core.term) }
