@@ -72,7 +72,7 @@ extension GroupReplica {
         // If a second reason for the quarantine appears, cancel the planned retry of this replica's own tablets.
         activeQuarantine?.retryAt = nil
         guard stopReason == nil, !isQuarantined else { return }
-        guard core.configuration.replicas.contains(where: { $0 != replica }) else { return stop(reason) }
+        guard core.configuration.replicas != [replica] else { return stop(reason) }
         activeQuarantine = Quarantine(reason: reason)
         handover.abandonAdoption()
         // A failure to write the marker file can be ignored. After a restart, the divergence from the other replicas
