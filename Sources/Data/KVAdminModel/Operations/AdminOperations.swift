@@ -15,6 +15,7 @@ package struct AdminOperations: Sendable {
 
     package let members = MemberOperations()
     package let shards = ShardOperations()
+    package let recovery = RecoveryOperations()
     package let placement = PlacementOperations()
     package let users = UserOperations()
     package let backups = BackupOperations()
