@@ -42,6 +42,26 @@ enum HostProcess {
         }
     }
 
+    /// Runs this program again with the same arguments and process id, so that no supervisor is needed.
+    /// - Throws: `NodeError` if the program cannot be started.
+    static func runAgain() throws {
+        // Libraries open some descriptors without close-on-exec. The number of a closed descriptor only causes an error.
+        for name in (try? PosixFileSystem().list("/proc/self/fd")) ?? [] {
+            if let descriptor = Int32(name), descriptor > STDERR_FILENO { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }
+        }
+        // A program inherits ignored signals, and the mask of this worker thread, which blocks all signals.
+        for number in [SIGTERM, SIGINT] { signal(number, SIG_DFL) }
+        var none = sigset_t()
+        sigemptyset(&none)
+        pthread_sigmask(SIG_SETMASK, &none, nil)
+        // The real path keeps the name of the process. It does not exist if an upgrade has replaced the file.
+        if let path = realpath("/proc/self/exe", nil) { execv(path, CommandLine.unsafeArgv) }
+        execv("/proc/self/exe", CommandLine.unsafeArgv)
+        throw NodeError(
+            "cannot restart in the recovered cluster (\(String(cString: strerror(errno)))): start the node again"
+        )
+    }
+
     /// The number of processors that the process may use.
     static let processors = ProcessLimits.current.processors(online: sysconf(Int32(_SC_NPROCESSORS_ONLN)))
 

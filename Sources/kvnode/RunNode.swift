@@ -138,11 +138,13 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     let running = ServiceGroup(configuration: services)
     let stopper = GracefulStop(node, running, log)
     node.onStopRequested = { stopper.begin("an administrator") }
+    node.control.recoveryParticipant.onRestartDue { stopper.begin("the recovery of the cluster", restarts: true) }
     relay.serve { administration.answerRelayed($0, from: $1, on: server, completion: $2) }
     let signals = [Task { await stopAtSignal(stopper) }, Task { [log] in await renewAtSignal(security, log) }]
     defer { for waiting in signals { waiting.cancel() } }
     try await running.run()
     log.info("stopped")
+    if stopper.restarts { try HostProcess.runAgain() }
 }
 
 /// A listener with metrics and health only.
@@ -237,6 +239,7 @@ final class GracefulStop: Sendable {
     private let services: ServiceGroup
     private let log: Logger
     private let hasBegun = Atomic(false)
+    private let isRestart = Atomic(false)
 
     init(_ node: Node, _ services: ServiceGroup, _ log: Logger) {
         self.node = node
@@ -244,10 +247,14 @@ final class GracefulStop: Sendable {
         self.log = log
     }
 
+    /// Whether the program must run again once the node has stopped.
+    var restarts: Bool { isRestart.load(ordering: .relaxed) }
+
     /// Starts the shutdown; returns false if it has already started.
     @discardableResult
-    func begin(_ reason: String) -> Bool {
+    func begin(_ reason: String, restarts: Bool = false) -> Bool {
         guard !hasBegun.exchange(true, ordering: .relaxed) else { return false }
+        isRestart.store(restarts, ordering: .relaxed)
         log.info("stopping", metadata: ["by": "\(reason)"])
         node.handOver { [self] in
             Task { await services.triggerGracefulShutdown() }

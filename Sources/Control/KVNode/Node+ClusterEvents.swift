@@ -21,6 +21,7 @@ extension Node {
         }
         control.reconciliation.pursueMembershipSoon()
         control.takeovers.noteRecoveries()
+        control.recoveryParticipant.noteControllerChange()
         core.groups.mayHaveMovingShards = true
         placementsChanged()
     }

@@ -28,6 +28,7 @@ extension Node: PeerReceiver {
         requests.messageRelay.updateMessageLink(to: node)
         core.calls.failCalls(to: node)
         control.sentinel.peerDisconnected(node)
+        control.clusterRecoverer.peerDisconnected(node)
         requests.waitServer.dismissWaiters { $1 == node }
         for group in core.groups.sorted {
             if closedByPeer { group.leaderConnectionClosed(node) }
@@ -82,6 +83,8 @@ extension Node: PeerReceiver {
         case .userChange: try control.ruleChanges.order(payload, reply: reply)
         case .usersApplied: try control.ruleChanges.awaitIndex(payload, reply: reply)
         case .survivingReplica: reply(.success(try control.groupRecoverer.describeSurvivor(payload)))
+        case .recoverySurvey: control.recoveryParticipant.survey(reply: reply)
+        case .recoveryOrder: try control.recoveryParticipant.obey(try RecoveryOrder(decoding: payload), reply: reply)
         case .record: try recordKeeper.obey(payload, reply: reply)
         case .service: try services.receive(payload, from: node, reply: reply)
         }
@@ -96,6 +99,7 @@ extension Node: PeerReceiver {
     }
 
     package func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?) {
+        guard !control.recoveryParticipant.joins(clusterOf: hello) else { return }
         control.membership.peerIsInOtherCluster(hello, dialedAs: member)
     }
 

@@ -103,6 +103,7 @@ extension Node {
         )
         for group in core.groups.sorted { group.resumeQuarantine() }
         control.membership.resumeSuperseded()
+        control.recoveryParticipant.start()
         control.takeovers.startWatchingRecoveries()
         control.keyUsage.start()
         placementsChanged()

@@ -36,7 +36,7 @@ package final class Node: @unchecked Sendable {
         recordKeeper = RecordKeeper(core)
         services = ClusterServices(core, recordKeeper)
         requests = RequestPath(core, services)
-        control = ControlPlane(core, services, requests, leftovers: parts.leftovers)
+        control = ControlPlane(core, services, requests, parts: parts)
 
         core.calls.handler = { [weak self] in try self?.handle($0, $1, from: $2, reply: $3) }
         control.replicaKeeper.observer = self

@@ -1,6 +1,7 @@
 import KVAdminModel
 import KVBase
 import KVPlacement
+import KVRaft
 import KVRequests
 import KVService
 
@@ -19,6 +20,9 @@ enum CallTargets {
         roundTrip(payload, ShardQuery.init(decoding:), \.encoded)
         roundTrip(payload, ShardFindings.init(decoding:), \.encoded)
         roundTrip(payload, SurvivingReplica.init(decoding:), \.encoded)
+        roundTrip(payload, NodeSurvey.init(decoding:), \.encoded)
+        roundTrip(payload, RecoveryOrder.init(decoding:), \.encoded)
+        roundTrip(payload, RecoveryRecord.init(decoding:), \.encoded)
         roundTrip(payload, RelayedRequest.init(decoding:), \.encoded)
         roundTrip(payload, RelayedResponse.init(decoding:), \.encoded)
         roundTrip(payload, NodeReport.init(decoding:), \.encoded)
@@ -60,7 +64,30 @@ enum CallTargets {
             ShardFindings(shards, page: ScanPage(rows: [row, row], hasMore: true)).encoded,
             SentinelNotice(availability: .ready, master: NodeID(300), hasClients: true).encoded,
             messageSeed(), [7, 3, 7, 10, 20, 100, 5],
-        ] + placementSeeds() + waitSeeds() + ChangeFeedTargets.callSeeds()
+        ] + recoverySeeds() + placementSeeds() + waitSeeds() + ChangeFeedTargets.callSeeds()
+    }
+
+    private static func recoverySeeds() -> [[UInt8]] {
+        var record = RecoveryRecord(cluster: ClusterID(high: 1, low: 2))
+        var plan = RecoveryPlan(
+            cluster: record.cluster,
+            steps: [NodeID(1): [GroupID(2): .init(standsAlone: true, end: 9)]]
+        )
+        plan.commands = [[8, 13]]
+        (record.ballot, record.survivors, record.plan) = (300, [NodeID(1)], plan)
+        var survey = NodeSurvey(node: NodeID(1), incarnation: Incarnation(7), record: record)
+        let summary = SurvivingReplica(
+            replica: ReplicaID(1),
+            condition: .usable,
+            lastTerm: 2,
+            lastIndex: 3,
+            lastMilliseconds: 4,
+            configuration: Configuration(voters: [ReplicaID(1)])
+        )
+        var replica = ReplicaSurvey(summary: summary, tablets: [ShardID(1): .init(epoch: Epoch(2), slots: 5..<9)])
+        replica.cut = StandbyCut(index: 3, pointMilliseconds: 4, isConsistent: true)
+        survey.replicas[GroupID(2)] = replica
+        return [record.encoded, survey.encoded, RecoveryOrder.prepare(plan).encoded]
     }
 
     /// Checks that the hub is empty again once a peer is gone, regardless of what the peer sent.

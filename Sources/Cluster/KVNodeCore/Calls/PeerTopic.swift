@@ -24,6 +24,10 @@ package enum PeerTopic: UInt32 {
     case relay = 26
     /// The state of a replica, for the recovery of its group.
     case survivingReplica = 30
+    /// Asks for a node's replicas, for the recovery of the cluster.
+    case recoverySurvey = 31
+    /// A `RecoveryOrder` for a survivor.
+    case recoveryOrder = 32
     /// A batch of published messages, changed keys and subscriptions.
     case messages = 50
     /// A batch of pub/sub messages that is relayed through a third node.
@@ -66,7 +70,7 @@ extension PeerTopic {
     /// Whether the time to answer grows with the amount of data.
     ///
     /// Such a call times out only if the receiver stops reporting that it is still working.
-    var isLengthy: Bool { [.shardQuery, .census, .relay, .longRequest, .service].contains(self) }
+    var isLengthy: Bool { [.shardQuery, .census, .relay, .longRequest, .service, .recoverySurvey].contains(self) }
 }
 
 package typealias CallCompletion = @Sendable (Result<[UInt8], ServiceError>) -> Void

@@ -47,6 +47,8 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case aloneAmongOthers = "alone_among_others"
     /// Two processes say that they are the same node.
     case nodeDuplicated = "node_duplicated"
+    /// The node takes part in `kvctl cluster recover`, and serves no requests until the recovery ends.
+    case recovering
     /// A recovered cluster has replaced this node's cluster, so the node serves no requests.
     case superseded
     /// A recovery split the cluster into an old and a new cluster, and both have running nodes.

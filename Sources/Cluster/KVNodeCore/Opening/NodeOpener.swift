@@ -62,6 +62,7 @@ package struct NodeOpener {
             randomness: environment.randomness
         )
         try check(identity.identity)
+        let recovery = try readRecovery(identity.identity)
         try DataDirectory.removeOpenSnapshots(in: directory, fileSystem)
         var stores: [GroupID: GroupStore] = [:]
         try fileSystem.createDirectory(directory + "/groups")
@@ -158,6 +159,7 @@ package struct NodeOpener {
             ),
             groups: groups,
             leftovers: found.gone.union(found.empty),
+            recovery: recovery,
             shared: shared,
             recovered: recovered,
             reporter: reporter
@@ -217,6 +219,19 @@ package struct NodeOpener {
         if identity.isJoined, !identity.isFormed, settings.join == nil {
             throw NodeError(
                 "node \(identity.node) has not finished joining cluster \(identity.cluster): start it with --join HOST:PORT of a member"
+            )
+        }
+    }
+
+    private func readRecovery(_ identity: NodeIdentity) throws -> RecoveryRecord {
+        guard fileSystem.exists(settings.recoveryPath) else { return RecoveryRecord(cluster: identity.cluster) }
+        let bytes = try fileSystem.readAll(settings.recoveryPath)
+        do {
+            return try RecoveryRecord(decoding: bytes).resumed(in: identity.cluster)
+        } catch {
+            throw NodeError(
+                "\(settings.recoveryPath) is damaged (\(error)), so this node cannot tell how far its recovery has got. Run"
+                    + " 'kvctl cluster recover' without this node. If it has the only copy of a group, delete the file first"
             )
         }
     }

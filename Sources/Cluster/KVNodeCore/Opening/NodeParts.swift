@@ -15,6 +15,7 @@ package struct NodeParts {
     package let groups: [OpenedGroup]
     /// Groups whose directory was being created or deleted when the node stopped.
     package let leftovers: Set<GroupID>
+    package let recovery: RecoveryRecord
     let shared: SharedResources
     package let recovered: RecoveredLog
     let reporter: FlushReporter

@@ -110,7 +110,7 @@ extension Admission.Refusal {
         case .relatedCluster(.predecessor):
             return
                 "node \(peer) belongs to the cluster from which node \(own) was recovered. To join the recovered cluster, a host needs"
-                + " an empty data directory and --join; keep its old directory"
+                + " 'kvctl member add', an empty data directory and --join; keep its old directory"
         case .relatedCluster(.successor):
             return
                 "node \(peer) belongs to a cluster that was recovered from the cluster of node \(own): see 'kvctl alarm'"

@@ -32,12 +32,20 @@ package final class Lifecycle: @unchecked Sendable {
 
     package var isCopy: Bool { participation.isCopy }
 
+    package var isRecovering: Bool { participation.isRecovering }
+
     package var isRetired: Bool { isStopping || participation.isRetired }
 
     /// Why this node no longer serves requests; nil while it does.
     package var retirement: ServiceError? {
         guard isRetired else { return nil }
         if isStopping { return stoppingError }
+        guard participation.isExcluded else {
+            return ServiceError(
+                .unavailable,
+                "node \(settings.node) serves no requests while 'kvctl cluster recover' rebuilds its cluster; try again"
+            )
+        }
         if participation.isSuperseded {
             return ServiceError(
                 .unavailable,

@@ -1,4 +1,3 @@
-package import KVBase
 package import KVNodeCore
 package import KVRouting
 package import KVService
@@ -28,6 +27,8 @@ package final class ControlPlane {
     package let tabletJobs: TabletJobs
     package let groupRecoverer: GroupRecoverer
     package let takeovers: Takeovers
+    package let recoveryParticipant: RecoveryParticipant
+    package let clusterRecoverer: ClusterRecoverer
     package let readinessWatch: ReadinessWatch
     package let sleepWatch: SleepWatch
     package let alarms: Alarms
@@ -39,11 +40,10 @@ package final class ControlPlane {
     package let timeline: TimelineKeeper
     package let sentinel: SentinelRunner
 
-    /// `leftovers` are the groups whose directory was being created or deleted when the node stopped.
-    package init(_ core: NodeCore, _ services: ClusterServices, _ requests: RequestPath, leftovers: Set<GroupID>) {
+    package init(_ core: NodeCore, _ services: ClusterServices, _ requests: RequestPath, parts: NodeParts) {
         evictionKeeper = EvictionKeeper(core)
         evictionOrders = EvictionOrders(core, evictionKeeper)
-        replicaKeeper = ReplicaKeeper(core, leftovers: leftovers)
+        replicaKeeper = ReplicaKeeper(core, leftovers: parts.leftovers)
         membership = Membership(core, requests.parking)
         handshakes = Handshakes(core, membership)
         clockKeeper = ClockKeeper(core)
@@ -64,6 +64,9 @@ package final class ControlPlane {
         tabletJobs = TabletJobs(core)
         groupRecoverer = GroupRecoverer(core, shardMover)
         takeovers = Takeovers(core)
+        let surveyor = Surveyor(core, groupRecoverer, shardMover)
+        recoveryParticipant = RecoveryParticipant(core, surveyor, record: parts.recovery)
+        clusterRecoverer = ClusterRecoverer(core, surveyor)
         readinessWatch = ReadinessWatch(core)
         sleepWatch = SleepWatch(core)
         alarms = Alarms(core, requests.lockResolver, clockKeeper, shardMover, placementRunner, readinessWatch)
@@ -81,6 +84,6 @@ extension ControlPlane {
     /// The components' handlers of administrative operations.
     package var adminHandlers: [AdminHandler] {
         administration.handlers + leadership.handlers + shardOrders.handlers + placementRunner.handlers
-            + groupRecoverer.handlers
+            + groupRecoverer.handlers + clusterRecoverer.handlers
     }
 }

@@ -147,7 +147,7 @@ package final class Membership: @unchecked Sendable {
     /// Connects to the voters listed in `introduction`, unless this node's own information is at least as new.
     package func meet(_ introduction: Introduction) {
         guard introduction.viewIndex > max(core.controller.appliedIndex, core.peers.receivedIntroduction.viewIndex),
-            core.lifecycle.retirement == nil
+            !core.lifecycle.isStopping, !core.lifecycle.participation.isExcluded
         else { return }
         core.peers.receivedIntroduction = introduction
         for (id, voter) in introduction.voters.ordered(by: { $0.key < $1.key }) where id != core.settings.node {
@@ -197,8 +197,9 @@ package final class Membership: @unchecked Sendable {
     private func becomeSuperseded(_ evidence: String) {
         core.lifecycle.participation.markSuperseded()
         let text =
-            "this node serves no requests, because 'kvctl recover' replaced its cluster: \(evidence). To continue with the recovered"
-            + " cluster, stop this node and move its data directory aside; the host can --join with an empty one. To continue with the"
+            "this node serves no requests, because a recovery replaced its cluster: \(evidence). To continue with the recovered"
+            + " cluster, stop this node and move its data directory aside. Then run 'kvctl member add \(core.settings.node) HOST:PORT' in the"
+            + " recovered cluster, and start this host with --join and an empty directory. To continue with the"
             + " old cluster, stop the recovered one, then delete the file \(core.settings.supersededPath) on each old host and restart its node"
         core.health.raise(.superseded, text)
         core.log.critical("\(text)")

@@ -45,7 +45,7 @@ package final class GroupRecoverer: @unchecked Sendable {
             let reason = group == .controller ? "it holds the cluster's metadata" : "placement is off"
             throw ServiceError(
                 .conflict,
-                "group \(group) cannot be recovered while the nodes run, because \(reason): use 'kvctl recover'"
+                "group \(group) cannot be recovered on its own, because \(reason): use 'kvctl cluster recover'"
             )
         }
         _ = try core.controllerClient.controllerForOrders()
@@ -110,15 +110,18 @@ package final class GroupRecoverer: @unchecked Sendable {
         let id = try ByteReader.decode(question) { (reader) throws(DecodingError) in
             GroupID(try reader.readVarint(as: UInt32.self))
         }
-        guard let group = core.groups[id] else { return [] }
-        return SurvivingReplica(
+        return core.groups[id].map { describe($0).encoded } ?? []
+    }
+
+    func describe(_ group: GroupReplica) -> SurvivingReplica {
+        SurvivingReplica(
             replica: group.replica,
             condition: condition(of: group),
             lastTerm: group.lastTerm,
             lastIndex: group.lastIndex,
-            lastMilliseconds: max(group.lastEntryTime, core.groups.shardMachine(of: id)?.loggedTime ?? 0),
+            lastMilliseconds: max(group.lastEntryTime, core.groups.shardMachine(of: group.id)?.loggedTime ?? 0),
             configuration: group.configuration
-        ).encoded
+        )
     }
 
     private func condition(of group: GroupReplica) -> SurvivingReplica.Condition {

@@ -4,7 +4,7 @@ import KVReplication
 import KVShard
 import KVStorage
 
-/// Finds the splits that a stopped node's tablets and logs have, but that its log of group 0 lacks.
+/// Finds the splits that the survivors' tablets and logs have, but that their log of group 0 lacks.
 ///
 /// A split cannot be undone, so a recovery must add these splits to group 0.
 struct MissedSplits {
@@ -12,6 +12,8 @@ struct MissedSplits {
     private var halves: [(shard: ShardID, slots: Range<Int>)] = []
     /// The highest epoch that a tablet or an entry gives each shard.
     private var epochs: [ShardID: Epoch] = [:]
+
+    init(halves: [(shard: ShardID, slots: Range<Int>)]) { self.halves = halves }
 
     /// Reads the tablets' marks and the unapplied entries of these data groups.
     init(_ groups: [GroupReplica], _ log: NodeLog) throws {
@@ -34,6 +36,24 @@ struct MissedSplits {
     /// The minimum number of shards that a map needs in order to include every shard in `halves`.
     var shardCountMin: Int { halves.map { Int($0.shard.rawValue) + 1 }.max() ?? 0 }
 
+    /// The split that follows those of `ranges`; nil if it is not planned and no tablet shows it.
+    private func split(after ranges: ShardRanges, planned: ShardSplit?) -> ShardSplit? {
+        planned
+            ?? halves.first { $0.shard.rawValue == ranges.count }.flatMap { ranges.nextSplit(at: $0.slots.lowerBound) }
+    }
+
+    /// The cuts that `state` lacks, oldest first; nil if one of them is unknown.
+    func cuts(missingFrom state: ControllerState) -> [Int]? {
+        guard var ranges = state.shardMap?.ranges else { return nil }
+        var cuts: [Int] = []
+        while ranges.count < shardCountMin {
+            guard let next = split(after: ranges, planned: cuts.isEmpty ? state.plannedSplit : nil) else { return nil }
+            _ = ranges.split(at: next.cut)
+            cuts.append(next.cut)
+        }
+        return cuts
+    }
+
     /// Applies the missed splits to `state`, and returns the commands to log; nil if `state` lacks more than splits.
     ///
     /// The commands plan the last split but do not finish it, because its entry in the data group may not be committed.
@@ -41,8 +61,7 @@ struct MissedSplits {
     func catchUp(_ state: inout ControllerState) -> [ControllerCommand]? {
         var (commands, changed) = ([ControllerCommand](), Set<ShardID>())
         while let ranges = state.shardMap?.ranges, ranges.count < shardCountMin || state.plannedSplit != nil {
-            let seen = halves.first { $0.shard.rawValue == ranges.count }?.slots.lowerBound
-            guard let split = state.plannedSplit ?? seen.flatMap(ranges.nextSplit(at:)) else { return nil }
+            guard let split = split(after: ranges, planned: state.plannedSplit) else { return nil }
             let level = max(state.featureLevel, UInt32(FeatureLevel.splits))
             let steps: [ControllerCommand] = [
                 .levelRaised(level), .splitPlanned(split.shard, cut: split.cut), .shardSplit(cut: split.cut),

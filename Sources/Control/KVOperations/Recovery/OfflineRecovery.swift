@@ -35,18 +35,31 @@ package final class OfflineRecovery: @unchecked Sendable {
         }
         let lastIndex = control.lastIndex
         let shardCount = state.shardMap.flatMap { isComplete || $0.ranges.splits.isEmpty ? nil : $0.shardCount }
-        core.home.execute { [self] in
-            // If other surviving nodes will rejoin, jump to a much higher term. Those nodes may hold uncommitted
-            // entries from the next few terms, so the terms must not be reused.
-            standAlone(recovered[...], skipsTerms: !isComplete) { [self] error in
-                if let error { return completion(.failure(error)) }
-                let ticket = RecoveryTicket(
-                    cluster: core.identity.cluster.successor(random: core.environment.randomness.next()),
-                    controllerIndex: isComplete ? nil : lastIndex,
-                    shardCount: shardCount
-                )
-                append(commands, to: control, after: lastIndex) { self.enter(ticket, completion) }
-            }
+        let ticket = RecoveryTicket(
+            cluster: core.identity.cluster.successor(random: core.environment.randomness.next()),
+            controllerIndex: isComplete ? nil : lastIndex,
+            shardCount: shardCount
+        )
+        var plan = plan(for: ticket, changing: recovered, standsAlone: true)
+        plan.commands = commands.map(\.encoded)
+        // If other surviving nodes will rejoin, jump to a much higher term. Those nodes may hold uncommitted entries
+        // from the next few terms, so the terms must not be reused.
+        if !isComplete { plan.term = RecoveryTerms.first(after: control.term) }
+        carryOut(plan, ticket, completion)
+    }
+
+    /// A plan for this node alone, in which every replica keeps its whole log.
+    private func plan(for ticket: RecoveryTicket, changing groups: [GroupReplica], standsAlone: Bool) -> RecoveryPlan {
+        let steps = groups.map { ($0.id, RecoveryPlan.Step(standsAlone: standsAlone, end: $0.lastIndex)) }
+        return RecoveryPlan(
+            cluster: ticket.cluster,
+            steps: [core.settings.node: Dictionary(uniqueKeysWithValues: steps)]
+        )
+    }
+
+    private func carryOut(_ plan: RecoveryPlan, _ ticket: RecoveryTicket, _ completion: @escaping Completion) {
+        core.home.execute { [core] in
+            PlanExecution(core: core, plan: plan).run { completion($0.map { .failure($0) } ?? .success(ticket)) }
         }
     }
 
@@ -57,33 +70,12 @@ package final class OfflineRecovery: @unchecked Sendable {
         )
     }
 
-    /// Appends commands to group 0's log; this replica is now the only voter, and commits them after the restart.
-    private func append(
-        _ commands: [ControllerCommand],
-        to control: GroupReplica,
-        after index: LogIndex,
-        _ completion: @escaping @Sendable () -> Void
-    ) {
-        guard !commands.isEmpty else { return completion() }
-        let (term, time) = (control.term, core.controller.loggedTime)
-        let entries = zip((index + 1)..., commands.map(\.encoded)).map { index, payload in
-            let checksum = Entry.checksum(group: .controller, kind: .commands, time: time, payload: payload)
-            return Entry(index: index, term: term, kind: .commands, time: time, checksum: checksum, payload: payload)
-        }
-        let state = HardState(term: term, vote: control.replica, commit: min(index, control.commitIndex))
-        core.host.log.append(
-            NodeLogWork(group: .controller, entries: entries, hardState: state, completion: completion)
-        )
-    }
-
     /// The state after the whole log of group 0, including unapplied entries.
     private func loggedState() throws -> ControllerState {
         var state = core.controller.state
         let first = max(core.controller.appliedIndex + 1, core.groups[.controller]?.firstIndex ?? 1)
         try core.host.log.forEachEntry(.controller, from: first) { entry in
-            // User management commands fail to decode here. Skipping them is safe, because they change no group.
-            let command = try? entry.payload.withUnsafeBytes { try ControllerCommand($0) }
-            if entry.kind == .commands, let command { _ = state.apply(command) }
+            state.apply(logged: entry)
             return true
         }
         return state
@@ -113,7 +105,7 @@ package final class OfflineRecovery: @unchecked Sendable {
 
     private func follow(_ ticket: RecoveryTicket, _ control: GroupReplica, _ completion: @escaping Completion) throws {
         guard core.identity.cluster != ticket.cluster else {
-            return core.home.execute { self.enter(ticket, completion) }
+            return carryOut(plan(for: ticket, changing: [], standsAlone: false), ticket, completion)
         }
         guard ticket.cluster.isChild(of: core.identity.cluster), let index = ticket.controllerIndex else {
             throw NodeError(
@@ -124,36 +116,7 @@ package final class OfflineRecovery: @unchecked Sendable {
         guard try MissedSplits(core.groups.data, core.host.log).shardCountMin <= ticket.shardCount ?? 0 else {
             throw unknownSplits
         }
-        core.home.execute { [self] in
-            control.forgetMembership { [self] error in
-                if let error { completion(.failure(error)) } else { enter(ticket, completion) }
-            }
-        }
-    }
-
-    private func standAlone(
-        _ left: ArraySlice<GroupReplica>,
-        skipsTerms: Bool,
-        _ completion: @escaping @Sendable ((any Error)?) -> Void
-    ) {
-        guard let group = left.first else { return completion(nil) }
-        group.standAlone(on: core.settings.node, skipsTerms: skipsTerms) { [self] error in
-            if let error { return completion(error) }
-            standAlone(left.dropFirst(), skipsTerms: skipsTerms, completion)
-        }
-    }
-
-    private func enter(_ ticket: RecoveryTicket, _ completion: @escaping Completion) {
-        core.identityStore.changeCluster(to: ticket.cluster) { [self] error in
-            if let error { return completion(.failure(error)) }
-            completion(Result { try removeSupersededMarker() }.map { ticket })
-        }
-    }
-
-    private func removeSupersededMarker() throws {
-        guard core.environment.fileSystem.exists(core.settings.supersededPath) else { return }
-        try core.environment.fileSystem.remove(core.settings.supersededPath)
-        try core.environment.fileSystem.synchronizeDirectory(core.settings.dataDirectory)
+        carryOut(plan(for: ticket, changing: [control], standsAlone: false), ticket, completion)
     }
 
     package func recoveryReport() throws -> RecoveryReport {

@@ -25,17 +25,12 @@ package struct SurvivingReplica: Sendable, Equatable {
     /// Returns the usable replica with the newest log.
     /// - Throws: if the group needs no recovery, or no replica is usable.
     static func best(of survivors: [SurvivingReplica], in group: GroupID) throws(ServiceError) -> SurvivingReplica {
-        let running = Set(survivors.filter { $0.condition != .stopped }.map(\.replica))
-        let ranked = survivors.filter { running.contains($0.replica) && !$0.configuration.voters.isEmpty }
-            .ordered { ($0.lastTerm, $0.lastIndex, $0.replica) > ($1.lastTerm, $1.lastIndex, $1.replica) }
+        let ranked = ranked(survivors)
         if ranked.contains(where: { $0.condition == .leading }) {
             throw ServiceError(.conflict, "group \(group) has a leader, so it needs no recovery")
         }
-        if let newest = ranked.first?.configuration,
-            [newest.voters, newest.outgoing].allSatisfy({
-                $0.isEmpty || 2 * $0.count(where: running.contains) > $0.count
-            })
-        {
+        if let newest = newestConfiguration(of: ranked), haveMajority(survivors) {
+            let running = Set(survivors.filter { $0.condition != .stopped }.map(\.replica))
             throw ServiceError(
                 .conflict,
                 "group \(group) needs no recovery: \(newest.voters.count(where: running.contains)) of its \(newest.voters.count)"
@@ -50,6 +45,25 @@ package struct SurvivingReplica: Sendable, Equatable {
             )
         }
         return best
+    }
+
+    /// Whether the running replicas are a majority of the newest configuration that one of them has.
+    static func haveMajority(_ survivors: [SurvivingReplica]) -> Bool {
+        guard let newest = newestConfiguration(of: ranked(survivors)) else { return false }
+        let running = Set(survivors.filter { $0.condition != .stopped }.map(\.replica))
+        return [newest.voters, newest.outgoing].allSatisfy {
+            $0.isEmpty || 2 * $0.count(where: running.contains) > $0.count
+        }
+    }
+
+    /// The running replicas that have data, newest first; a recovery may have made one forget its configuration.
+    private static func ranked(_ survivors: [SurvivingReplica]) -> [SurvivingReplica] {
+        survivors.filter { $0.condition != .stopped && ($0.lastIndex > 0 || !$0.configuration.voters.isEmpty) }
+            .ordered { ($0.lastTerm, $0.lastIndex, $0.replica) > ($1.lastTerm, $1.lastIndex, $1.replica) }
+    }
+
+    private static func newestConfiguration(of ranked: [SurvivingReplica]) -> Configuration? {
+        ranked.first { !$0.configuration.voters.isEmpty }?.configuration
     }
 }
 

@@ -53,7 +53,7 @@ package final class Takeovers: @unchecked Sendable {
                 core.home.execute { self.core.host.viewLease.barrierEnded(askedAt: now, hasPassed: error == nil) }
             }
         }
-        guard !pendingTakeovers.isEmpty, !core.lifecycle.isStopping else { return }
+        guard !pendingTakeovers.isEmpty, !core.lifecycle.isStopping, !core.lifecycle.isRecovering else { return }
         for (id, takeover) in pendingTakeovers.ordered(by: { $0.key < $1.key }) where takeover.due <= now {
             let group = survivor(of: id, takeover.firstNewReplica)
             guard group?.mayStandAlone != false else { continue }
@@ -66,7 +66,7 @@ package final class Takeovers: @unchecked Sendable {
     ///
     /// Returns nil if the recovery chose another replica, or if the takeover is already done.
     private func survivor(of id: GroupID, _ firstNewReplica: UInt64) -> GroupReplica? {
-        guard let group = core.groups[id], core.controller.state.groups[id]?[group.replica] != nil,
+        guard let group = core.groups[id], core.controller.state.groups[id]?[group.replica]?.isVoter == true,
             group.replica.rawValue < firstNewReplica, !group.hasRecovered(firstNewReplica: firstNewReplica)
         else { return nil }
         return group
@@ -77,8 +77,8 @@ package final class Takeovers: @unchecked Sendable {
             "recovering a group from this replica; writes after the end of its log are lost",
             metadata: ["group": "\(group.id)", "index": "\(group.lastIndex)"]
         )
-        group.standAlone(on: core.settings.node, viewIndex: core.controller.appliedIndex, skipsTerms: true) {
-            [self] error in
+        let term = RecoveryTerms.first(after: group.term)
+        group.standAlone(on: core.settings.node, viewIndex: core.controller.appliedIndex, term: term) { [self] error in
             if let error { group.stop("its manifest cannot be written: \(error)") }
             core.turnEnd.ask()
         }

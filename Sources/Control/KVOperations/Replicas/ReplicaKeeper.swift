@@ -58,7 +58,7 @@ package final class ReplicaKeeper: @unchecked Sendable {
         core.host.isPlacementOn = isPlaced
         core.storage.shared.discardsReleased = isPlaced
         guard isPlaced || state.groups.count > core.groups.count, core.lifecycle.isFormed, !core.lifecycle.isStopping,
-            !core.lifecycle.isRemoved
+            !core.lifecycle.isRemoved, !core.lifecycle.isRecovering
         else { return }
         let desired = DesiredReplicas(state: state, node: core.settings.node, incarnation: core.identity.incarnation)
         if isPlaced {

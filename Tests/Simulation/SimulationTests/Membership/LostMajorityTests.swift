@@ -189,7 +189,7 @@ extension ScriptedCluster {
             return error?.message ?? ""
         }
         #expect(refusal(disaster.group).contains("needs no recovery"))
-        #expect(refusal(.controller).contains("use 'kvctl recover'"))
+        #expect(refusal(.controller).contains("use 'kvctl cluster recover'"))
         #expect(refusal(GroupID(99)).contains("there is no group 99"))
         for id in disaster.lost { placed.crash(id) }
         try placed.run(for: .seconds(12))

@@ -1,0 +1,204 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVNodeCore
+import KVRaft
+import KVRequests
+
+/// Decides how the survivors form a new cluster: each group's survivor, each log's end, and the new state of group 0.
+struct ClusterRebuild {
+    private let state: ControllerState
+    /// The nodes that can enter the new cluster.
+    let members: Survivors
+    private(set) var layout: RecoveredLayout
+    private var steps: [NodeID: [GroupID: RecoveryPlan.Step]] = [:]
+    /// How each group continues, in the order of the groups' ids.
+    private(set) var groups: [ClusterRecovery.Group] = []
+    /// The cut of each data group's survivor; nil for a replica outside the standby.
+    private(set) var cuts: [StandbyCut?] = []
+
+    /// `state` is the state after the log of the newest replica of group 0.
+    ///
+    /// - Throws: `conflict` if a group or a shard has no usable replica.
+    init(_ state: ControllerState, _ survivors: Survivors) throws(ServiceError) {
+        self.state = state
+        members = Survivors(survivors.surveys.filter { Self.canStay($0, in: state) })
+        guard let control = members.newestController, control.node == survivors.newestController?.node else {
+            throw ServiceError(
+                .conflict,
+                "the node with the newest log of group 0 is not a member of the cluster: stop that node"
+            )
+        }
+        let replicas = members.surveys.flatMap(\.replicas.values)
+        let ids = replicas.flatMap { $0.summary.configuration.replicas + [$0.summary.replica] }.map(\.rawValue)
+        layout = RecoveredLayout(
+            survivors: Dictionary(uniqueKeysWithValues: members.replicas(of: .controller).map { ($0.node, $0.id) }),
+            voter: control.node,
+            firstNewReplica: (ids + replicas.map(\.lowestPeerReplica)).reduce(state.nextReplica, max) + 1
+        )
+        try restart(.controller, from: control, at: control.survey.end)
+        describe(.controller, from: control, at: control.survey.end)
+        let chosen = try chooseSurvivors()
+        let projection = ShardProjection(chosen)
+        for group in dataGroups {
+            guard let survivor = chosen[group], let end = projection.ends[group] else {
+                refound(group)
+                continue
+            }
+            let losesNothing = describe(group, from: survivor, at: end)
+            cuts.append(survivor.survey.cut)
+            guard !losesNothing || !mayContinue(group, viewIndex: control.survey.end.index) else { continue }
+            layout.groups[group] = RecoveredLayout.Survivor(survivor.id, on: survivor.node)
+            try restart(group, from: survivor, at: end)
+        }
+        try assignShards(projection)
+    }
+
+    /// Returns the plan that the survivors store.
+    func plan(for cluster: ClusterID, ballot: UInt64) -> RecoveryPlan {
+        var plan = RecoveryPlan(cluster: cluster, steps: steps)
+        plan.ballot = ballot
+        plan.term = RecoveryTerms.first(after: members.surveys.flatMap(\.replicas.values).map(\.term).max() ?? 0)
+        plan.firstNewReplica = state.placement == nil ? 0 : layout.firstNewReplica
+        // The lost members cannot agree to the level, and need not: they never join the new cluster.
+        let commands: [ControllerCommand] = [.levelRaised(UInt32(FeatureLevel.zoneRoles)), .clusterRecovered(layout)]
+        plan.commands = commands.map(\.encoded)
+        return plan
+    }
+
+    /// Whether a node is a member, has finished joining, and can follow group 0.
+    private static func canStay(_ survey: NodeSurvey, in state: ControllerState) -> Bool {
+        guard let member = state.nodes[survey.node], let control = survey.replicas[.controller] else { return false }
+        return member.incarnation ?? survey.incarnation == survey.incarnation && control.end.index > 0
+            && control.summary.condition != .stopped
+    }
+
+    // MARK: Groups
+
+    /// The data groups, including those that were added after the end of group 0's log.
+    private var dataGroups: [GroupID] {
+        Set(members.surveys.flatMap(\.replicas.keys).filter { $0 >= state.nextGroup }).union(state.dataGroups).ordered()
+    }
+
+    /// Chooses for each group the intact replica that can apply most of its log.
+    private func chooseSurvivors() throws(ServiceError) -> [GroupID: LocatedReplica] {
+        var ends: [NodeID: [GroupID: LogEnd]] = [:]
+        for survey in members.surveys {
+            let own = survey.replicas.filter(\.value.isIntact).mapValues {
+                LocatedReplica(node: survey.node, survey: $0)
+            }
+            ends[survey.node] = ShardProjection(own, guardsLastCopies: false).ends
+        }
+        var chosen: [GroupID: LocatedReplica] = [:]
+        for group in dataGroups {
+            let replicas = members.replicas(of: group, in: state)
+            // Prefer one node at a tie, because a shard can finish its move only within a node.
+            func rank(_ replica: LocatedReplica) -> (Term, LogIndex, Int) {
+                let end = ends[replica.node]?[group] ?? replica.survey.end
+                return (end.term, end.index, replica.node == layout.voter ? 1 : 0)
+            }
+            chosen[group] = replicas.filter(\.survey.isIntact).max { rank($0) < rank($1) }
+            if chosen[group] == nil, !replicas.isEmpty {
+                throw Self.refusal("every surviving replica of group \(group) is damaged or stopped", state, [group])
+            }
+        }
+        return chosen
+    }
+
+    /// Adds a group to the preview, and returns whether it keeps every acknowledged write.
+    @discardableResult
+    private mutating func describe(_ group: GroupID, from survivor: LocatedReplica, at end: LogEnd) -> Bool {
+        let replicas = members.replicas(of: group, in: state).map(\.survey)
+        // The newest log of a majority has every committed entry, unless the majority was about to change.
+        let losesNothing =
+            SurvivingReplica.haveMajority(replicas.map(\.summary))
+            && replicas.allSatisfy { $0.end <= end && !($0.isChangingMembers && $0.end.index == end.index) }
+        groups.append(
+            .init(
+                group,
+                survivor: survivor.node,
+                lastIndex: end.index,
+                lastTimeMs: end.milliseconds,
+                losesNothing: losesNothing
+            )
+        )
+        return losesNothing
+    }
+
+    /// Whether a group with a majority can keep its replicas and elect a leader as usual.
+    ///
+    /// Otherwise it continues from its newest replica, which loses nothing but makes the others take a snapshot.
+    private func mayContinue(_ group: GroupID, viewIndex: LogIndex) -> Bool {
+        guard state.placement != nil, state.groups[group] != nil, state.recoveringReplica(of: group) == nil else {
+            return false
+        }
+        // A frozen shard may return to this group, whose key versions must then skip those of the lost group.
+        return members.replicas(of: group, in: state).map(\.survey).allSatisfy { replica in
+            replica.viewIndex <= viewIndex && !replica.isChangingMembers && replica.orders.isEmpty
+                && !replica.tablets.values.contains { $0.isFrozen && !$0.isReleased }
+        }
+    }
+
+    private mutating func restart(_ group: GroupID, from survivor: LocatedReplica, at end: LogEnd) throws(ServiceError)
+    {
+        steps[survivor.node, default: [:]][group] = .init(standsAlone: true, end: end.index)
+        for other in members.replicas(of: group) where other.node != survivor.node {
+            let replica = other.survey
+            // With placement on, the other replicas of a data group are deleted. All others take a snapshot, and Raft
+            // ignores a snapshot that is older than the replica's state.
+            guard replica.heldIndex <= end.index || (state.placement != nil && group != .controller) else {
+                throw ServiceError(
+                    .conflict,
+                    "node \(other.node) has a newer replica of group \(group) than node \(survivor.node), but that replica"
+                        + " cannot be used: stop node \(other.node)"
+                )
+            }
+            // A replica applies its whole log once it has forgotten its configuration, so keep only what is safe.
+            let isPrefix = replica.end.term == end.term
+            let safe = min(
+                isPrefix ? replica.end.index : replica.commitIndex,
+                replica.orders.first?.before.index ?? .max
+            )
+            let kept = max(replica.heldIndex, min(safe, replica.end.index, end.index))
+            steps[other.node, default: [:]][group] = .init(standsAlone: false, end: kept)
+        }
+    }
+
+    /// Starts a group anew that has no surviving replica; `assignShards` refuses that if its data is needed.
+    private mutating func refound(_ group: GroupID) {
+        let id = state.placement == nil ? layout.survivors[layout.voter] : nil
+        let fresh = ReplicaID(layout.firstNewReplica + UInt64(layout.groups.count))
+        layout.groups[group] = RecoveredLayout.Survivor(id ?? fresh, on: layout.voter)
+        let wasEmpty = state.shardMap?.shards(of: group).isEmpty == true
+        groups.append(.init(group, survivor: nil, lastIndex: 0, lastTimeMs: 0, losesNothing: wasEmpty))
+    }
+
+    // MARK: Shards
+
+    private mutating func assignShards(_ projection: ShardProjection) throws(ServiceError) {
+        guard let cuts = MissedSplits(halves: projection.halves).cuts(missingFrom: state) else {
+            throw Self.refusal(
+                "the survivors have split shards in a way that their log of group 0 does not describe",
+                state,
+                []
+            )
+        }
+        layout.missedCuts = cuts
+        var draft = state
+        if case .refused(let reason) = draft.apply(.clusterRecovered(layout)) { throw Self.refusal(reason, state, []) }
+        let missing = projection.assignShards(of: draft, in: &layout)
+        guard missing.isEmpty else {
+            let owners = Set(missing.compactMap { draft.shardMap?.owner(of: $0).group }).ordered()
+            let text =
+                "no running node has a usable replica of \(listText("group", owners)), with \(listText("shard", missing))"
+            throw Self.refusal(text, state, owners)
+        }
+        if let reason = state.refusal(of: .clusterRecovered(layout)) { throw Self.refusal(reason, state, []) }
+    }
+
+    private static func refusal(_ reason: String, _ state: ControllerState, _ groups: [GroupID]) -> ServiceError {
+        let nodes = Set(groups.flatMap { state.nodes(of: $0) }).ordered()
+        let wanted = nodes.isEmpty ? "another of the lost nodes" : "one of \(listText("node", nodes)) with its data"
+        return ServiceError(.conflict, "\(reason). Start \(wanted), or restore the cluster from a backup")
+    }
+}

@@ -1,0 +1,99 @@
+package import KVBase
+import KVNodeCore
+import KVShard
+
+/// A node's answer to the coordinator of a recovery.
+struct NodeSurvey: Sendable, Equatable {
+    var node: NodeID
+    var incarnation: Incarnation
+    var record: RecoveryRecord
+    /// The peers to which the node is connected.
+    var connected: [NodeID] = []
+    /// Whether a replica is still being created, written or moved, so that the survey may soon be outdated.
+    var isBusy = false
+    var replicas: [GroupID: ReplicaSurvey] = [:]
+}
+
+/// The point up to which a standby replica may keep its log, so that the standby holds no half transaction.
+package struct StandbyCut: Sendable, Equatable {
+    /// The last entry to keep; a fenced replica must not apply any later one.
+    package var index: LogIndex
+    /// The replica has every write that was acknowledged before this time, in milliseconds since 1970.
+    package var pointMilliseconds: UInt64
+    /// Whether the standby has applied the causes of all entries through `index`.
+    package var isConsistent: Bool
+
+    package init(index: LogIndex, pointMilliseconds: UInt64, isConsistent: Bool) {
+        (self.index, self.pointMilliseconds, self.isConsistent) = (index, pointMilliseconds, isConsistent)
+    }
+}
+
+/// An entry at which a log could end; positions compare like logs in an election.
+struct LogEnd: Sendable, Comparable {
+    var term: Term
+    var index: LogIndex
+    /// The time of the last write through `index`, in milliseconds since 1970.
+    var milliseconds: UInt64
+
+    static func < (one: LogEnd, other: LogEnd) -> Bool { (one.term, one.index) < (other.term, other.index) }
+}
+
+/// A replica's tablets, and the entries of its log that would change them or its membership.
+struct ReplicaSurvey: Sendable, Equatable {
+    struct Tablet: Sendable, Equatable {
+        var epoch: Epoch
+        /// Nil unless the shard was split.
+        var slots: Range<Int>?
+        var isFrozen = false
+        var isReleased = false
+    }
+
+    /// A step of a move or a split that the replica has not applied.
+    struct Order: Sendable, Equatable {
+        /// Where the log would end without this entry.
+        let before: LogEnd
+        let payload: [UInt8]
+        let entry: ShardOrderEntry
+
+        /// Fails if the payload holds other requests.
+        init?(_ payload: [UInt8], after before: LogEnd) {
+            guard let entry = ShardOrderEntry(payload) else { return nil }
+            (self.before, self.payload, self.entry) = (before, payload, entry)
+        }
+    }
+
+    /// The replica, with its log as far as it is durable and within `cut`.
+    var summary: SurvivingReplica
+    var term: Term = 0
+    /// The log cannot end before this index.
+    var heldIndex: LogIndex = 0
+    var commitIndex: LogIndex = 0
+    /// The highest index of group 0 on which the replica's configuration depends.
+    var viewIndex: LogIndex = 0
+    var lowestPeerReplica: UInt64 = 0
+    /// Whether the replica runs, and its data is not known to be damaged.
+    var isIntact = true
+    /// Whether the replica leads its group and accepts writes.
+    var isServing = false
+    /// Whether the log has a change of the configuration that is not applied.
+    var isChangingMembers = false
+    var cut: StandbyCut?
+    var tablets: [ShardID: Tablet] = [:]
+    var orders: [Order] = []
+
+    var end: LogEnd {
+        get { LogEnd(term: summary.lastTerm, index: summary.lastIndex, milliseconds: summary.lastMilliseconds) }
+        set {
+            (summary.lastTerm, summary.lastIndex) = (newValue.term, newValue.index)
+            summary.lastMilliseconds = newValue.milliseconds
+        }
+    }
+}
+
+/// A surveyed replica with its node.
+struct LocatedReplica {
+    let node: NodeID
+    let survey: ReplicaSurvey
+
+    var id: ReplicaID { survey.summary.replica }
+}

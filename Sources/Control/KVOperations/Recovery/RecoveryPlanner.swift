@@ -1,0 +1,199 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVNodeCore
+import KVRequests
+
+/// Turns the survivors' surveys into a preview and the action that it stands for, or into the reason for neither.
+///
+/// See docs/design/recovery.md.
+struct RecoveryPlanner {
+    enum Action {
+        /// Group 0 has a leader, which proposes these commands.
+        case propose([ControllerCommand])
+        /// The survivors form a new cluster.
+        case rebuild(ClusterRebuild)
+    }
+
+    struct Verdict {
+        var report: ClusterRecovery
+        /// Nil unless the report is a preview.
+        var action: Action?
+    }
+
+    let cluster: ClusterID
+    /// The state of group 0 after the coordinator's log.
+    let state: ControllerState
+    let survivors: Survivors
+    /// The nodes that have been absent too briefly to count as lost.
+    var mayReturn: Set<NodeID> = []
+
+    var verdict: Verdict {
+        guard state.cluster != nil else {
+            return stop(.blocked, "the cluster has not formed yet: start its founding nodes")
+        }
+        let lacking = groupsWithoutMajority
+        // If the fence cannot be lifted, only a new cluster brings the fenced nodes back.
+        if lacking.isEmpty, survivors.unaccountedNodes.isEmpty { return verdictWithMajorities }
+        let awaited = mayReturn.subtracting(survivors.nodes).intersection(state.nodes.keys).ordered()
+        guard awaited.isEmpty else {
+            return stop(.waiting, "waiting for \(listText("node", awaited)), which may only be restarting")
+        }
+        for survey in survivors.surveys {
+            let others = survey.connected.filter { !survivors.nodes.contains($0) }
+            guard !others.isEmpty else { continue }
+            return stop(
+                .blocked,
+                "node \(survey.node) reaches \(listText("node", others)), but node \(survivors.coordinator?.node ?? survey.node)"
+                    + " does not: repair the network between them, or stop the nodes that you want to give up"
+            )
+        }
+        if fenced.isEmpty, state.placement != nil, !lacking.contains(.controller), let verdict = repair(lacking) {
+            return verdict
+        }
+        do { return preview(try ClusterRebuild(state, survivors)) } catch { return stop(.blocked, error.message) }
+    }
+
+    private var fenced: [NodeID] { survivors.nodes(where: \.record.isFenced) }
+
+    private var allGroups: [GroupID] { [.controller] + state.dataGroups }
+
+    private var groupsWithoutMajority: [GroupID] {
+        allGroups.filter { group in
+            let replicas = survivors.replicas(of: group, in: state).map(\.survey.summary)
+            guard replicas.isEmpty else { return !SurvivingReplica.haveMajority(replicas) }
+            // The nodes are about to create a new group.
+            let voters = state.voterNodes(of: group)
+            return 2 * voters.count(where: survivors.nodes.contains) <= voters.count
+        }
+    }
+
+    private var verdictWithMajorities: Verdict {
+        guard fenced.isEmpty else {
+            return stop(
+                .blocked,
+                "every group has a majority again, but an unfinished recovery has fenced \(listText("node", fenced)):"
+                    + " run 'kvctl cluster recover --cancel'"
+            )
+        }
+        let arriving = survivors.nodes(where: \.record.isArriving)
+        guard arriving.isEmpty else {
+            return stop(.underWay, "waiting for \(listText("node", arriving)) to get the state of the new cluster")
+        }
+        let idle = allGroups.filter { !survivors.replicas(of: $0).contains(where: \.survey.isServing) }
+        guard idle.isEmpty else {
+            return stop(
+                .electing,
+                "a majority of every group is running, and an election is pending in \(listText("group", idle))."
+                    + " If it does not end, check the network between the nodes"
+            )
+        }
+        return stop(.serving, "every group has a majority and a leader")
+    }
+
+    // MARK: With a leader of group 0
+
+    /// Recovers the groups one by one, as `kvctl group recover` does; nil if one of them needs more than that.
+    private func repair(_ lacking: [GroupID]) -> Verdict? {
+        var (next, commands, groups) = (state, [ControllerCommand](), [ClusterRecovery.Group]())
+        for group in allGroups {
+            let replicas = survivors.replicas(of: group).filter { state.groups[group]?[$0.id] != nil }
+            var best = replicas.max { $0.survey.end < $1.survey.end }
+            if lacking.contains(group) {
+                guard let chosen = try? SurvivingReplica.best(of: replicas.map(\.survey.summary), in: group) else {
+                    return nil
+                }
+                best = replicas.first { $0.id == chosen.replica }
+                // Group 0 refuses the source of a move until the target has settled; a later call orders it.
+                let command = ControllerCommand.groupRecovered(group, survivor: chosen.replica)
+                if next.apply(command) == .applied { commands.append(command) }
+            }
+            groups.append(
+                .init(
+                    group,
+                    survivor: best?.node,
+                    lastIndex: best?.survey.end.index ?? 0,
+                    lastTimeMs: best?.survey.end.milliseconds ?? 0,
+                    losesNothing: !lacking.contains(group)
+                )
+            )
+        }
+        guard survivors.controllerLeader != nil else {
+            return stop(.electing, "a majority of group 0 is running, and its election is pending")
+        }
+        for node in lostNodes(besides: survivors.nodes) where next.apply(.nodeRemoved(node)) == .applied {
+            commands.append(.nodeRemoved(node))
+        }
+        guard !commands.isEmpty else {
+            return stop(
+                .underWay,
+                "waiting about 16 seconds, until the lost replicas of \(listText("group", lacking)) can no longer be serving"
+            )
+        }
+        var report = report(.preview, "the groups without a majority continue from one replica each")
+        report.groups = groups
+        return Verdict(report: completed(report, isConsistent: false), action: .propose(commands))
+    }
+
+    // MARK: Under a new cluster id
+
+    private func preview(_ rebuild: ClusterRebuild) -> Verdict {
+        var report = report(.preview, "the survivors restart as a new cluster", staying: rebuild.members.nodes)
+        (report.groups, report.startsNewCluster) = (rebuild.groups, true)
+        let cuts = rebuild.cuts.compactMap { $0 }
+        let isFromStandby = !cuts.isEmpty && cuts.count == rebuild.cuts.count
+        if isFromStandby { report.recoveryPointMs = cuts.map(\.pointMilliseconds).min() }
+        let isConsistent = isFromStandby && cuts.allSatisfy(\.isConsistent)
+        return Verdict(report: completed(report, isConsistent: isConsistent), action: .rebuild(rebuild))
+    }
+
+    // MARK: Reports
+
+    private func lostNodes(besides staying: [NodeID]) -> [NodeID] {
+        Set(state.nodes.keys).subtracting(staying).ordered()
+    }
+
+    private func stop(_ stage: ClusterRecovery.Stage, _ detail: String) -> Verdict {
+        Verdict(report: report(stage, detail))
+    }
+
+    private func report(_ stage: ClusterRecovery.Stage, _ detail: String, staying: [NodeID]? = nil) -> ClusterRecovery {
+        let staying = staying ?? survivors.nodes
+        let zones = Set(state.nodes.values.map(\.zone)).subtracting(staying.compactMap { state.nodes[$0]?.zone })
+        var report = ClusterRecovery(stage, detail, in: cluster)
+        report.withoutMajority = groupsWithoutMajority.map(\.description)
+        report.survivors = staying.map(\.description)
+        report.lostNodes = lostNodes(besides: staying).map(\.description)
+        report.lostZones = zones.subtracting([""]).ordered()
+        report.fenced = fenced.map(\.description)
+        return report
+    }
+
+    /// Adds the warnings, and the digest of all that the operator must accept.
+    private func completed(_ draft: ClusterRecovery, isConsistent: Bool) -> ClusterRecovery {
+        var report = draft
+        let losses = report.groups.filter { !$0.losesNothing }
+        if !isConsistent, report.groups.count > 2, losses.contains(where: { $0.id != GroupID.controller.description }) {
+            report.warnings.append(
+                "A transaction across groups may remain in part, also on the keys of healthy groups."
+            )
+        }
+        if report.startsNewCluster {
+            report.warnings += [
+                "Lost nodes that are only cut off can take writes until they meet the new cluster, and those writes are"
+                    + " lost. Stop them if you can.",
+                "The new cluster cannot continue the old backups. Afterwards, run 'kvctl snapshot schedule DESTINATION'"
+                    + " with a new destination.",
+            ]
+        } else {
+            report.warnings.append("Older backups cannot be extended. Unless backups are scheduled, take a new one.")
+        }
+        if state.placement?.isPaused == true {
+            report.warnings.append("Placement is paused, so groups get no new replicas until 'kvctl placement resume'.")
+        }
+        var bytes = [UInt8](fields: cluster, report.lostNodes, report.warnings)
+        for group in losses { bytes.append(fields: group.id, group.lastIndex, group.lastTimeMs) }
+        report.plan = String(String(UInt64(CRC32C.checksum(bytes)) | 1 << 32, radix: 16).dropFirst())
+        return report
+    }
+}
