@@ -357,6 +357,7 @@ final class SimulatedCluster: @unchecked Sendable {
                 if options.collections {
                     node.setProgramRunner(TestProgramRunner { [weak self] in self?.onProgram(host) })
                 }
+                node.control.recoveryParticipant.onRestartDue { [weak self] in self?.runAgain(host, life: life) }
                 node.start(SimulatedTransport(network, host.id))
                 world.after(0) { [self] in
                     guard host.life == life, host.node != nil else { return }
@@ -413,6 +414,13 @@ final class SimulatedCluster: @unchecked Sendable {
         network.detach(host.id)
         host.disk.endProcess()
         start(host)
+    }
+
+    /// Stops a node and starts it again, as kvnode does when it enters a recovered cluster.
+    private func runAgain(_ host: Host, life: Int) {
+        host.node?.stop { [self] in
+            world.after(0) { [self] in if host.life == life, host.node != nil { restart(host) } }
+        }
     }
 
     /// Ends every node, so that the run leaves nothing in memory.

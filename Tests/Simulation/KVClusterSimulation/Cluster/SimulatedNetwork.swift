@@ -75,6 +75,8 @@ final class SimulatedNetwork: @unchecked Sendable {
     var comparesClocks = true
     /// Whether reconnecting waits until both nodes know that the old connection is lost; off for regression seeds.
     var reportsLossFirst = false
+    /// Whether both ends of a handshake learn that the other end belongs to another cluster.
+    var reportsOtherClusters = false
     private var unreportedLosses: Set<Set<NodeID>> = []
     /// Called for every message that a replica sends, even if the message is never delivered.
     var onSend: (NodeID, GroupID, Message) -> Void = { _, _, _ in }
@@ -150,6 +152,10 @@ final class SimulatedNetwork: @unchecked Sendable {
     private func connect(_ a: NodeID, _ b: NodeID) {
         guard !isConnected(a, b), !isCut(a, b), !isCut(b, a), let one = receivers[a], let two = receivers[b] else {
             return
+        }
+        if reportsOtherClusters, one.receiver.hello.cluster != two.receiver.hello.cluster {
+            one.home.execute { one.receiver.peerIsInOtherCluster(two.receiver.hello, dialedAs: b) }
+            two.home.execute { two.receiver.peerIsInOtherCluster(one.receiver.hello, dialedAs: a) }
         }
         one.home.execute { [self] in
             one.receiver.admit(two.receiver.hello) { [self] verdict in

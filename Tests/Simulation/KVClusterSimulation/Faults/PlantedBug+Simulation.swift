@@ -9,6 +9,7 @@ extension PlantedBug {
         .followerReadsWithoutIndex, .answersFollowerWithoutQuorum, .logCompletesBeforeSync, .skipsRollCall,
         .viewJoinsRunningRound, .publishesViewOfOldTerm, .publishesMovedShard, .viewOvertakesRoutedRead,
         .backsUpAcrossRound, .restoresByTimeAlone, .sweepsForeignRow, .cleansUnderSnapshot, .chasesLoad,
+        .followsOldLeaderAgain,
     ]
 
     /// Finds a simulated bug by its name.
