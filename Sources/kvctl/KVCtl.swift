@@ -20,7 +20,7 @@ struct KVCtl: AsyncParsableCommand {
             StatusCommand.self, GetCommand.self, PutCommand.self, DeleteCommand.self, IncrementCommand.self,
             ScanCommand.self, WatchCommand.self, ChangesCommand.self,
             ImportCommand.self, ExportCommand.self, SnapshotCommand.self, DigestCommand.self, MemberCommand.self,
-            RecoverCommand.self, AlarmCommand.self, LogLevelCommand.self, SlowCommand.self,
+            ClusterCommand.self, RecoverCommand.self, AlarmCommand.self, LogLevelCommand.self, SlowCommand.self,
             HotCommand.self, BigCommand.self, UserCommand.self,
             AuthCommand.self,
             BatchCommand.self, GroupCommand.self, ShardCommand.self, ConfigCommand.self, CompactCommand.self,

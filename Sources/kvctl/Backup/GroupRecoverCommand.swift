@@ -12,7 +12,7 @@ struct GroupRecoverCommand: AsyncParsableCommand {
             groups may remain in part.
 
             The group serves again after about 16 seconds, and then gets new replicas. If a lost node returns, it \
-            deletes its replica of the group. Group 0 must have a leader; otherwise run 'kvctl recover' first.
+            deletes its replica of the group. Group 0 must have a leader; otherwise run 'kvctl cluster recover'.
             """
     )
 

@@ -9,6 +9,8 @@ struct RecoverCommand: ParsableCommand {
         commandName: "recover",
         abstract: "Rebuild a cluster from one stopped node after a majority is permanently lost.",
         discussion: """
+            If the surviving nodes can run, use 'kvctl cluster recover' instead, which does all steps on all nodes.
+
             First run this command without --accept-data-loss on every surviving host. It shows what the data \
             directory holds and changes nothing. Choose the node with the highest term; on a tie, choose the highest \
             last log index.

@@ -11,7 +11,8 @@ struct StatusCommand: AsyncParsableCommand {
     )
 
     @OptionGroup var global: GlobalOptions
-    @Flag(name: .long, help: "Show a line for every replica, even if the cluster has many groups.") var replicas = false
+    @Flag(name: .long, help: "Show a line for every replica, even if the cluster has many groups or no majority.")
+    var replicas = false
 
     /// With more groups than this, the table shows one line per node instead of one per replica.
     private static let listedGroupsMax = 3
@@ -71,8 +72,27 @@ struct StatusCommand: AsyncParsableCommand {
                 nodes: nodes
             )
             let failure = verdict.isHealthy ? nil : CtlFailure.unhealthy(verdict.reasons.joined(separator: "; "))
-            try present(payload, failure: failure) { show(answers, verdict) }
+            let outage = printsTable && !replicas ? await outageText(answers, session.client) : nil
+            try present(payload, failure: failure) {
+                if let outage { write(outage) } else { show(answers, verdict) }
+            }
         }
+    }
+
+    /// Describes a lost majority, whose many alarms would hide their one cause.
+    ///
+    /// Returns nil if every group has a majority, or if no node tells this user about it.
+    private func outageText(_ answers: [NodeAnswer<NodeStatus>], _ client: KVClient) async -> String? {
+        let running = answers.filter { $0.value?.isRemoved == false }
+        let statuses = running.compactMap(\.value)
+        let led = Set(statuses.flatMap(\.groups).filter { $0.role == "leader" }.map(\.id))
+        let groups = statuses.flatMap { $0.groups.map(\.id) + $0.locations.map(\.id) }
+        guard let first = running.first, !led.isSuperset(of: groups), Set(statuses.map(\.cluster)).count == 1,
+            statuses.contains(where: { !$0.peers.allSatisfy(\.isConnected) }),
+            let report = await client.ask(AdminRequest(\.recovery.preview), of: [first.endpoint]).first?.value,
+            !statuses.contains(where: { report.lostNodes.contains($0.node) }), let text = report.outageText
+        else { return nil }
+        return "cluster \(report.cluster)\n\n\(text)\n'kvctl status --replicas' shows every replica and alarm.\n"
     }
 
     private func show(_ answers: [NodeAnswer<NodeStatus>], _ verdict: ClusterVerdict) {

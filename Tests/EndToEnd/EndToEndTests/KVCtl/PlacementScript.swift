@@ -8,6 +8,7 @@ enum PlacementScript {
         "group move 1 --from 1 --to 9", "group pin 1", "group pin one", "group unpin 1", "group add --like 1",
         "group remove 3 --wait", "member drain 1 --dry-run", "member drain 1 --cancel",
         "group recover 2", "group recover 2 --dry-run", "group recover 2 --accept-data-loss",
+        "cluster recover", "cluster recover --dry-run -o json", "cluster recover --accept-data-loss --plan 0",
     ].map { ($0, "") }
 
     static var pages: [String: FakeNode.Page] {
@@ -20,8 +21,16 @@ enum PlacementScript {
             "GET /admin/v1/placement/plan": FakeNode.Page(200, plan),
             "POST /admin/v1/placement": FakeNode.Page(202, plan),
             "POST /admin/v1/groups/recovery": FakeNode.Page(202, recovery),
+            "GET /admin/v1/recovery": FakeNode.Page(200, clusterRecovery),
         ]
     }
+
+    private static let clusterRecovery = """
+        {"stage":"preview","detail":"the survivors restart as a new cluster","cluster":"c1","plan":"5f0c91ae",
+        "startsNewCluster":true,"groups":[{"id":"0","survivor":"1","lastIndex":9,"losesNothing":true},
+        {"id":"1","survivor":"1","lastIndex":70,"lastTimeMs":1700000000000}],"withoutMajority":["1"],
+        "survivors":["1"],"lostNodes":["7","8"],"lostZones":["b"],"warnings":["The old backups end here."]}
+        """
 
     private static let recovery = """
         {"accepted":true,"survivor":"2","lastIndex":120,"lastTimeMs":1700000000000,"discarded":["3","4"],"shards":["1"]}

@@ -1,0 +1,89 @@
+import ArgumentParser
+import KVClient
+
+struct ClusterCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "cluster",
+        abstract: "Recover the cluster after the loss of a majority.",
+        subcommands: [ClusterRecoverCommand.self]
+    )
+}
+
+struct ClusterRecoverCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "recover",
+        abstract: "Continue with the running nodes after a majority is permanently lost.",
+        discussion: """
+            Without --accept-data-loss, the command only shows what would be lost. With it, the command gives up all \
+            members that are not running, and waits until every group accepts writes. Each group that has lost its \
+            majority continues from its newest surviving replica. Acknowledged writes that this replica lacks are lost.
+
+            If group 0 has lost its majority, the survivors restart by themselves, under a new cluster id. If the \
+            command is interrupted, run it again.
+            """
+    )
+
+    @OptionGroup var global: GlobalOptions
+    @Flag(help: "Give up the lost nodes, and the writes that only they have.") var acceptDataLoss = false
+    @Option(help: ArgumentHelp("Refuse unless the preview is still the one with this id.", valueName: "id"))
+    var plan: String?
+    @Flag(help: "Show what would be lost, without changing anything.") var dryRun = false
+    @Flag(help: "Let the survivors of an interrupted recovery take part in the old cluster again.") var cancel = false
+    @Option(help: ArgumentHelp("Stop waiting after this time and exit with 7. Default: 120s.", valueName: "duration"))
+    var waitTimeout: TimeSpan?
+
+    func validate() throws {
+        guard !cancel || !(acceptDataLoss || dryRun || plan != nil) else {
+            throw ValidationError("--cancel cannot be combined with --accept-data-loss, --plan or --dry-run")
+        }
+    }
+
+    func run() async throws {
+        let isOrder = acceptDataLoss && !dryRun
+        try await global.performOverHTTP(changing: isOrder || cancel ? .administration : nil) { session in
+            var run = try await RecoveryRun(session.client, limit: waitTimeout?.duration ?? .seconds(120))
+            if cancel {
+                let report = try await run.ask(AdminRequest(\.recovery.cancel))
+                return try present(report, text: report.detail + "\n")
+            }
+            let first = try await run.firstReport()
+            switch first.stage {
+            case .preview: try check(first, isOrder: isOrder, run)
+            case .underWay: break
+            case .serving, .electing: throw conflict("the cluster needs no recovery: \(first.detail)")
+            case .blocked, .waiting, .cancelled: throw conflict("cannot recover the cluster: \(first.detail)")
+            }
+            guard !dryRun else {
+                let state = first.stage == .preview ? "dry run: nothing was changed" : "under way: \(first.detail)"
+                return try present(first, text: state + "\n")
+            }
+            let last = try await run.finish(accepting: first.stage == .preview ? first : nil)
+            var result = first.at(last.stage, last.detail)
+            (result.cluster, result.withoutMajority, result.fenced) = (last.cluster, [], [])
+            try present(result, text: result.successText)
+        }
+    }
+
+    /// Shows a preview, and throws unless the operator has accepted it or only wants to see it.
+    private func check(_ preview: ClusterRecovery, isOrder: Bool, _ run: RecoveryRun) throws {
+        if printsTable { write(preview.previewText) }
+        let alive = preview.lostNodes.filter(run.answeringNodes.contains)
+        guard alive.isEmpty else {
+            throw conflict(
+                "the recovery would give up \(nodesText(alive)), which kvctl can reach: connect them with the other nodes,"
+                    + " or stop them"
+            )
+        }
+        if let plan, plan != preview.plan {
+            throw conflict("nothing was changed: the survivors have changed since plan \(plan); check the new preview")
+        }
+        guard isOrder || dryRun else {
+            let next = "kvctl cluster recover --accept-data-loss --plan \(preview.plan ?? "")"
+            let failure = CtlFailure.badRequest("nothing was changed; to recover, run '\(next)'")
+            if printsTable { throw failure }
+            return try present(preview, failure: failure, text: "")
+        }
+    }
+
+    private func conflict(_ message: String) -> CtlFailure { CtlFailure(.notFound, "conflict", message) }
+}
