@@ -10,6 +10,7 @@ enum PlacementScript {
         "group recover 2", "group recover 2 --dry-run", "group recover 2 --accept-data-loss",
         "zone list", "zone standby dr", "zone standby a,b", "zone prefer a --wait", "zone prefer",
         "zone switch dr --dry-run",
+        "cluster recover", "cluster recover --dry-run -o json", "cluster recover --accept-data-loss --plan 0",
     ].map { ($0, "") }
 
     static var pages: [String: FakeNode.Page] {
@@ -22,6 +23,7 @@ enum PlacementScript {
             "GET /admin/v1/placement/plan": FakeNode.Page(200, plan),
             "POST /admin/v1/placement": FakeNode.Page(202, plan),
             "POST /admin/v1/groups/recovery": FakeNode.Page(202, recovery),
+            "GET /admin/v1/recovery": FakeNode.Page(200, clusterRecovery),
             "GET /admin/v1/zones": FakeNode.Page(200, zones),
             "POST /admin/v1/zones/standby": FakeNode.Page(202, plan),
             "POST /admin/v1/zones/preference": FakeNode.Page(202, plan),
@@ -36,6 +38,14 @@ enum PlacementScript {
         "remaining":[{"goal":"standby","blocked":true,"text":"no standby replica has caught up: groups 0, 1, 2"}],
         "steps":[],"waiting":[{"goal":"standby","blocked":true,"text":"no node of the standby answers"}]}
         """
+
+    private static let clusterRecovery = """
+        {"stage":"preview","detail":"the survivors restart as a new cluster","cluster":"c1","plan":"5f0c91ae",
+        "startsNewCluster":true,"groups":[{"id":"0","survivor":"1","lastIndex":9,"losesNothing":true},
+        {"id":"1","survivor":"1","lastIndex":70,"lastTimeMs":1700000000000}],"withoutMajority":["1"],
+        "survivors":["1"],"lostNodes":["7","8"],"lostZones":["b"],"warnings":["The old backups end here."]}
+        """
+
     private static let recovery = """
         {"accepted":true,"survivor":"2","lastIndex":120,"lastTimeMs":1700000000000,"discarded":["3","4"],"shards":["1"]}
         """
