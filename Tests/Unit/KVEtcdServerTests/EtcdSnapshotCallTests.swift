@@ -39,8 +39,18 @@ struct EtcdSnapshotCallTests {
         bench.keyspace.supply(piece([1], left: 40))
         #expect(try call.status == nil)
         bench.keyspace.supply(.failure(.failed(ServiceError(.timeout, "node 2 did not answer"))))
-        #expect(try call.status == "14 kv: the snapshot failed: node 2 did not answer")
+        #expect(try call.status == "10 kv: the snapshot failed: node 2 did not answer")
         #expect(bench.keyspace.file == nil)
+    }
+
+    @Test(arguments: [ServiceError.Code.noLeader, .timeout, .unavailable, .moving])
+    func `a save that cannot begin is aborted, because etcdctl would repeat an unavailable one forever`(
+        code: ServiceError.Code
+    ) throws {
+        let bench = EtcdBench()
+        let call = try save(on: bench)
+        bench.keyspace.supply(.failure(.failed(ServiceError(code, "no majority"))))
+        #expect(try call.status == "10 kv: the snapshot failed: no majority")
     }
 
     @Test func `a client that leaves releases the file`() throws {

@@ -83,9 +83,12 @@ final class SnapshotCall: LastingCall, @unchecked Sendable {
     }
 
     /// Keeps kv's own text, because an operator reads it; etcd's texts would hide the cause.
+    ///
+    /// etcdctl repeats an `unavailable` call forever, so a backup job would hang through an outage instead of failing.
+    /// The keyspace has already waited out an election.
     private func explain(_ failure: EtcdFailure) -> EtcdError {
         let status = EtcdError(failure)
         problem = if case .failed(let error) = failure { error.message } else { status.message }
-        return EtcdError(status.code, "kv: the snapshot failed: \(problem)")
+        return EtcdError(status.code == .unavailable ? .aborted : status.code, "kv: the snapshot failed: \(problem)")
     }
 }
