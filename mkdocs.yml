@@ -92,6 +92,7 @@ nav:
           - formats/controller.md
           - formats/encryption.md
           - formats/entry.md
+          - formats/etcd-snapshot.md
           - formats/etcd.md
           - formats/export.md
           - formats/group-manifest.md
