@@ -12,6 +12,17 @@ struct ReplicationTests {
         #expect(cluster.hosts.allSatisfy { $0.texts == ["a", "b", "c"] })
     }
 
+    @Test(arguments: [false, true])
+    func `a learner's acknowledgement commits nothing, unless that bug is planted`(isPlanted: Bool) throws {
+        let settings = TestCluster.settings { $0.plantedBugs = isPlanted ? [.countsStandbyReplica] : [] }
+        let cluster = try TestCluster(3, learners: 1, settings: settings)
+        try cluster.elect(1)
+        let index = try cluster[1].propose("a")
+        try cluster.settle { $0.to == ReplicaID(2) || $0.to == ReplicaID(3) }
+        #expect(cluster[4].core.lastIndex == index)
+        #expect(cluster[1].core.commit == (isPlanted ? index : index - 1))
+    }
+
     @Test func `only the leader takes proposals, others name it`() throws {
         let cluster = try TestCluster(3)
         #expect(throws: RaftError.notLeader(nil)) { try cluster[2].propose("x") }

@@ -62,7 +62,8 @@ extension RaftCore {
     /// Only an entry of the current term is committed by counting replicas; earlier entries commit with it (Raft
     /// 5.4.2). Followers learn of the commit from the messages in the next batch of effects.
     mutating func advanceCommit() {
-        let held = min(tracker.committed, log.lastIndex)
+        let countsLearners = settings.plantedBugs.contains(.countsStandbyReplica)
+        let held = min(countsLearners ? tracker.committedWithLearners : tracker.committed, log.lastIndex)
         guard held > log.commit else { return }
         guard log.term(at: held) == term || settings.plantedBugs.contains(.commitOldTermByCounting) else { return }
         let before = log.commit

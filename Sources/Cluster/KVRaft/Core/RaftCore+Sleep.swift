@@ -1,13 +1,16 @@
 import KVBase
+package import KVBase
 
 // A host may withhold ticks from an idle replica. This is always safe: it only delays heartbeats and elections, and
 // prolongs a follower's promise not to vote. Leases are measured by the host's clock, so they expire as usual.
 
 extension RaftCore {
     /// Whether the whole log is applied and nothing is pending, so that ticks are needed only to detect failures.
-    package var isSettled: Bool {
+    ///
+    /// A leader may be settled even if the `ignored` learners lack entries.
+    package func isSettled(ignoring ignored: [ReplicaID]) -> Bool {
         guard log.applied == log.lastIndex, !tracker.configuration.isJoint, !isRebuilding else { return false }
-        return role == .leader ? isAtRest : leader != nil && forwardedReads.count == 0
+        return role == .leader ? isAtRest(ignoring: ignored) : leader != nil && forwardedReads.count == 0
     }
 
     /// The ticks since this follower heard from its leader.

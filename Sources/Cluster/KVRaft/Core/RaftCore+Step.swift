@@ -195,13 +195,13 @@ extension RaftCore {
     }
 
     private var heartbeatInterval: Int {
-        isAtRest ? max(settings.heartbeatTicks, settings.restingHeartbeatTicks) : settings.heartbeatTicks
+        isAtRest(ignoring: []) ? max(settings.heartbeatTicks, settings.restingHeartbeatTicks) : settings.heartbeatTicks
     }
 
-    /// Whether this leader has nothing to send and awaits no response.
-    var isAtRest: Bool {
+    /// Whether this leader has nothing to send and awaits no response, except from the `ignored` replicas.
+    func isAtRest(ignoring ignored: [ReplicaID]) -> Bool {
         log.commit == log.lastIndex && leaderReads.count == 0 && transferTarget == nil && !hasUntoldCommit
-            && tracker.haveAll(but: replica, reached: log.lastIndex)
+            && tracker.haveAll(but: replica, reached: log.lastIndex, ignoring: ignored)
     }
 
     private mutating func tickAsLeader() {

@@ -97,9 +97,16 @@ struct ProgressTracker: Sendable {
     /// The highest index that the quorum holds.
     var committed: LogIndex { reached(own: nil) { $0.pointee.match } }
 
-    /// Whether all other replicas are in the `replicate` state and have acknowledged `index`.
-    func haveAll(but own: ReplicaID, reached index: LogIndex) -> Bool {
+    /// Like `committed`, but counts learners as if they voted; used only by a bug that tests inject.
+    var committedWithLearners: LogIndex {
+        let matches = replicas.map(\.match).ordered { $0 > $1 }
+        return max(committed, matches.dropFirst(configuration.voters.count / 2).first ?? 0)
+    }
+
+    /// Whether all other replicas, except the `ignored` ones, are in the `replicate` state and have acknowledged `index`.
+    func haveAll(but own: ReplicaID, reached index: LogIndex, ignoring ignored: [ReplicaID]) -> Bool {
         for position in replicas.indices where replicas[position].replica != own {
+            if ignored.contains(replicas[position].replica) { continue }
             guard replicas[position].state == .replicate, replicas[position].match == index else { return false }
         }
         return true

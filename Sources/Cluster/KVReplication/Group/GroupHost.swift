@@ -60,6 +60,8 @@ package final class GroupHost: @unchecked Sendable {
     /// Whether placement is on; if so, each group runs on a subset of the nodes, and its replicas can move.
     package var isPlacementOn = false
 
+    /// The standby nodes that hold no voter; leaders do not wait for the replicas on these nodes.
+    package var standbyNodes: Set<NodeID> = []
     /// Whether this node's view of group 0 is recent enough for its replicas to serve.
     package var viewLease = ViewLease()
     /// Whether a replica's configuration includes all replicas that group 0 lists for its group.

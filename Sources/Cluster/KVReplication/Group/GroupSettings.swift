@@ -56,6 +56,8 @@ package struct GroupSettings: Sendable {
     /// How many bytes of applied entries stay in memory for followers that lag a little.
     package var logBytesInMemoryMax = 32 * 1024 * 1024
     package var snapshotChunkBytes = 256 * 1024
+    /// The rate limit that all of a node's snapshots to standby replicas share.
+    package var standbyBytesPerSecond = 32 * 1024 * 1024
     /// The longest delay before a follower campaigns after its leader closed the connection.
     package var quickElectionNanosecondsMax: UInt64 = 20_000_000
     /// How long a leader's own log writes may stall before it transfers leadership.

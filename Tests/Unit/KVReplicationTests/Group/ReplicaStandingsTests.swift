@@ -23,6 +23,17 @@ struct ReplicaStandingsTests {
         return ReplicaProgress(progress)
     }
 
+    @Test func `sleep excuses a standby replica only while it answers`() {
+        var standings = ReplicaStandings(silenceNanoseconds: Self.second)
+        let (voter, answering, frozen) = (ReplicaID(2), ReplicaID(3), ReplicaID(4))
+        for replica in [voter, answering, frozen] { standings.heard(from: replica, at: 1) }
+        for now in [2 * Self.second, 4 * Self.second] {
+            standings.heard(from: answering, at: now - 2 * Self.second + 80_000_000)
+            standings.excuseSilence(of: 2 * Self.second, at: now, unasked: [answering, frozen])
+        }
+        #expect([voter, answering, frozen].filter { standings.isSilent($0, at: 4 * Self.second) } == [frozen])
+    }
+
     /// Simulates a leader that commits 100 entries a second.
     ///
     /// Both followers respond. Replica 2 keeps up, and `match` gives replica 3's index at each second.

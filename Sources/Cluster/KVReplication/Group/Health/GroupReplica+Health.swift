@@ -45,7 +45,9 @@ extension GroupReplica {
         case .heartbeat(var heartbeat):
             heartbeat.refusesWrites = pressure.isFull
             heartbeat.offersSleep = sleep.state == .willing
-            if heartbeat.offersSleep { sleep.note(message.to, accepts: false) }
+            if heartbeat.offersSleep, !StandbyPeers(of: self).contains(message.to) {
+                sleep.note(message.to, accepts: false)
+            }
             heartbeat.standings = standings.note
             if let agreed = leaderTerm?.followerHealth.agreed {
                 heartbeat.agreedState = .init(index: agreed.index, digest: agreed.digest)

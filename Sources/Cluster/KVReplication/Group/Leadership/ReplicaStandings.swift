@@ -43,6 +43,8 @@ package struct ReplicaStandings: Sendable {
     private var samples: [(at: UInt64, commit: LogIndex)] = []
     private var close: Set<ReplicaID> = []
     private(set) var heardAt: [ReplicaID: UInt64] = [:]
+    /// When the group's last sleep ended.
+    private var excusedAt: UInt64 = 0
     /// The time without a response after which a replica counts as silent.
     private let silenceNanoseconds: UInt64
 
@@ -63,8 +65,19 @@ package struct ReplicaStandings: Sendable {
     package mutating func heard(from replica: ReplicaID, at now: UInt64) { heardAt[replica] = now }
 
     /// Advances each replica's last response time, so that the time in which the group slept does not count as silence.
-    mutating func excuseSilence(of nanoseconds: UInt64) {
-        for position in heardAt.values.indices { heardAt.values[position] += nanoseconds }
+    ///
+    /// The group slept without the consent of the `unasked` replicas. Such a replica is excused only if it has responded
+    /// since the previous sleep. Otherwise a standby replica that a recovery has cut off would still seem to respond.
+    mutating func excuseSilence(of nanoseconds: UInt64, at now: UInt64, unasked: [ReplicaID] = []) {
+        for position in heardAt.values.indices {
+            let heard = heardAt.values[position]
+            if !unasked.contains(heardAt.keys[position]) {
+                heardAt.values[position] += nanoseconds
+            } else if heard > excusedAt {
+                heardAt.values[position] = min(heard + nanoseconds, now)
+            }
+        }
+        excusedAt = now
     }
 
     func isSilent(_ replica: ReplicaID, at now: UInt64) -> Bool {

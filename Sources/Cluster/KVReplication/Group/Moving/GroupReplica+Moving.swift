@@ -25,10 +25,13 @@ extension GroupReplica {
     }
 
     /// As leader: the followers that are not yet known to have applied the shard's last `ShardOrder`.
+    ///
+    /// Standby replicas are omitted. If one misses the frozen shard, it takes a snapshot.
     package func nodesBehind(on shard: ShardID) -> [NodeID] {
         let index = handover.lastOrder(about: shard, applied: appliedIndex)
         return configuration.replicas.filter {
-            $0 != replica && leaderTerm?.followerHealth.reportedIndex(of: $0) ?? 0 < index
+            $0 != replica && !StandbyPeers(of: self).contains($0)
+                && leaderTerm?.followerHealth.reportedIndex(of: $0) ?? 0 < index
         }
         .compactMap { membership.node(of: $0) }
     }

@@ -15,8 +15,12 @@ extension GroupReplica {
 
     /// Whether the replica is so idle that further ticks would only cause heartbeats.
     var maySleep: Bool {
-        guard host.allowsSleep, id != .controller, stopReason == nil, isAtRest, core.peek({ $0.isSettled }),
-            health.verifiedIndex >= core.log.applied, standings.shortfalls?.isEmpty == true, !pressure.local.isReadOnly
+        guard host.allowsSleep, id != .controller, stopReason == nil, isAtRest else { return false }
+        // A leader needs ticks to bring a standby replica up to date, but only while that replica can take entries.
+        let standby = StandbyPeers(of: self)
+        let stalled = standby.stalled
+        guard core.peek({ $0.isSettled(ignoring: stalled) }), health.verifiedIndex >= core.log.applied,
+            standings.shortfalls?.allSatisfy({ standby.contains($0.replica) }) == true, !pressure.local.isReadOnly
         else { return false }
         // Stay awake until the other half's rows are removed after a split. That work advances only with the node's
         // periodic maintenance.
@@ -40,7 +44,8 @@ extension GroupReplica {
     }
 
     private func offerSleep() {
-        sleep.becomeWilling(awaiting: core.peek { $0.configuration }.replicas.filter { $0 != replica })
+        let (replicas, standby) = (core.peek { $0.configuration }.replicas, StandbyPeers(of: self))
+        sleep.becomeWilling(awaiting: replicas.filter { $0 != replica && !standby.contains($0) })
     }
 
     /// Puts this replica to sleep if the group has agreed to sleep, and returns whether it did; call it before `tick`.
@@ -63,8 +68,15 @@ extension GroupReplica {
             if isAsleep { resumeTimers() }
             sleep.state = .awake
         case .heartbeatResponse(let response) where message.term == core.term && core.role == .leader:
-            if sleep.state == .willing { sleep.note(message.from, accepts: response.acceptsSleep) }
-            if isAsleep, !response.acceptsSleep { endSleep() }
+            guard sleep.state != .awake else { break }
+            let standby = StandbyPeers(of: self)
+            if standby.contains(message.from) {
+                if !response.isDiskFull, standby.isBehind(message.from) { wakeGroup() }
+            } else if sleep.state == .willing {
+                sleep.note(message.from, accepts: response.acceptsSleep)
+            } else if !response.acceptsSleep {
+                endSleep()
+            }
         default: wake()
         }
         listForTurns()
@@ -122,8 +134,11 @@ extension GroupReplica {
         ticks.skip(to: host.pace.passed(at: now))
         noteShift()
         if core.role == .leader {
-            standings.excuseSilence(of: sleep.excusedNanoseconds(at: now))
-            if settings.plantedBugs.contains(.countsSleepAsAnswer) { standings.excuseSilence(of: 3_600_000_000_000) }
+            let standby = StandbyPeers(of: self).all
+            standings.excuseSilence(of: sleep.excusedNanoseconds(at: now), at: now, unasked: standby)
+            if settings.plantedBugs.contains(.countsSleepAsAnswer) {
+                standings.excuseSilence(of: 3_600_000_000_000, at: now)
+            }
             judgeStandings()
         }
         isListed = true
