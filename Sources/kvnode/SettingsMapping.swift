@@ -111,6 +111,7 @@ extension NodeConfiguration {
         // Use smaller chunks if the rate limit is low. Full-size chunks would take so long to send that the sender
         // would consider them lost.
         group.snapshotChunkBytes = min(group.snapshotChunkBytes, peerLinks.bulkBytesPerSecond / 16)
+        group.standbyBytesPerSecond = peerLinks.standbyBytesPerSecond
     }
 
     func peerSettings(_ contexts: TLSContexts?) -> PeerSettings {

@@ -10,7 +10,7 @@ extension LoadedConfiguration {
         "limits.script_steps", "limits.script_time", "limits.watched_keys",
         "log.retain.bytes", "log.retain.entries", "log.retain.time", "log.retained_max",
         "logging.level", "logging.slow_request",
-        "peer.bulk_bytes_per_second",
+        "peer.bulk_bytes_per_second", "peer.standby_bytes_per_second",
         "placement.capacity", "placement.divide", "placement.repair_after", "placement.rest_after_move",
         "placement.shards_per_group", "placement.split_size",
         "resp.command_timeout", "resp.idle_timeout", "resp.write_timeout",

@@ -185,6 +185,7 @@ package struct NodeConfiguration: Sendable, Equatable {
         package var idleTimeout = Duration.zero
         package var queueBytesMax = 0
         package var bulkBytesPerSecond = 0
+        package var standbyBytesPerSecond = 0
     }
     package struct Threads: Sendable, Equatable {
         /// The value of `threads.loops`; 0 lets the node choose.

@@ -185,6 +185,13 @@ extension Schema {
             64 << 10...1 << 36,
             "The rate limit for sending snapshots, per peer."
         ),
+        .bytes(
+            "peer.standby_bytes_per_second",
+            \.peerLinks.standbyBytesPerSecond,
+            "32MiB",
+            64 << 10...1 << 36,
+            "The rate limit that this node's snapshots to standby zones share. They get an eighth of it during a repair."
+        ),
     ]
 }
 

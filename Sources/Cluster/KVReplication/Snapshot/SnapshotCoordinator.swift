@@ -145,7 +145,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             group.snapshotFailed(to: request.replica)
             return false
         }
-        guard host.log.retainedBytes <= settings(of: group).snapshotLogBytesMax else {
+        guard host.log.retainedBytes <= logBytesMax(for: target, group) else {
             note(.postponed(outgrown(host.log.retainedBytes)), target)
             group.snapshotFailed(to: request.replica)
             return false
@@ -167,7 +167,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         return true
     }
 
-    /// Adopts a new chunk size and a new limit on retained log; both also apply to running transfers.
+    /// Adopts a new chunk size, rate for the standby and limit on retained log; they also apply to running transfers.
     package func follow(_ changed: GroupSettings) {
         changedSettings = changed
         for sender in outgoing.values { sender.chunkBytes = changed.snapshotChunkBytes }
@@ -177,12 +177,45 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     private func hasRoomToSend(_ group: GroupReplica, to replica: ReplicaID) -> Bool {
         guard host.isPlacementOn, group.id != .controller else { return true }
+        // Transfers to the standby never take the place of a repair.
+        let isForStandby = StandbyPeers(of: group).contains(replica)
+        let counts = { (target: Target) in isForStandby || !self.isStandby(target) }
         return TransferLimits(chunkBytes: settings(of: group).snapshotChunkBytes).admits(
             .outgoing,
             bytes: group.snapshotBytes,
             isForVoter: group.configuration.isVoter(replica),
-            running: outgoing.values.map(\.totalBytes) + preparing.keys.compactMap { groups[$0.group]?.snapshotBytes }
+            running: outgoing.filter { counts($0.key) }.map(\.value.totalBytes)
+                + preparing.keys.filter(counts).compactMap { groups[$0.group]?.snapshotBytes }
         )
+    }
+
+    private func isStandby(_ target: Target) -> Bool { host.standbyNodes.contains(target.node) }
+
+    /// Whether data is on its way to a replica in the main site.
+    private var isRepairing: Bool { outgoing.contains { $0.value.isFlowing && !isStandby($0.key) } }
+
+    /// The size of the log above which a transfer is aborted.
+    ///
+    /// All groups share the log. During a repair, a transfer to the standby gives up early, so that the entries that it
+    /// retains do not abort the repair too.
+    private func logBytesMax(for target: Target, _ group: GroupReplica) -> UInt64 {
+        let (usual, most) = (settings(of: group).retainedLogBytes, settings(of: group).snapshotLogBytesMax)
+        return isStandby(target) && isRepairing ? min(most, usual / 2 + most / 2) : most
+    }
+
+    /// Gives a transfer to the standby its share of the rate, and lifts the limit if its node has left the standby.
+    private func pace(_ sender: SnapshotSender, to target: Target, now: UInt64) {
+        guard isStandby(target), let group = groups[target.group] else {
+            sender.pace = nil
+            return
+        }
+        let rate = StandbyPace.share(
+            of: settings(of: group).standbyBytesPerSecond,
+            among: outgoing.count { $0.value.isFlowing && isStandby($0.key) },
+            isRepairing: isRepairing
+        )
+        sender.pace = sender.pace ?? StandbyPace(now: now)
+        sender.pace?.refill(bytesPerSecond: rate, now: now)
     }
 
     /// Classifies a failure to create a snapshot.
@@ -197,7 +230,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     private func outgrown(_ bytes: UInt64) -> String {
         "the log retained for the snapshot grew to \(bytes) bytes, past log.retained_max: raise that limit or "
-            + "peer.bulk_bytes_per_second, or lower the load"
+            + "peer.bulk_bytes_per_second\(host.standbyNodes.isEmpty ? "" : " and peer.standby_bytes_per_second"), or lower the load"
     }
 
     private func begin(
@@ -230,6 +263,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         outgoing[target] = sender
         replicas[target] = replica
         retries[target]?.begin()
+        pace(sender, to: target, now: sender.began)
         sender.begin()
         sender.sendMore()
     }
@@ -471,13 +505,13 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             let isCancelled = host.isPlacementOn && !isOwed(target)
             if !isLeader || isCancelled || now > sender.lastHeard + Self.patienceNanoseconds {
                 end(target, succeeded: false)
-            } else if let group = groups[target.group], host.log.retainedBytes > settings(of: group).snapshotLogBytesMax
-            {
+            } else if let group = groups[target.group], host.log.retainedBytes > logBytesMax(for: target, group) {
                 let left = sender.totalBytes - min(sender.arrivedBytes, sender.totalBytes)
                 let text = outgrown(host.log.retainedBytes)
                 note(.outgrown(bytesLeft: left, text), target)
                 end(target, succeeded: false)
             } else {
+                pace(sender, to: target, now: now)
                 sender.tick(now: now)
             }
         }

@@ -29,6 +29,8 @@ final class SnapshotSender: @unchecked Sendable {
 
     /// The size of future chunks; changing it does not affect the chunks that were already read.
     var chunkBytes: Int
+    /// Nil unless the receiver is a standby replica.
+    var pace: StandbyPace?
     /// The size of each unacknowledged chunk, by chunk number.
     ///
     /// A resent chunk must keep its size, because the receiver reports its progress as a number of chunks.
@@ -71,6 +73,8 @@ final class SnapshotSender: @unchecked Sendable {
 
     /// Whether the receiver has accepted or refused anything.
     var wasAnswered = false
+    /// Whether the receiver has accepted the transfer, and still lacks data.
+    var isFlowing: Bool { wasAnswered && !isDelivered }
 
     /// The maximum number of chunks that have been sent but not yet acknowledged.
     private static let window: UInt64 = 8
@@ -166,7 +170,9 @@ final class SnapshotSender: @unchecked Sendable {
             guard unsent == nil else { return }
         }
         // Wait for the answer to the manifest, which determines the files to send.
-        guard !isReading, total == nil, acknowledged > 0, sentCount - acknowledged < Self.window else { return }
+        guard !isReading, total == nil, acknowledged > 0, pace?.maySend != false,
+            sentCount - acknowledged < (pace == nil ? Self.window : StandbyPace.window)
+        else { return }
         readNext()
     }
 
@@ -228,7 +234,8 @@ final class SnapshotSender: @unchecked Sendable {
         let turn = reading
         let (path, size) = (files[position.file].path, files[position.file].size)
         let offset = position.offset
-        let count = sizes[sentCount] ?? Int(min(UInt64(chunkBytes), size - offset))
+        let count = sizes[sentCount] ?? Int(min(UInt64(min(chunkBytes, pace?.chunkBytesMax ?? .max)), size - offset))
+        pace?.spend(count)
         sizes[sentCount] = count
         let (fileSystem, folder) = (fileSystem, folder)
         workers.submit { [weak self, home] in
