@@ -29,6 +29,8 @@ extension Node {
     func placementsChanged() {
         let former = core.cluster.shardMap
         core.cluster.followPlacements()
+        core.host.standbyNodes = core.cluster.sites.standby
+        requests.messageRelay.followSites()
         core.leaders.announceLeaders()
         if core.cluster.shardMap != former { requests.waitServer.dismissMisplacedWaiters() }
         if core.cluster.shardMap.shardCount != former.shardCount {

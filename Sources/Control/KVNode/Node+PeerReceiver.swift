@@ -79,7 +79,7 @@ extension Node: PeerReceiver {
         case .withdraw: try requests.waitServer.withdrawWait(payload)
         case .longRequest: try LongForwarding(requests.router).serve(payload, from: node, reply: reply)
         case .messagePart: reply(.success(try requests.router.longMessages.part(askedFor: payload)))
-        case .userChange: try control.ruleChanges.order(payload, reply: reply)
+        case .userChange: try control.ruleChanges.order(payload, from: node, reply: reply)
         case .usersApplied: try control.ruleChanges.awaitIndex(payload, reply: reply)
         case .survivingReplica: reply(.success(try control.groupRecoverer.describeSurvivor(payload)))
         case .record: try recordKeeper.obey(payload, reply: reply)

@@ -35,6 +35,8 @@ package protocol ClusterService: AnyObject, Sendable {
     func call(_ service: String, on node: NodeID, _ question: [UInt8], completion: @escaping Completion)
 
     /// Sends a request to a service of every member, including this node.
+    ///
+    /// A node of the main site sends it to the standby too, but does not wait for those answers and omits them.
     func callAll(
         _ service: String,
         _ question: [UInt8],

@@ -43,7 +43,7 @@ package struct SentinelView: Equatable, Sendable {
 
 /// Why a node closes the connections of its Redis clients, which makes them ask a sentinel again.
 package enum ClientDismissal: Sendable {
-    /// The node is being drained or removed, and still serves requests.
+    /// The node is being drained or removed, or has become a standby node, and still serves requests.
     case drained
     /// The node has lost its leaders, so the commands in flight will probably get no answer.
     case cutOff

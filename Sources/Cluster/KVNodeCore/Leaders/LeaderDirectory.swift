@@ -55,10 +55,11 @@ package final class LeaderDirectory: @unchecked Sendable {
     /// Another node to ask for a stale read; nil if the read should go to the leader.
     ///
     /// The first attempt goes to the nearest replica. Retries go to the leader or, if there is none, to each replica in
-    /// turn.
+    /// turn. The main site asks the standby only if no other replica is connected.
     package func staleSource(of id: GroupID, isRetry: Bool) -> NodeID? {
         guard isRetry else { return cluster.holders.others(of: id).first(where: cluster.isConnected) }
-        let candidates = cluster.holders.others(of: id).filter(cluster.isConnected)
+        let connected = cluster.holders.others(of: id).filter(cluster.isConnected)
+        let candidates = connected.contains(where: cluster.mayDepend) ? connected.filter(cluster.mayDepend) : connected
         guard reachableLeader(of: id) == nil, !candidates.isEmpty else { return nil }
         return candidates[Int(staleRotation % UInt64(candidates.count))]
     }

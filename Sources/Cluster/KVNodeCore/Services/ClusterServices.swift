@@ -45,18 +45,30 @@ package final class ClusterServices: ClusterService, @unchecked Sendable {
     }
 
     package func callAll(_ service: String, _ question: [UInt8], completion: @escaping @Sendable (Answers) -> Void) {
-        core.home.perform { [self] in callAll(service, question, patienceNanoseconds: nil, completion: completion) }
+        core.home.perform { [self] in
+            let nodes = core.cluster.membersAndSelf
+            for node in nodes where !core.cluster.mayDepend(on: node) { call(service, on: node, question) { _ in } }
+            call(service, on: nodes.filter(core.cluster.mayDepend), question, patience: nil, completion)
+        }
     }
 
-    /// Like `callAll`, but omits the nodes that are late, and must be called on the home scheduler.
+    /// Like `callAll`, but also waits for the standby, omits the nodes that are late, and needs the home scheduler.
     package func callAll(
         _ service: String,
         _ question: [UInt8],
-        patienceNanoseconds patience: UInt64?,
+        patienceNanoseconds patience: UInt64,
         completion: @escaping @Sendable (Answers) -> Void
+    ) { call(service, on: core.cluster.membersAndSelf, question, patience: patience, completion) }
+
+    private func call(
+        _ service: String,
+        on nodes: [NodeID],
+        _ question: [UInt8],
+        patience: UInt64?,
+        _ completion: @escaping @Sendable (Answers) -> Void
     ) {
         let payload = [UInt8](fields: service, question)
-        core.calls.callAll(core.cluster.membersAndSelf, .service, payload, patienceNanoseconds: patience) {
+        core.calls.callAll(nodes, .service, payload, patienceNanoseconds: patience) {
             completion($0.reduce(into: [:]) { $0[$1.node] = $1.answer })
         }
     }

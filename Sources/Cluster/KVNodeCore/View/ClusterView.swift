@@ -33,6 +33,7 @@ package final class ClusterView: @unchecked Sendable {
     /// state yet.
     package private(set) var routesByPlacement = false
     package private(set) var holders = GroupHolders()
+    package private(set) var sites = Sites()
     /// Thread-safe copies of the cluster's feature level and shard layout.
     private let clusterLevel = Atomic<UInt8>(0)
     private let sharedLayout = Mutex(ShardLayout())
@@ -60,6 +61,12 @@ package final class ClusterView: @unchecked Sendable {
 
     /// The members in the order of their ids, including this node even if it is not a member yet.
     package var membersAndSelf: [NodeID] { Set(members.keys).union([settings.node]).ordered() }
+
+    /// The members outside the standby, in no particular order.
+    package var mainSiteMembers: [NodeID] { members.keys.filter(sites.isMain) }
+
+    /// Whether this node may wait for another node, or send its clients there.
+    package func mayDepend(on node: NodeID) -> Bool { sites.lets(settings.node, dependOn: node) }
 
     /// Whether a request can be sent to a node now.
     package func isConnected(_ node: NodeID) -> Bool { connected[node] != nil }
@@ -130,7 +137,7 @@ package final class ClusterView: @unchecked Sendable {
     /// Whether at least one data group is not fully replicated on every node.
     package var isScattered: Bool { holders.isScattered }
 
-    /// Updates `shardMap` and `holders` from group 0's state.
+    /// Updates `shardMap`, `sites` and `holders` from group 0's state.
     package func followPlacements() {
         let state = controller.state
         let knownCount = shardMap.shardCount
@@ -139,6 +146,7 @@ package final class ClusterView: @unchecked Sendable {
             shardMap.split(at: split.cut)
         }
         routesByPlacement = state.placement != nil || groups[GroupID(1)] == nil
+        sites = Sites(standby: Set(state.standbyNodes.filter { !state.hasVote($0) }))
         holders = routesByPlacement ? GroupHolders(state, seenFrom: settings.node) : GroupHolders()
     }
 

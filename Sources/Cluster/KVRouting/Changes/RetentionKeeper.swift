@@ -203,7 +203,8 @@ package final class RetentionKeeper: @unchecked Sendable {
     private func askForHistories(_ completion: @escaping @Sendable ([HistoryReport]) -> Void) {
         let nodes =
             [core.settings.node]
-            + core.cluster.connected.filter { $0.value.featureLevel >= FeatureLevel.changes }.keys.ordered()
+            + core.cluster.connected.filter { $0.value.featureLevel >= FeatureLevel.changes }.keys
+            .filter(core.cluster.mayDepend).ordered()
         core.calls.callAll(nodes, .histories, [], timeoutNanoseconds: Self.historyReportNanoseconds) { answers in
             completion(answers.compactMap { try? HistoryReport(decoding: $0.answer.get()) })
         }

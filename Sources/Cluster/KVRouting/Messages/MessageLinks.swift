@@ -46,6 +46,14 @@ package final class MessageLinks: @unchecked Sendable {
     ///
     /// If the counter has changed when the peer reconnects, the peer may have missed messages.
     private var publishedBeforeBreak: [NodeID: UInt64] = [:]
+    /// The peers for which this node's clients do not wait.
+    var unawaited: Set<NodeID> = [] {
+        didSet {
+            for node in unawaited.symmetricDifference(oldValue).ordered() {
+                if let link = links[node] { hub.set(link.outlet, isAwaited: !unawaited.contains(node)) }
+            }
+        }
+    }
     private var searchCount = 0
     private var isDue = false
     /// A callback that tells the owner that it should call `flush`.
@@ -68,6 +76,7 @@ package final class MessageLinks: @unchecked Sendable {
             guard let self else { return }
             if home.isCurrent { becomeDue() } else { home.execute { self.becomeDue() } }
         }
+        if unawaited.contains(node) { hub.set(outlet, isAwaited: false) }
         links[node] = Link(outlet, relay: relay)
         for (payload, reply) in early.removeValue(forKey: node) ?? [] { receive(payload, from: node, reply: reply) }
     }

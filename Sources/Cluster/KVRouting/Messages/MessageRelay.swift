@@ -32,6 +32,11 @@ package final class MessageRelay: @unchecked Sendable {
         core.messages.noteOlderPeers(exist: !core.cluster.connected.values.allSatisfy(understands))
     }
 
+    /// Keeps the main site's publishers and subscribers from waiting for the standby; call it when the sites change.
+    package func followSites() {
+        messageLinks.unawaited = core.cluster.sites.standby.filter { !core.cluster.mayDepend(on: $0) }
+    }
+
     package func sendMessages() { messageLinks.flush { send($0, to: $1, completion: $2) } }
 
     /// Invalidates the caches of tracking clients, because key events can be lost during a change of leader.
@@ -55,9 +60,11 @@ package final class MessageRelay: @unchecked Sendable {
         guard core.settings.relaysMessages, core.messages.statistics.subscriptions.values.contains(where: { $0 > 0 })
         else { return }
         let missing = core.cluster.members.keys.filter(lacksLink)
+        // A link between two nodes of the main site must not run through the standby.
+        let mayRelay = { [self] (node: NodeID) in messageLinks.isLinked(to: node) && core.cluster.mayDepend(on: node) }
         guard !missing.isEmpty,
             let relay = messageLinks.nextRelay(
-                among: core.cluster.connected.keys.filter(messageLinks.isLinked).ordered()
+                among: core.cluster.connected.keys.filter(mayRelay).ordered()
             )
         else { return }
         for member in missing.ordered() {

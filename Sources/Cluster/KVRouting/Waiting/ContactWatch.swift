@@ -33,8 +33,8 @@ package final class ContactWatch: @unchecked Sendable {
         contact.note(
             leaderless: leaderless,
             dataGroupCount: core.cluster.servingGroups.count,
-            reachesMajority: core.cluster.members.keys.count(where: core.cluster.isReachable) * 2
-                > core.cluster.members.count,
+            reachesMajority: core.cluster.mainSiteMembers.count(where: core.cluster.isReachable) * 2
+                > core.cluster.mainSiteMembers.count,
             now: now,
             patienceNanoseconds: 3 * core.settings.group.silenceNanoseconds
         )

@@ -4,7 +4,7 @@ import KVBase
 struct LeaderContact {
     /// The groups that have had no reachable leader for longer than an election takes.
     private(set) var lostGroups: Set<GroupID> = []
-    /// Whether group 0 is in `lostGroups` and this node cannot reach a majority of the members.
+    /// Whether group 0 is in `lostGroups` and this node cannot reach a majority of the main site.
     private(set) var isInMinority = false
     /// Whether the node is in a minority partition, or has lost contact with the leaders of all data groups.
     private(set) var isCutOff = false

@@ -46,8 +46,11 @@ package final class ClockKeeper: @unchecked Sendable {
     }
 
     /// Compares the clocks of the connected members, and passes the result on to the groups.
+    ///
+    /// Each node compares its own clock with those of the main site, so the majority never needs the standby.
     package func compareClocks() {
-        let (members, now) = (core.cluster.members, core.clock.monotonicNanoseconds)
+        let members = core.cluster.members.filter { core.cluster.sites.isMain($0.key) || $0.key == core.settings.node }
+        let now = core.clock.monotonicNanoseconds
         let awake = core.groups.roster.awake
         loggedTime = awake.reduce(awake.count < core.groups.count ? loggedTime : 0) { max($0, $1.lastLoggedTime) }
         clocks.compare(own: core.host.clock.hostOffset, logged: loggedTime, memberCount: members.count, now: now) {

@@ -84,13 +84,13 @@ package final class EvictionOrders: EvictionService, @unchecked Sendable {
         }
     }
 
-    /// Replies once every member has reported the new rules, or after `followNanoseconds`.
+    /// Replies once the main site, which has all leaders, has reported the new rules, or after `followNanoseconds`.
     ///
     /// A member that has not reported by then no longer evicts under the old rules, because its confirmation has
     /// expired.
     private func answerWhenFollowed(_ generation: UInt64, _ reply: @escaping CallCompletion) {
         core.lifecycle.wait(until: now + Self.followNanoseconds) { [self] in
-            keeper.board.isFollowed(generation, by: core.controller.state.nodes.keys)
+            keeper.board.isFollowed(generation, by: core.cluster.mainSiteMembers)
         } then: {
             reply(.success([]))
         }

@@ -78,7 +78,8 @@ package final class SleepWatch: @unchecked Sendable {
     private func watchFollowers(of control: GroupReplica, _ count: Int) {
         let former = exchange(&silences, with: [:])
         var silent: [NodeID] = []
-        for (replica, node) in control.replicaNodes where replica != control.replica {
+        for (replica, node) in control.replicaNodes where replica != control.replica && core.cluster.sites.isMain(node)
+        {
             let response = control.lastResponse(of: replica) ?? 0
             let before = former[replica].flatMap { $0.response == response ? $0.ticks : nil } ?? 0
             silences[replica] = (response, before + count)

@@ -23,6 +23,7 @@ package final class Reports: @unchecked Sendable {
     /// The `placement.*` settings, which can change while the node runs.
     var placementSettings: PlacementSettings
     private var rounds = ReportRounds()
+    private var standbyReports = StandbyReports()
     /// When an operator last chose each group's leader.
     private var handedAt: [GroupID: UInt64] = [:]
     private var multiSlot: (count: UInt64, at: UInt64)?
@@ -45,6 +46,8 @@ package final class Reports: @unchecked Sendable {
     }
 
     /// Asks every member for its report, and calls `completion` when all have answered or timed out.
+    ///
+    /// The standby's reports may be those of the previous round.
     func collectReports(then completion: @escaping @Sendable () -> Void) {
         // A full queue means that reports are being collected continuously. The latest reports are then recent enough,
         // so call `completion` without waiting.
@@ -55,13 +58,32 @@ package final class Reports: @unchecked Sendable {
     private func beginRoundOfReports() {
         let asked = Set(core.controller.state.nodes.keys).union([core.settings.node]).ordered()
         guard rounds.begin() else { return }
-        core.calls.callAll(asked, .report, [NodeReport.version], timeoutNanoseconds: Self.reportTimeoutNanoseconds) {
+        let optional = core.cluster.sites.standby.filter { !core.cluster.mayDepend(on: $0) }
+        let unawaited = standbyReports.known(among: optional, now: core.clock.monotonicNanoseconds)
+        for node in unawaited where standbyReports.beginAsking(node) { askInBackground(node) }
+        let awaited = asked.filter { !unawaited.contains($0) }
+        core.calls.callAll(awaited, .report, [NodeReport.version], timeoutNanoseconds: Self.reportTimeoutNanoseconds) {
             [self] answers in
             var reports: [NodeID: NodeReport] = [:]
             for (node, answer) in answers { reports[node] = try? NodeReport(decoding: answer.get()) }
             let (ranges, now) = (core.controller.state.shardMap?.ranges, core.clock.monotonicNanoseconds)
+            for node in awaited where optional.contains(node) {
+                standbyReports.note(reports[node], from: node, now: now)
+            }
+            for node in unawaited where core.cluster.isConnected(node) { reports[node] = standbyReports[node] }
             for waiter in rounds.end(with: reports, asked: asked, ranges: ranges, now: now) { waiter() }
             beginRoundOfReports()
+        }
+    }
+
+    private func askInBackground(_ node: NodeID) {
+        core.calls.call(node, .report, [NodeReport.version], timeoutNanoseconds: Self.reportTimeoutNanoseconds) {
+            [self] answer in
+            standbyReports.note(
+                try? NodeReport(decoding: answer.get()),
+                from: node,
+                now: core.clock.monotonicNanoseconds
+            )
         }
     }
 

@@ -60,7 +60,7 @@ struct MasterChoice {
 
     /// Updates `master`.
     ///
-    /// `members` are the nodes that have a sentinel, in the order of their ids. `leader` is nil during an election.
+    /// `members` are the main site's nodes with a sentinel, in the order of their ids. `leader` is nil during an election.
     mutating func decide(members: [NodeID], leader: NodeID?, ownAvailability: Availability, now: UInt64) {
         self.ownAvailability = ownAvailability
         peers = peers.filter { now < $0.value.at + patienceNanoseconds }

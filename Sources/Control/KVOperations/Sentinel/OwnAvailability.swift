@@ -10,6 +10,7 @@ struct OwnAvailability {
         /// Whether requests fail on this node because it reaches no leader; a node that only lags still forwards them.
         var lacksLeader = false
         var isDrained = false
+        var isStandby = false
         var isStopping = false
     }
 
@@ -24,6 +25,9 @@ struct OwnAvailability {
     private var drainedSince: UInt64?
     private var cutOffDismissedAt: UInt64?
     private var hasDismissedForDrain = false
+    /// Whether clients may have been sent here since this node last dismissed them because it is a standby node.
+    private var wasEligible = false
+    private var standbySince: UInt64?
 
     init(patienceNanoseconds: UInt64) { self.patienceNanoseconds = patienceNanoseconds }
 
@@ -31,6 +35,8 @@ struct OwnAvailability {
         unreadySince = health.isReady ? nil : unreadySince ?? now
         leaderlessSince = health.lacksLeader && !health.isStopping ? leaderlessSince ?? now : nil
         drainedSince = health.isDrained ? drainedSince ?? now : nil
+        standbySince = health.isStandby ? standbySince ?? now : nil
+        if health.isReady, !health.isStandby { wasEligible = true }
         if leaderlessSince == nil { cutOffDismissedAt = nil }
         if drainedSince == nil { hasDismissedForDrain = false }
         if health.isStopping {
@@ -46,12 +52,17 @@ struct OwnAvailability {
 
     /// The dismissal that is due, if any.
     ///
-    /// A drained node still works, so it dismisses its clients only once, and only if another node can take them.
+    /// A drained node still works, so it dismisses its clients only once, and only if another node can take them. So
+    /// does a node that a switch of sites has put into the standby.
     mutating func takeDismissal(knowsMaster: Bool, now: UInt64) -> ClientDismissal? {
         if let leaderlessSince, now >= leaderlessSince + patienceNanoseconds + Self.headStartNanoseconds {
             if let cutOffDismissedAt, now < cutOffDismissedAt + Self.repeatNanoseconds { return nil }
             defer { cutOffDismissedAt = now }
             return cutOffDismissedAt == nil ? .cutOff : .stillCutOff
+        }
+        if let standbySince, now >= standbySince + patienceNanoseconds, knowsMaster, wasEligible {
+            wasEligible = false
+            return .drained
         }
         guard let drainedSince, now >= drainedSince + patienceNanoseconds, knowsMaster, !hasDismissedForDrain else {
             return nil

@@ -91,7 +91,8 @@ package final class SentinelRunner: SentinelService, @unchecked Sendable {
         let now = core.clock.monotonicNanoseconds
         let addresses = sentinelAddresses
         own.note(health, now: now)
-        choice.decide(members: addresses.map(\.id), leader: leader, ownAvailability: own.availability, now: now)
+        let eligible = addresses.map(\.id).filter(core.cluster.sites.isMain)
+        choice.decide(members: eligible, leader: leader, ownAvailability: own.availability, now: now)
 
         let notice = SentinelNotice(availability: own.availability, master: choice.master, hasClients: hasClients)
         if exchange(&sentNotice, with: notice) != notice || repeatsNotice {
@@ -100,7 +101,7 @@ package final class SentinelRunner: SentinelService, @unchecked Sendable {
                 core.calls.tell(member.id, .sentinel, payload)
             }
         }
-        publishView(of: addresses)
+        publishView(of: addresses.filter { core.cluster.mayDepend(on: $0.id) })
         if !choice.isChoosing || core.lifecycle.isStopping {
             for waiter in exchange(&waiters, with: []) { waiter(currentView) }
         }
@@ -157,6 +158,7 @@ package final class SentinelRunner: SentinelService, @unchecked Sendable {
             isReady: readinessWatch.isReady && !lacksLeader,
             lacksLeader: lacksLeader,
             isDrained: stored?.isDraining == true || stored?.isLeaving == true,
+            isStandby: !core.cluster.sites.isMain(core.settings.node),
             isStopping: core.lifecycle.shutdown.phase != .running
         )
     }

@@ -98,7 +98,10 @@ package final class BigKeyFinder: @unchecked Sendable {
             let group = core.cluster.shardMap.owner(of: shard).group
             let replicas =
                 known[group]
-                ?? .init(nodes: core.controller.state.nodes(of: group), leader: core.leaders.leader(of: group))
+                ?? .init(
+                    nodes: core.controller.state.nodes(of: group).filter(core.cluster.mayDepend),
+                    leader: core.leaders.leader(of: group)
+                )
             known[group] = replicas
             return replicas
         }

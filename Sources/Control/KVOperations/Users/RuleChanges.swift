@@ -10,7 +10,7 @@ package import KVService
 ///
 /// The leader raises the feature level only if the change is valid and needs the higher level. It answers once all
 /// nodes that it can reach have applied the change. A client can then use a new user, or rely on a new restriction, on
-/// any node.
+/// any node. The standby is awaited only for its own clients.
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class RuleChanges: @unchecked Sendable {
@@ -66,7 +66,7 @@ package final class RuleChanges: @unchecked Sendable {
     // MARK: At the leader
 
     /// Logs a command in group 0, which this node must lead, and replies with the number of users that it removed.
-    package func order(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
+    package func order(_ payload: [UInt8], from asker: NodeID, reply: @escaping CallCompletion) throws {
         var command = try payload.withUnsafeBytes { try AccessCommand($0) }
         let group = try core.controllerClient.controllerForOrders()
         if let refusal = users.lockOut(by: command) { throw refusal }
@@ -84,15 +84,15 @@ package final class RuleChanges: @unchecked Sendable {
         }
         users.change(command) { [self, count] error in
             if let error { return reply(.failure(error)) }
-            core.home.execute { [self] in awaitPeers { reply(.success(count)) } }
+            core.home.execute { [self] in awaitPeers(of: asker) { reply(.success(count)) } }
         }
     }
 
-    /// Calls `completion` once every connected node has applied group 0's log as far as this node, or has timed out.
-    private func awaitPeers(_ completion: @escaping @Sendable () -> Void) {
+    /// Calls `completion` once the connected nodes have applied group 0's log as far as this node, or have timed out.
+    private func awaitPeers(of asker: NodeID, _ completion: @escaping @Sendable () -> Void) {
         var index: [UInt8] = []
         index.append(varint: core.controller.appliedIndex)
-        let peers = core.cluster.connected.keys.ordered()
+        let peers = core.cluster.connected.keys.filter { core.cluster.sites.lets(asker, dependOn: $0) }.ordered()
         core.calls.callAll(peers, .usersApplied, index, timeoutNanoseconds: Self.patienceNanoseconds) { _ in
             completion()
         }

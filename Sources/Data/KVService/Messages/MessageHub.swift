@@ -62,6 +62,9 @@ package final class MessageHub: Sendable {
         }
     }
 
+    /// Sets whether a peer's backlog may delay this node's publishers and new subscribers; by default it does.
+    package func set(_ peer: MessageOutlet, isAwaited: Bool) { change { $0.set(peer, isAwaited: isAwaited) } }
+
     package func take(from outlet: MessageOutlet) -> MessageOutlet.Batch? { router.withLock { _ in outlet.take() } }
 
     /// Notes that the batches up to a position have been handled.
@@ -77,7 +80,7 @@ package final class MessageHub: Sendable {
         change { if position > peer.settled { $0.restart(peer) } }
     }
 
-    /// Calls `completion` once all records that are currently queued for any outlet have been handled or dropped.
+    /// Calls `completion` once all records that are currently queued for any awaited outlet have been handled or dropped.
     package func whenSettled(_ completion: @escaping @Sendable () -> Void) { change { $0.whenSettled(completion) } }
 
     /// Applies a peer's batch, up to its first malformed record.

@@ -11,6 +11,8 @@ package final class MessageOutlet: @unchecked Sendable {
     }
 
     let isPeer: Bool
+    /// Whether publishers and new subscribers wait for this outlet; if not, a backlog is dropped at the queue's limit.
+    var isAwaited = true
     /// Notifies the outlet's owner that batches are ready to be taken.
     ///
     /// It is called without holding the lock.

@@ -39,7 +39,7 @@ struct MessageRouter {
 
     private var notifies: Bool { listeners.notifications > 0 && setting.flags.publishes }
     var wantedEvents: KeyspaceFlags { (notifies ? setting.flags : []).union(listeners.changes > 0 ? .usual : []) }
-    var isCongested: Bool { outlets.contains { $0.unsettledBytes > limits.congestedBytes } }
+    var isCongested: Bool { outlets.contains { $0.isAwaited && $0.unsettledBytes > limits.congestedBytes } }
 
     // MARK: Outlets
 
@@ -89,9 +89,18 @@ struct MessageRouter {
     }
 
     mutating func whenSettled(_ completion: @escaping @Sendable () -> Void) {
-        let positions = outlets.filter { $0.unsettledBytes > 0 }.map { (outlet: $0, position: $0.written) }
+        let positions = outlets.filter { $0.isAwaited && $0.unsettledBytes > 0 }.map {
+            (outlet: $0, position: $0.written)
+        }
         guard !positions.isEmpty else { return effects.append(completion) }
         waiters.append(Waiter(positions: positions, completion: completion))
+    }
+
+    mutating func set(_ outlet: MessageOutlet, isAwaited: Bool) {
+        outlet.isAwaited = isAwaited
+        guard !isAwaited else { return }
+        for index in waiters.indices { waiters[index].positions.removeAll { $0.outlet === outlet } }
+        releaseWaiters()
     }
 
     private mutating func releaseWaiters() {

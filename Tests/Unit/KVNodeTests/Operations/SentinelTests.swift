@@ -190,6 +190,14 @@ private struct Sentinels {
         }
     }
 
+    @Test mutating func `a node dismisses its clients once if it joins the standby, but not if it starts there`() {
+        let standby = OwnAvailability.Health(isReady: true, isStandby: true)
+        let atStart = run(standby, for: 3_000)
+        _ = run(.init(isReady: true), for: 100)
+        let afterSwitch = run(standby, for: 3_000)
+        #expect(atStart.isEmpty && afterSwitch == [800: .drained])
+    }
+
     @Test mutating func `a node that lags is down, but keeps its clients`() {
         _ = run(.init(isReady: true), for: 100)
         let dismissals = run(.init(), for: 3_000)

@@ -151,6 +151,22 @@ private let channel = Subscription(.channel, Array("news".utf8))
         #expect(try b.heard() == (isOnItsWay || isInBreak ? ["x", "!"] : ["x"]))
     }
 
+    @Test func `a silent standby node delays no publisher, and learns of its loss`() throws {
+        try b.subscribe(channel)
+        exchangeAll()
+        a.publish("xx")
+        let releases = Atomic(0)
+        a.hub.whenSettled { releases.add(1, ordering: .relaxed) }
+        a.links.unawaited = [b.id]
+        #expect((10..<100).allSatisfy { !a.publish("\($0)").isCongested })
+        a.hub.whenSettled { releases.add(1, ordering: .relaxed) }
+        let count = releases.load(ordering: .relaxed)
+        #expect(count == 2 && a.hub.statistics.restarts == 0)
+        for _ in 0..<20 { a.publish("xx") }
+        exchangeAll()
+        #expect(try b.heard() == ["!"] + Array(repeating: "xx", count: 10))
+    }
+
     @Test func `a silent peer gets one window, makes publishers wait, and then loses its queue`() throws {
         try b.subscribe(channel)
         exchangeAll()
