@@ -11,13 +11,22 @@ package struct BackupSources {
         let isLeader: Bool
         let term: UInt64
         let appliedIndex: UInt64
+        let isStandby: Bool
 
-        package init(node: String, group: UInt32, isLeader: Bool, term: UInt64, appliedIndex: UInt64) {
+        package init(
+            node: String,
+            group: UInt32,
+            isLeader: Bool,
+            term: UInt64,
+            appliedIndex: UInt64,
+            isStandby: Bool = false
+        ) {
             self.node = node
             self.group = group
             self.isLeader = isLeader
             self.term = term
             self.appliedIndex = appliedIndex
+            self.isStandby = isStandby
         }
     }
 
@@ -71,8 +80,10 @@ package struct BackupSources {
         // Skip replicas that predate the group's latest forced recovery, because they may hold writes that it
         // discarded.
         let recoveries = replicas.map { RecoveryTerms.recoveries(before: $0.term) }.max()
-        let current = replicas.filter { RecoveryTerms.recoveries(before: $0.term) == recoveries }
+        var current = replicas.filter { RecoveryTerms.recoveries(before: $0.term) == recoveries }
         if let replica = current.first(where: { $0.node == wanted }) { return [replica] }
+        // The standby may be far away or far behind, so it is the last resort.
+        if current.contains(where: { !$0.isStandby }) { current.removeAll(where: \.isStandby) }
         guard preference != .leaders else { return current }
         let fewest = current.map { failures[$0.node, default: 0] }.min()
         return current.filter { failures[$0.node, default: 0] == fewest }

@@ -239,6 +239,8 @@ public struct NodeStatus: Sendable, Equatable, Codable {
     public var locations: [GroupLocation] = []
     /// The other nodes.
     public var peers: [Peer]
+    /// The ids of the members that are in a standby zone and hold no voter, which may include this node.
+    public var standbyNodes: [String] = []
     /// The storage statistics.
     public var storage: Storage
     /// The node's disks; empty if it does not report them.
@@ -257,7 +259,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         case softwareVersion = "version"
         case isReady = "ready"
         case isRemoved = "removed"
-        case alarms, groups, locations, peers, storage, disks, snapshots, evictionRulesSinceMs
+        case alarms, groups, locations, peers, standbyNodes, storage, disks, snapshots, evictionRulesSinceMs
     }
 
     package init(
@@ -283,9 +285,17 @@ public struct NodeStatus: Sendable, Equatable, Codable {
     }
 }
 
+extension NodeStatus {
+    /// The peers to which this node may send its clients; the main site sends none to the standby.
+    package var advertisedPeers: [Peer] {
+        standbyNodes.contains(node) ? peers : peers.filter { !standbyNodes.contains($0.id) }
+    }
+}
+
 extension NodeStatus: CustomResponse {
     func adjust(_ fields: inout ResponseFields) {
         if !isRemoved { fields.omit("removed") }
+        if standbyNodes.isEmpty { fields.omit("standbyNodes") }
         if locations.isEmpty { fields.omit("locations") }
         if evictionRulesSinceMs == nil { fields.omit("evictionRulesSinceMs") }
     }

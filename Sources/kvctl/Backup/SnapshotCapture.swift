@@ -47,7 +47,8 @@ struct SnapshotCapture: Sendable {
         var refusedAttempts = 0
         for attempt in 0..<Self.attemptsMax {
             try await Task.sleep(for: .milliseconds(100 * attempt))
-            let nodes = try await answeringNodes()
+            // A standby that hangs would delay the backup, so ask it only if it is wanted or the main site has failed.
+            let nodes = try await answeringNodes(findsStandby: from != nil || attempt > 0)
             do {
                 return try await capture(on: try choose(sources, nodes), among: nodes, save)
             } catch let setback as SnapshotSetback {
@@ -94,8 +95,8 @@ struct SnapshotCapture: Sendable {
         )
     }
 
-    private func answeringNodes() async throws -> Nodes {
-        let answers = try await client.answeringNodes()
+    private func answeringNodes(findsStandby: Bool) async throws -> Nodes {
+        let answers = try await client.answeringNodes(findsStandby: findsStandby)
         guard let first = answers.first(where: { from == nil ? !$0.status.isRemoved : $0.status.node == from }) else {
             let text =
                 from.map { "node \($0) does not answer" }
@@ -121,7 +122,8 @@ struct SnapshotCapture: Sendable {
                     group: id,
                     isLeader: isLeader,
                     term: group.term,
-                    appliedIndex: group.appliedIndex
+                    appliedIndex: group.appliedIndex,
+                    isStandby: answer.status.standbyNodes.contains(node)
                 )
             }
         }

@@ -22,6 +22,15 @@ import Testing
         replicas([1: ["1", "2", "3"], 2: ["1", "2", "3"], 3: ["4", "5", "6"]])
     }
 
+    @Test func `the standby supplies a group only if it is wanted or has the last replica`() {
+        let standby = [1, 2].map {
+            BackupSources.Replica(node: "9", group: $0, isLeader: false, term: 1, appliedIndex: 9, isStandby: true)
+        }
+        let all = replicas([1: ["1"]]) + standby
+        #expect(BackupSources(preferring: .followers).choose(among: all) == ["1": [1], "9": [2]])
+        #expect(BackupSources(preferring: .followers, node: "9").choose(among: all) == ["9": [1, 2]])
+    }
+
     @Test(arguments: [(BackupSources.Preference.followers, "2"), (.leaders, "1"), (.newest, "3")])
     func `one node supplies everything if it can`(preference: BackupSources.Preference, node: String) {
         let everywhere = replicas([1: ["1", "2", "3"], 2: ["1", "2", "3"]])

@@ -35,8 +35,10 @@ extension KVClient {
     /// Queries the status of all nodes, and returns the nodes that answered.
     ///
     /// - Throws: the most informative error, such as a wrong password, if no node answered.
-    package func answeringNodes() async throws(ClientError) -> [(endpoint: Endpoint, status: NodeStatus)] {
-        let answers = await status()
+    package func answeringNodes(
+        findsStandby: Bool = true
+    ) async throws(ClientError) -> [(endpoint: Endpoint, status: NodeStatus)] {
+        let answers = await status(within: nil, findsStandby: findsStandby)
         if let failure = ClientError(ofAll: answers) { throw failure }
         return answers.compactMap { answer in (try? answer.result.get()).map { (answer.endpoint, $0) } }
     }
@@ -46,11 +48,16 @@ extension KVClient {
     /// Each request waits at most `limit`, which defaults to the request timeout. Members that are not among the
     /// endpoints are queried too, and come last.
     public func status(within limit: Duration? = nil) async -> [NodeAnswer<NodeStatus>] {
+        await status(within: limit, findsStandby: true)
+    }
+
+    /// Unless `findsStandby` is set, the standby nodes that only the main site names are not queried.
+    private func status(within limit: Duration?, findsStandby: Bool) async -> [NodeAnswer<NodeStatus>] {
         var answers = await ask(.status, within: limit)
         var known = Set(answers.compactMap { try? $0.result.get().node })
         var further: [Endpoint] = []
         for status in answers.compactMap({ try? $0.result.get() }) where !status.isRemoved {
-            for peer in status.peers {
+            for peer in findsStandby ? status.peers : status.advertisedPeers {
                 guard let endpoint = peer.addresses["http"].flatMap({ Endpoint($0) }), !known.contains(peer.id) else {
                     continue
                 }

@@ -73,9 +73,18 @@ struct BackupUploader {
         var replicas: [BackupSources.Replica] = []
         for (id, group) in picture.groups.ordered(by: { $0.key < $1.key }) where group.isOwner {
             let nodes = picture.reachable(id)
-            let same = nodes.filter { $0 == earlier[id] ?? survey.sources[id] && isTrusted($0) }
+            let same = nodes.filter {
+                $0 == earlier[id] ?? survey.sources[id] && isTrusted($0) && !picture.standby.contains($0)
+            }
             replicas += (same.isEmpty ? nodes : same).map {
-                .init(node: $0, group: id, isLeader: $0 == group.leader, term: 0, appliedIndex: 0)
+                .init(
+                    node: $0,
+                    group: id,
+                    isLeader: $0 == group.leader,
+                    term: 0,
+                    appliedIndex: 0,
+                    isStandby: picture.standby.contains($0)
+                )
             }
         }
         let chosen = sources.choose(among: replicas)

@@ -19,6 +19,7 @@ struct ClusterPicture: Equatable, Sendable {
     /// Each shard's epoch, which rises with every split and every attempt to move the shard.
     var epochs: [UInt64] = []
     var disconnected: Set<String> = []
+    var standby: Set<String> = []
     /// When the eviction rules last changed, in milliseconds since 1970.
     var rulesSinceMs: UInt64?
 
@@ -48,6 +49,7 @@ extension ClusterPicture {
         }
         nextGroup = map.nextGroup.flatMap { UInt32($0) } ?? 0
         rulesSinceMs = status.evictionRulesSinceMs
+        standby = Set(status.standbyNodes)
         epochs = map.shards.map(\.epoch)
         disconnected = Set(status.peers.filter { !$0.isConnected }.map(\.id))
     }

@@ -44,6 +44,7 @@ package final class StatusReporter: @unchecked Sendable {
             storage: storageCounters
         )
         status.isRemoved = core.lifecycle.isRemoved
+        status.standbyNodes = core.cluster.sites.standby.ordered().map(\.description)
         status.disks = core.health.disks
         status.snapshots = outgoingSnapshots
         status.locations = groupLocations

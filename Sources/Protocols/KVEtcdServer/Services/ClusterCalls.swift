@@ -16,11 +16,12 @@ enum ClusterCalls {
         let name = call.server.settings.access.addressName
         call.server.service.status(
             completion: call.resuming { status in
-                let nodes = [(status.node, status.addresses)] + status.peers.map { ($0.id, $0.addresses) }
+                let nodes = [(status.node, status.addresses)] + status.advertisedPeers.map { ($0.id, $0.addresses) }
                 let members = nodes.compactMap { node, addresses -> Etcdserverpb_Member? in
                     guard let id = UInt64(node), let url = addresses[name] else { return nil }
                     return .with {
                         ($0.id, $0.name, $0.clientUrls) = (id, "kv-\(id)", [url])
+                        $0.isLearner = status.standbyNodes.contains(node)
                         $0.peerUrls = addresses["peer"].map { ["kv://\($0)"] } ?? []
                     }
                 }

@@ -36,7 +36,8 @@ struct ClusterMap: Sendable {
         self.status = status
         ownID = NodeID(reported: status.node)
         let all =
-            [(status.node, status.addresses, true)] + status.peers.map { ($0.id, $0.addresses, $0.isConnected) }
+            [(status.node, status.addresses, true)]
+            + status.advertisedPeers.map { ($0.id, $0.addresses, $0.isConnected) }
         let nodes = all.compactMap { id, addresses, isConnected in
             Self.address(addresses).map { Node(id: NodeID(reported: id), address: $0, isConnected: isConnected) }
         }

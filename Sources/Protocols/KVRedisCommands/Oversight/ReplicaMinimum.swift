@@ -29,9 +29,9 @@ final class ReplicaMinimum: Sendable {
 
     /// The smallest number of reachable replicas in any group.
     ///
-    /// As in Redis, the leader is not counted.
+    /// As in Redis, the leader is not counted. Neither is the standby, because writes must not depend on it.
     static func reachableCount(_ status: NodeStatus) -> Int {
-        let reached = Set(status.peers.filter(\.isConnected).map(\.id) + [status.node])
+        let reached = Set(status.peers.filter(\.isConnected).map(\.id) + [status.node]).subtracting(status.standbyNodes)
         let fewest = status.locations.map { $0.nodes.count(where: reached.contains) }.min() ?? reached.count
         return max(0, fewest - 1)
     }

@@ -9,7 +9,7 @@ import Testing
     /// Builds the map that node `own` sees in a six-node cluster.
     ///
     /// The groups share the slots equally, and each group's first node is its leader.
-    private func map(at own: UInt64, _ groups: [UInt64]...) -> ClusterMap {
+    private func map(at own: UInt64, _ groups: [UInt64]..., standby: [String] = []) -> ClusterMap {
         func addresses(_ id: UInt64) -> [String: String] { ["resp": "10.0.0.\(id):6379"] }
         var status = NodeStatus(
             node: NodeID(own),
@@ -24,7 +24,7 @@ import Testing
             },
             storage: NodeStatus.Storage()
         )
-        status.addresses = addresses(own)
+        (status.addresses, status.standbyNodes) = (addresses(own), standby)
         for (index, numbers) in groups.enumerated() {
             let (id, nodes) = (GroupID(UInt32(index + 1)), numbers.map { NodeID($0) })
             let (first, end) = (index * Slot.count / groups.count, (index + 1) * Slot.count / groups.count)
@@ -43,6 +43,11 @@ import Testing
         let map = map(at: own, [1, 2, 6], [2, 3, 5], [3, 4, 5])
         #expect(families(map) == [[1, 6], [2, 5], [3, 4]])
         #expect(map.information.contains("cluster_state:ok"))
+    }
+
+    @Test func `only standby nodes list the standby`() {
+        #expect(families(map(at: 2, [1, 2, 3, 4, 5], standby: ["5", "6"])) == [[1, 2, 3, 4]])
+        #expect(families(map(at: 5, [1, 2, 3, 4, 5], standby: ["5", "6"])) == [[1, 2, 3, 4, 5], [6]])
     }
 
     @Test func `a node without data is a master without slots`() {
