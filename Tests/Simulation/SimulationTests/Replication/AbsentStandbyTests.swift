@@ -1,0 +1,210 @@
+import KVBase
+import KVController
+import KVNode
+import KVNodeCore
+import KVRequests
+import KVService
+import KVSimulation
+import Testing
+
+@testable import KVClusterSimulation
+@testable import KVOperations
+@testable import KVReplication
+
+/// The main site has the nodes 1 to 3, and the standby has the nodes 4 and 5.
+struct AbsentStandbyTests {
+    enum Fault: CaseIterable { case frozen, cutOff, far, fullDisk }
+
+    private struct SilentObserver: SentinelObserver {
+        func viewChanged(to view: SentinelView) {}
+        func dismissClients(_ dismissal: ClientDismissal) {}
+    }
+
+    private let main = [1, 2, 3].map { NodeID($0) }
+    private let standby = [4, 5].map { NodeID($0) }
+
+    private func makeCluster(_ configure: (inout NodeSettings) -> Void = { _ in }) throws -> ScriptedCluster {
+        let placed = try ScriptedCluster(seed: 1, nodes: 3, expectsDiskErrors: true) { settings in
+            if standby.contains(settings.node) { settings.zone = "far" }
+            (settings.shardCount, settings.placement.divide) = (2, .never)
+            settings.placement.repairAfterNanoseconds = 600_000_000_000
+            configure(&settings)
+        }
+        try change(.zones(.standby(["far"])), in: placed)
+        for id in standby { try placed.add(id) }
+        try placed.waitForRest()
+        try #require(placed.state.standbyReplicas(of: GroupID(1)).count == 1)
+        return placed
+    }
+
+    private func change(_ change: ParsedPlacementChange, in placed: ScriptedCluster) throws {
+        try placed.order { $0.changePlacement(change, isDryRun: false, completion: $1) }
+    }
+
+    private func cause(_ fault: Fault, in placed: ScriptedCluster) {
+        for id in standby {
+            switch fault {
+            case .frozen: placed.pause(id)
+            case .cutOff: placed.isolate(standby)
+            case .far: placed.cluster.network.lag[id] = 80_000_000
+            case .fullDisk: placed.disk(of: id).faults.capacityBytes = 1
+            }
+        }
+    }
+
+    private func end(_ fault: Fault, in placed: ScriptedCluster) {
+        for id in standby {
+            switch fault {
+            case .frozen: placed.resume(id)
+            case .cutOff: placed.heal()
+            case .far: placed.cluster.network.lag[id] = nil
+            case .fullDisk: placed.disk(of: id).faults.capacityBytes = nil
+            }
+        }
+    }
+
+    private func replicas(on nodes: [NodeID], in placed: ScriptedCluster) -> [GroupReplica] {
+        nodes.flatMap { (try? placed.node($0).hostedReplicas) ?? [] }.filter { $0.id != .controller }
+    }
+
+    /// Simulated time.
+    private func time(in placed: ScriptedCluster, _ body: () throws -> Void) rethrows -> Duration {
+        let began = placed.world.now
+        try body()
+        return .nanoseconds(placed.world.now - began)
+    }
+
+    private func medianOfWrites(_ count: Int, in placed: ScriptedCluster) throws -> Duration {
+        let times = try (0..<count).map { number in
+            try time(in: placed) { try placed.put("data-\(number)", "\(number):" + padding, at: main[number % 3]) }
+        }
+        return times.sorted()[count / 2]
+    }
+
+    private let padding = String(repeating: "x", count: 1_000)
+
+    @Test(arguments: Fault.allCases)
+    func `writes, user changes, splits and moves do not wait, and the standby catches up`(fault: Fault) throws {
+        let placed = try makeCluster()
+        try change(.addGroup(like: GroupID(1)), in: placed)
+        try placed.waitForRest()
+        let usual = try medianOfWrites(30, in: placed)
+        cause(fault, in: placed)
+
+        let command = AccessCommand.addUser("ann", isAdministrator: false, passwordHash: "", grants: [])
+        let userChange = try time(in: placed) {
+            _ = try placed.ask(main[0]) { $0.ruleChanges.submit(command, completion: $1) }.get()
+        }
+        #expect(userChange < .milliseconds(60))
+        let move = try time(in: placed) {
+            try placed.order { $0.place(.move(ShardID(1), to: GroupID(2)), isDryRun: false, completion: $1) }
+            try placed.wait("the move settles") {
+                placed.state.shardMap?.owner(of: ShardID(1)).group == GroupID(2) && placed.state.unsettledShards.isEmpty
+            }
+        }
+        #expect(move < .milliseconds(900))
+        #expect(try time(in: placed) { try placed.splitNow(ShardID(0)) } < .milliseconds(900))
+        // This is more than the log keeps.
+        #expect(try medianOfWrites(120, in: placed) <= usual * 1.2)
+        try placed.run(for: .seconds(3))
+        #expect(try main.allSatisfy { try placed.node($0).isReady && !placed.node($0).isCutOff })
+        #expect(!placed.state.mayRecoverGroups)
+
+        end(fault, in: placed)
+        try placed.waitForRest()
+        try placed.checkReplicas()
+        try placed.put("late", "1", at: standby[0])
+        #expect(try placed.get("late", at: standby[1]) == "1")
+    }
+
+    @Test(arguments: Fault.allCases)
+    func `groups sleep without the standby, and wake to bring it up to date`(fault: Fault) throws {
+        let placed = try makeCluster { $0.sleepingGroupsMin = 1 }
+        cause(fault, in: placed)
+        try placed.put("a", "1", at: main[0])
+        let voters = replicas(on: main, in: placed)
+        try placed.wait("the voters sleep", seconds: 5) { voters.allSatisfy(\.isAsleep) }
+        var awake = 0
+        for _ in 0..<50 {
+            try placed.run(for: .milliseconds(97))
+            if !voters.allSatisfy(\.isAsleep) { awake += 1 }
+        }
+        #expect(awake < 10)
+
+        end(fault, in: placed)
+        let follower = try #require(replicas(on: standby, in: placed).first)
+        try placed.wait("the standby has the write, and all sleep", seconds: 20) {
+            follower.appliedIndex == voters[0].commitIndex && (voters + [follower]).allSatisfy(\.isAsleep)
+        }
+        try placed.checkReplicas()
+    }
+
+    @Test func `a standby that missed the log gets a snapshot at its own rate`() throws {
+        let placed = try makeCluster { $0.group.standbyBytesPerSecond = 4_000 }
+        let holder = try #require(placed.state.standbyReplicas(of: GroupID(1)).first).placement.node
+        cause(.cutOff, in: placed)
+        _ = try medianOfWrites(200, in: placed)
+        try placed.run(for: .seconds(3))
+        var chunks: [(at: UInt64, bytes: Int)] = []
+        placed.cluster.network.onChunk = { [world = placed.world] chunk, _, _ in
+            if chunk.group == GroupID(1), chunk.file != SnapshotManifest.fileName {
+                chunks.append((world.now, chunk.bytes.count))
+            }
+        }
+        end(.cutOff, in: placed)
+        try placed.wait("the standby has caught up") {
+            replicas(on: [holder], in: placed)[0].appliedIndex == replicas(on: main, in: placed)[0].commitIndex
+        }
+        let seconds = Double(try #require(chunks.last).at - chunks[0].at) / 1e9
+        let rate = Double(chunks.dropLast().reduce(0) { $0 + $1.bytes }) / seconds
+        #expect((3_000...4_400).contains(rate))
+        try placed.checkReplicas()
+    }
+
+    @Test func `a far standby stays two round trips behind 5,000 writes a second`() throws {
+        let placed = try makeCluster { settings in
+            settings.group.appendBytesMax = GroupSettings().appendBytesMax
+            (settings.group.retainedLogBytes, settings.tablet.memtableBytes) = (8 << 20, 1 << 20)
+        }
+        cause(.far, in: placed)
+        let (leader, sink) = (try placed.leader(of: GroupID(1)), CallbackSink { #expect($0.error == nil) })
+        let (source, follower) = (replicas(on: [leader], in: placed)[0], replicas(on: standby, in: placed)[0])
+        var commits: [LogIndex] = []
+        for millisecond in 0..<600 {
+            var batch = RequestBatch()
+            for tag in 0..<5 as Range<UInt64> {
+                Array("\(millisecond)-\(tag)".utf8).withUnsafeBytes { batch.put($0, $0, tag: tag) }
+            }
+            placed.send(batch, at: leader, to: sink)
+            try placed.run(for: .milliseconds(1))
+            commits.append(source.commitIndex)
+            if millisecond >= 170 { try #require(follower.lastIndex >= commits[millisecond - 170]) }
+        }
+        // More entries were committed in a round trip than the window has messages.
+        #expect(commits[599] - commits[519] > LogIndex(GroupSettings().appendsInFlightMax))
+    }
+
+    @Test func `sentinels name no standby node until the sites are switched`() throws {
+        let placed = try makeCluster { settings in
+            settings.addresses["resp"] = "host-\(settings.node):6379"
+            settings.addresses["resp_sentinel"] = "host-\(settings.node):26379"
+        }
+        func view(at id: NodeID) throws -> SentinelView {
+            try placed.ask(id) { $0.sentinelService.view(isForClient: true, completion: $1) }
+        }
+        for id in standby { try placed.node(id).startSentinel(SilentObserver()) }
+        try placed.run(for: .seconds(1))
+        #expect(try view(at: standby[0]).masterID == nil)
+
+        for id in main { try placed.node(id).startSentinel(SilentObserver()) }
+        try placed.run(for: .seconds(1))
+        #expect(try view(at: standby[0]).masterID == placed.leader(of: GroupID(1)))
+        #expect(try view(at: main[0]).members.map(\.id) == main)
+
+        try change(.zones(.switchSites(to: ["far"], acceptsFewerReplicas: true)), in: placed)
+        try placed.waitForRest()
+        try placed.run(for: .seconds(2))
+        for id in main + standby { #expect(try view(at: id).masterID.map(standby.contains) == true) }
+        #expect(try view(at: standby[0]).members.map(\.id) == standby)
+    }
+}
