@@ -31,6 +31,7 @@ extension Node {
         core.cluster.followPlacements()
         core.host.standbyNodes = core.cluster.sites.standby
         requests.messageRelay.followSites()
+        control.leadership.followZoneRoles()
         core.leaders.announceLeaders()
         if core.cluster.shardMap != former { requests.waitServer.dismissMisplacedWaiters() }
         if core.cluster.shardMap.shardCount != former.shardCount {
