@@ -1,4 +1,3 @@
-import KVBase
 package import KVBase
 
 // A host may withhold ticks from an idle replica. This is always safe: it only delays heartbeats and elections, and

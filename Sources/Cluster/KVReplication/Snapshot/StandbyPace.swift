@@ -31,7 +31,7 @@ struct StandbyPace {
             Int((Double(bytesPerSecond) * Double(nanoseconds) / 1e9).rounded(.up))
         }
         // With long ticks, one tick's worth must fit, or the rate would never be reached.
-        let earned = bytes(in: min(now - refilledAt, 1_000_000_000))
+        let earned = bytes(in: min(now - min(now, refilledAt), 1_000_000_000))
         credit = min(credit + earned, max(earned, bytes(in: Self.savedNanosecondsMax)))
         (self.bytesPerSecond, refilledAt) = (bytesPerSecond, now)
     }

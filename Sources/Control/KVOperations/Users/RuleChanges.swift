@@ -1,4 +1,4 @@
-import KVBase
+package import KVBase
 import KVController
 import KVEnvironment
 package import KVNodeCore
