@@ -5,6 +5,7 @@ import KVNodeCore
 import KVRequests
 import KVService
 import KVSimulation
+import KVTransport
 import Testing
 
 @testable import KVClusterSimulation
@@ -30,15 +31,11 @@ struct AbsentStandbyTests {
             settings.placement.repairAfterNanoseconds = 600_000_000_000
             configure(&settings)
         }
-        try change(.zones(.standby(["far"])), in: placed)
+        try placed.change(.standby(["far"]))
         for id in standby { try placed.add(id) }
-        try placed.waitForRest()
+        try placed.waitForRoles()
         try #require(placed.state.standbyReplicas(of: GroupID(1)).count == 1)
         return placed
-    }
-
-    private func change(_ change: ParsedPlacementChange, in placed: ScriptedCluster) throws {
-        try placed.order { $0.changePlacement(change, isDryRun: false, completion: $1) }
     }
 
     private func cause(_ fault: Fault, in placed: ScriptedCluster) {
@@ -46,7 +43,7 @@ struct AbsentStandbyTests {
             switch fault {
             case .frozen: placed.pause(id)
             case .cutOff: placed.isolate(standby)
-            case .far: placed.cluster.network.lag[id] = 80_000_000
+            case .far: placed.separate(standby, byRoundTrip: .milliseconds(80))
             case .fullDisk: placed.disk(of: id).faults.capacityBytes = 1
             }
         }
@@ -57,7 +54,7 @@ struct AbsentStandbyTests {
             switch fault {
             case .frozen: placed.resume(id)
             case .cutOff: placed.heal()
-            case .far: placed.cluster.network.lag[id] = nil
+            case .far: placed.separate([], byRoundTrip: .zero)
             case .fullDisk: placed.disk(of: id).faults.capacityBytes = nil
             }
         }
@@ -86,8 +83,8 @@ struct AbsentStandbyTests {
     @Test(arguments: Fault.allCases)
     func `writes, user changes, splits and moves do not wait, and the standby catches up`(fault: Fault) throws {
         let placed = try makeCluster()
-        try change(.addGroup(like: GroupID(1)), in: placed)
-        try placed.waitForRest()
+        try placed.order { $0.changePlacement(.addGroup(like: GroupID(1)), isDryRun: false, completion: $1) }
+        try placed.waitForRoles()
         let usual = try medianOfWrites(30, in: placed)
         cause(fault, in: placed)
 
@@ -103,7 +100,8 @@ struct AbsentStandbyTests {
             }
         }
         #expect(move < .milliseconds(900))
-        #expect(try time(in: placed) { try placed.splitNow(ShardID(0)) } < .milliseconds(900))
+        let split = try time(in: placed) { try placed.splitNow(ShardID(0)) }
+        #expect(split < .milliseconds(900))
         // This is more than the log keeps.
         #expect(try medianOfWrites(120, in: placed) <= usual * 1.2)
         try placed.run(for: .seconds(3))
@@ -167,7 +165,8 @@ struct AbsentStandbyTests {
             (settings.group.retainedLogBytes, settings.tablet.memtableBytes) = (8 << 20, 1 << 20)
         }
         cause(.far, in: placed)
-        let (leader, sink) = (try placed.leader(of: GroupID(1)), CallbackSink { #expect($0.error == nil) })
+        let leader = try placed.leader(of: GroupID(1))
+        let sink = CallbackSink { reply in if let error = reply.error { Issue.record(error) } }
         let (source, follower) = (replicas(on: [leader], in: placed)[0], replicas(on: standby, in: placed)[0])
         var commits: [LogIndex] = []
         for millisecond in 0..<600 {
@@ -201,8 +200,8 @@ struct AbsentStandbyTests {
         #expect(try view(at: standby[0]).masterID == placed.leader(of: GroupID(1)))
         #expect(try view(at: main[0]).members.map(\.id) == main)
 
-        try change(.zones(.switchSites(to: ["far"], acceptsFewerReplicas: true)), in: placed)
-        try placed.waitForRest()
+        try placed.change(.switchSites(to: ["far"], acceptsFewerReplicas: true))
+        try placed.waitForRoles()
         try placed.run(for: .seconds(2))
         for id in main + standby { #expect(try view(at: id).masterID.map(standby.contains) == true) }
         #expect(try view(at: standby[0]).members.map(\.id) == standby)
