@@ -30,6 +30,8 @@ extension Node {
     func placementsChanged() {
         let former = core.cluster.shardMap
         core.cluster.followPlacements()
+        core.host.standbyNodes = core.cluster.sites.standby
+        requests.messageRelay.followSites()
         control.leadership.followZoneRoles()
         core.leaders.announceLeaders()
         if core.cluster.shardMap != former { requests.waitServer.dismissMisplacedWaiters() }
