@@ -70,6 +70,9 @@ package final class GroupHost: @unchecked Sendable {
     /// Runs the programs that clients send to this node's leaders.
     package var programRunner: (any ProgramRunner)?
 
+    /// Nil unless this node is in the standby.
+    package var applyGate: (any ApplyGate)?
+
     /// Pauses the election timers while a large write is applied.
     var electionGrace = ElectionGrace()
 

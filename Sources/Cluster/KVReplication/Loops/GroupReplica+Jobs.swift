@@ -16,7 +16,9 @@ extension GroupReplica {
     /// A `ShardOrder` is always applied on the home scheduler, because it involves other groups.
     var entryWork: Int {
         guard !pipeline.isPaused, !defersApplying, let entry = pipeline.first, entry.kind == .commands,
-            pipeline.bytesInRounds < settings.applyBytesMax, workingShards != nil, ShardOrderEntry(entry.payload) == nil
+            pipeline.bytesInRounds < settings.applyBytesMax, workingShards != nil,
+            ShardOrderEntry(entry.payload) == nil,
+            passesGate(entry)
         else { return 0 }
         return entry.size
     }

@@ -1,4 +1,4 @@
-import KVEnvironment
+package import KVEnvironment
 import KVLog
 
 /// A small durable value that is changed on the home scheduler and written whole by a worker.
@@ -6,11 +6,11 @@ import KVLog
 /// Changes made during a write share the next write.
 ///
 /// SENDABLE: touched on the home scheduler only; `write` runs on one worker at a time.
-final class DurableState<State: Sendable>: @unchecked Sendable {
-    typealias Completion = @Sendable ((any Error)?) -> Void
+package final class DurableState<State: Sendable>: @unchecked Sendable {
+    package typealias Completion = @Sendable ((any Error)?) -> Void
 
     /// The latest state; a change is durable only once its completion has been called without an error.
-    private(set) var state: State
+    package private(set) var state: State
 
     private let workers: any WorkerPool
     private let home: any Scheduler
@@ -25,7 +25,7 @@ final class DurableState<State: Sendable>: @unchecked Sendable {
     /// Wraps a state that is already durable; `write` must sync before it returns.
     ///
     /// With `waitsForRoom`, a write that finds the disk full is retried until it succeeds or `finish` is called.
-    init(
+    package init(
         _ state: State,
         workers: any WorkerPool,
         home: any Scheduler,
@@ -40,7 +40,7 @@ final class DurableState<State: Sendable>: @unchecked Sendable {
     }
 
     /// Changes the state; `completion` runs on the home scheduler once the change is durable or has failed.
-    func change(_ body: (inout State) -> Void, completion: @escaping Completion) {
+    package func change(_ body: (inout State) -> Void, completion: @escaping Completion) {
         body(&state)
         waiting.append(completion)
         writeNext()

@@ -143,7 +143,7 @@ package struct ConsistentCut {
                     + " continue this backup: restore to an earlier time, or use a newer backup"
             )
         }
-        reading.waiting = (entry, Self.steps(in: entry))
+        reading.waiting = (entry, entry.roundSteps)
     }
 
     private func hasRead(_ index: LogIndex, of group: UInt32) -> Bool { index <= readings[group]?.last.index ?? 0 }
@@ -197,20 +197,6 @@ package struct ConsistentCut {
                 if command.request(in: payload).first == Operation.etcdWrite.rawValue { return true }
             }
             return false
-        }
-    }
-
-    private static func steps(in entry: Entry) -> [Step] {
-        guard entry.kind == .commands else { return [] }
-        return entry.payload.withUnsafeBytes { payload in
-            var (reader, steps) = (EntryReader(payload), [Step]())
-            // A malformed entry is reported when it is applied.
-            while let command = try? reader.next() {
-                if let step = RoundCommand(request: command.request(in: payload)) {
-                    steps.append((command.epoch, step))
-                }
-            }
-            return steps
         }
     }
 }

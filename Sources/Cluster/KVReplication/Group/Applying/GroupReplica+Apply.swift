@@ -28,6 +28,8 @@ extension GroupReplica {
         // If the whole log is committed, the writes may have ended, and the run would not grow.
         guard core.log.commit < core.log.lastIndex else { return false }
         guard reads.count == 0, barriers.count == 0, loggedWrites.isEmpty else { return false }
+        // Other groups of the standby may be waiting for these entries.
+        guard host.applyGate == nil else { return false }
         // Readers of changes and etcd watches do not wait at the replica, so assume that there are some.
         return !host.reportsHistory && shards?.mayHoldEtcd == false
     }
@@ -51,7 +53,7 @@ extension GroupReplica {
                 stop("entry \(entry.index) of its log fails its checksum; run 'walreplay verify' on the stopped node")
                 return
             }
-            guard apply(entry) else { return }
+            guard passesGate(entry), apply(entry) else { return }
             bytes += cost(ofApplied: entry)
             pipeline.removeFirst()
             core.applied(through: entry.index)

@@ -11,8 +11,8 @@ extension GroupReplica {
         leaderTerm?.followerDisks.suspect.contains { membership.node(of: $0) == node } == true
     }
 
-    /// Whether stale reads and scans go to another replica, because a disk of this node hangs or fails.
-    package var defersReads: Bool { host.disk.isAvoided && core.role != .leader && core.leader != nil }
+    /// Whether stale reads and scans go to another replica, because a disk hangs or fails, or entries wait.
+    package var defersReads: Bool { (host.disk.isAvoided && core.role != .leader && core.leader != nil) || isHeldBack }
 
     /// Call this after a read has failed; returns whether the disk is at fault and another replica can take over.
     package func avoidDisk() -> Bool {

@@ -67,7 +67,10 @@ struct ShardOrderStep {
     }
 
     private func takeOver(from former: GroupID, revision: UInt64, chainedHash: UInt64) {
-        switch group.observer?.source(of: step.shard, step.epoch, in: former) ?? .awaited {
+        var source = group.observer?.source(of: step.shard, step.epoch, in: former) ?? .awaited
+        // A standby's copy of group 0 settles the move only after this adoption, so it never calls the source late.
+        if case .awaited = source, group.host.applyGate != nil, group.isLearner { source = .late }
+        switch source {
         case .late where group.handover.isAdoptionStalled(longerThan: Self.lateSourceNanosecondsMax, at: now):
             group.quarantine(
                 "shard \(step.shard) is not available on this node: group \(former) has not caught up here"

@@ -43,7 +43,10 @@ struct SnapshotInstallation: Sendable {
                 return opened
             }
             if case .failure = outcome { group.remove(opened) }
-            group.host.home.execute { commit(outcome) }
+            group.host.home.execute {
+                guard let gate = group.host.applyGate else { return commit(outcome) }
+                gate.prepareForSnapshot(of: group.id) { commit(outcome) }
+            }
         }
     }
 

@@ -78,6 +78,6 @@ extension GroupReplica {
         guard stopReason == nil, !core.peek({ $0.hasEffects }),
             durability.beginRecording(commit: core.log.commit, logged: host.log.commit(id))
         else { return }
-        host.queue(NodeLogWork(group: id, hardState: core.hardState) {})
+        host.queue(NodeLogWork(group: id, hardState: core.hardState) { [weak self] in self?.commitLogged() })
     }
 }
