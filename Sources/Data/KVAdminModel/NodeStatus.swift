@@ -247,6 +247,8 @@ public struct NodeStatus: Sendable, Equatable, Codable {
     public var snapshots: [Snapshot] = []
     /// When the eviction rules last changed, in milliseconds since 1970; nil if they never did, or on an older node.
     public var evictionRulesSinceMs: UInt64?
+    /// The standby's recovery point and consistency; nil if the cluster has no standby, or on an older node.
+    public var standby: Standby?
     /// The slot ranges in ascending order, each with the group that owns it; empty if unknown.
     package var slotRanges: [SlotRange] = []
     /// The addresses that this node advertises to clients, by protocol.
@@ -257,6 +259,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         case softwareVersion = "version"
         case isReady = "ready"
         case isRemoved = "removed"
+        case standby
         case alarms, groups, locations, peers, storage, disks, snapshots, evictionRulesSinceMs
     }
 
@@ -288,5 +291,6 @@ extension NodeStatus: CustomResponse {
         if !isRemoved { fields.omit("removed") }
         if locations.isEmpty { fields.omit("locations") }
         if evictionRulesSinceMs == nil { fields.omit("evictionRulesSinceMs") }
+        if standby == nil { fields.omit("standby") }
     }
 }

@@ -17,13 +17,14 @@ struct CodingTests {
     @Test func `every stored property has a coding key, unless only the server uses it`() throws {
         let reports: [(any Encodable, serverOnly: Set<String>)] = try [
             (
-                decode(NodeStatus.self, #"{"removed":true,"locations":[{}],"evictionRulesSinceMs":1}"#),
+                decode(NodeStatus.self, #"{"removed":true,"locations":[{}],"evictionRulesSinceMs":1,"standby":{}}"#),
                 ["slotRanges", "addresses"]
             ),
             (decode(NodeStatus.Storage.self), ["dataBytes", "expiredKeys", "evictedKeys"]),
             (decode(NodeStatus.GroupLocation.self), ["voterCount"]),
             (decode(NodeStatus.Group.self), []),
             (decode(NodeStatus.Peer.self), []),
+            (decode(NodeStatus.Standby.self), []),
             (decode(NodeStatus.Disk.self), []),
             (decode(NodeStatus.Snapshot.self), []),
             (decode(ClusterMembers.self), []),

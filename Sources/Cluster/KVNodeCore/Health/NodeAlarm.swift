@@ -65,6 +65,10 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case placementStuck = "placement_stuck"
     /// The scheduled backups have fallen behind.
     case backupBehind = "backup_behind"
+    /// The standby's recovery point is over 30 seconds old, or a standby node has not answered for that long.
+    case standbyBehind = "standby_behind"
+    /// For a minute, the standby may have held half of a transaction.
+    case standbyInconsistent = "standby_inconsistent"
     /// This node cannot use a setting that the cluster stores.
     case settingRefused = "setting_refused"
     /// One slot causes over half of the load of a busy node.

@@ -1,3 +1,4 @@
+package import KVAdminModel
 package import KVBase
 
 /// Provides an overview of the whole cluster; cheap enough to poll every second.
@@ -77,6 +78,8 @@ package struct ClusterOverview: Sendable, Equatable {
     /// A tag that changes whenever the layout changes.
     package var layoutTag = ""
     package var layout: Layout?
+    /// Nil if the cluster has no standby.
+    package var standby: NodeStatus.Standby?
 
     package init(node: NodeID) { self.node = node }
 }
