@@ -21,6 +21,7 @@ extension Node {
         }
         control.reconciliation.pursueMembershipSoon()
         control.takeovers.noteRecoveries()
+        control.standby.controllerChanged()
         core.groups.mayHaveMovingShards = true
         placementsChanged()
     }

@@ -84,6 +84,9 @@ extension Node: PeerReceiver {
         case .survivingReplica: reply(.success(try control.groupRecoverer.describeSurvivor(payload)))
         case .record: try recordKeeper.obey(payload, reply: reply)
         case .service: try services.receive(payload, from: node, reply: reply)
+        case .standbyProgress: try control.standby.receiveProgress(payload, from: node)
+        case .standbyPoll: reply(.success(try control.standby.answerPoll(payload, from: node)))
+        case .standbyCut: reply(.success(control.standby.describeCut()))
         }
     }
 

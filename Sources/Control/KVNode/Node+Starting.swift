@@ -105,6 +105,7 @@ extension Node {
         control.membership.resumeSuperseded()
         control.takeovers.startWatchingRecoveries()
         control.keyUsage.start()
+        control.standby.start()
         placementsChanged()
         control.membership.syncPeers()
         control.replicaKeeper.syncGroups()

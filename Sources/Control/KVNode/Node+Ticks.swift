@@ -162,6 +162,7 @@ extension Node {
         if core.lifecycle.isFormed {
             if core.groups.count > 2 { core.groupLoops?.work(for: core.groups.roster.listed) }
             for group in core.groups.roster.listed { group.apply() }
+            if core.host.applyGate != nil { control.standby.endTurn() }
         }
         requests.turnRouter.endTurn()
         requests.messageRelay.sendMessages()

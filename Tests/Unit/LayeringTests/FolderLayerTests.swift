@@ -20,7 +20,7 @@ import Testing
         ],
         "Sources/Control/KVOperations": [
             "Replicas", "Storage", "Clocks", "Readiness", "Reports", "Leadership", "Membership", "Placement", "Users",
-            "Admin", "Recovery", "Eviction", "Health", "Usage", "Sentinel", "Overview", "Assembly",
+            "Standby", "Admin", "Recovery", "Eviction", "Health", "Usage", "Sentinel", "Overview", "Assembly",
         ],
         "Sources/Protocols/KVHTTP": [
             "Messages", "Listener", "Connection", "Calls", "Changes", "Routes", "FastPath", "Server",

@@ -60,6 +60,12 @@ package enum PeerTopic: UInt32 {
     case record = 92
     /// A question for a named service, which a part of the server has registered with `ClusterService`.
     case service = 93
+    /// A `ProgressNotice` from one standby node to another.
+    case standbyProgress = 94
+    /// A `StandbyPoll`, which asks for the terms and commit indexes of a node's replicas.
+    case standbyPoll = 95
+    /// Asks a standby node where a recovery would cut its logs.
+    case standbyCut = 96
 }
 
 extension PeerTopic {

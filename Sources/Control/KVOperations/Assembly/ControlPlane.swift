@@ -30,6 +30,7 @@ package final class ControlPlane {
     package let takeovers: Takeovers
     package let readinessWatch: ReadinessWatch
     package let sleepWatch: SleepWatch
+    package let standby: StandbyKeeper
     package let alarms: Alarms
     package let keyUsage: KeyUsage
     package let statusReporter: StatusReporter
@@ -66,12 +67,13 @@ package final class ControlPlane {
         takeovers = Takeovers(core)
         readinessWatch = ReadinessWatch(core)
         sleepWatch = SleepWatch(core)
-        alarms = Alarms(core, requests.lockResolver, clockKeeper, shardMover, placementRunner, readinessWatch)
+        standby = StandbyKeeper(core)
+        alarms = Alarms(core, requests.lockResolver, clockKeeper, shardMover, placementRunner, readinessWatch, standby)
         keyUsage = KeyUsage(core, services, requests.router, alarms)
-        statusReporter = StatusReporter(core, readinessWatch, alarms)
+        statusReporter = StatusReporter(core, readinessWatch, alarms, standby)
         slowRequestReporter = SlowRequestReporter(core)
         metrics = MetricsCollector(core, requests, evictionKeeper, shardMover, placementRunner, alarms, statusReporter)
-        overview = Overview(core, reports, readinessWatch, alarms, statusReporter)
+        overview = Overview(core, reports, readinessWatch, alarms, statusReporter, standby)
         timeline = TimelineKeeper(core, services, FactReader(core, reports, placementRunner, overview))
         sentinel = SentinelRunner(core, requests.contactWatch, readinessWatch)
     }

@@ -16,6 +16,7 @@ package final class Alarms: @unchecked Sendable {
     private let shardMover: ShardMover
     private let placementRunner: PlacementRunner
     private let readinessWatch: ReadinessWatch
+    private let standby: StandbyKeeper
 
     init(
         _ core: NodeCore,
@@ -23,7 +24,8 @@ package final class Alarms: @unchecked Sendable {
         _ clockKeeper: ClockKeeper,
         _ shardMover: ShardMover,
         _ placementRunner: PlacementRunner,
-        _ readinessWatch: ReadinessWatch
+        _ readinessWatch: ReadinessWatch,
+        _ standby: StandbyKeeper
     ) {
         self.core = core
         self.lockResolver = lockResolver
@@ -31,6 +33,7 @@ package final class Alarms: @unchecked Sendable {
         self.shardMover = shardMover
         self.placementRunner = placementRunner
         self.readinessWatch = readinessWatch
+        self.standby = standby
     }
 
     package func setHostAlarm(_ alarm: NodeAlarm, _ text: String?) {
@@ -161,7 +164,7 @@ package final class Alarms: @unchecked Sendable {
                 + " the first process. Stop the second, or give it an empty data directory and its own node.id"
             found.append((.nodeDuplicated, text))
         }
-        return found + placementRunner.placing.alarms + core.health.hostAlarms
+        return found + placementRunner.placing.alarms + standby.alarms + core.health.hostAlarms
     }
 
     /// Describes the shards that one transaction round has kept locked for too long; nil if there are none.

@@ -11,11 +11,13 @@ package final class StatusReporter: @unchecked Sendable {
     private let core: NodeCore
     private let readinessWatch: ReadinessWatch
     private let alarms: Alarms
+    private let standby: StandbyKeeper
 
-    init(_ core: NodeCore, _ readinessWatch: ReadinessWatch, _ alarms: Alarms) {
+    init(_ core: NodeCore, _ readinessWatch: ReadinessWatch, _ alarms: Alarms, _ standby: StandbyKeeper) {
         self.core = core
         self.readinessWatch = readinessWatch
         self.alarms = alarms
+        self.standby = standby
     }
 
     package func status(completion: @escaping @Sendable (NodeStatus) -> Void) {
@@ -46,6 +48,7 @@ package final class StatusReporter: @unchecked Sendable {
         status.isRemoved = core.lifecycle.isRemoved
         status.disks = core.health.disks
         status.snapshots = outgoingSnapshots
+        status.standby = standby.status
         status.locations = groupLocations
         status.slotRanges = slotRanges
         let generation = core.controller.state.eviction.generation

@@ -20,6 +20,7 @@ package final class Overview: @unchecked Sendable {
     private let readinessWatch: ReadinessWatch
     private let alarms: Alarms
     private let statusReporter: StatusReporter
+    private let standby: StandbyKeeper
 
     private var summaries = SummaryRounds()
     private var readProcess: (@Sendable () -> NodeSummary.Process)?
@@ -29,13 +30,15 @@ package final class Overview: @unchecked Sendable {
         _ reports: Reports,
         _ readinessWatch: ReadinessWatch,
         _ alarms: Alarms,
-        _ statusReporter: StatusReporter
+        _ statusReporter: StatusReporter,
+        _ standby: StandbyKeeper
     ) {
         self.core = core
         self.reports = reports
         self.readinessWatch = readinessWatch
         self.alarms = alarms
         self.statusReporter = statusReporter
+        self.standby = standby
     }
 
     package func setProcessReader(_ read: @escaping @Sendable () -> NodeSummary.Process) {
@@ -64,6 +67,7 @@ package final class Overview: @unchecked Sendable {
     private func describeCluster(knownLayout: String?) -> ClusterOverview {
         var overview = ClusterOverview(node: core.settings.node)
         overview.clusterName = core.settings.clusterName
+        overview.standby = standby.status
         overview.layoutTag = "\(core.identity.cluster).\(core.controller.appliedIndex)"
         if overview.layoutTag != knownLayout { overview.layout = layout }
         var led: [NodeID: [GroupID]] = [:]

@@ -1,0 +1,228 @@
+import KVBase
+import KVEnvironment
+import KVNodeCore
+import KVReplication
+import KVStorage
+import Logging
+
+/// Lets a standby node's replicas apply an entry only after the standby has applied the entry's causes.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class CauseGate: ApplyGate, @unchecked Sendable {
+    /// The state of one local standby replica.
+    private final class Track {
+        let replica: ReplicaID
+        var prefix = SyncedPrefix()
+        /// The entries through this index were applied before the node started, or before the replica lost its vote.
+        let replayEnd: LogIndex
+        /// The last entry whose causes were looked up.
+        var examined: LogIndex = 0
+        /// A prefix that ends before this index must be read anew from the replica's state.
+        var changedAt: LogIndex
+        var wait: Wait?
+
+        init(_ group: GroupReplica) {
+            (replica, replayEnd) = (group.replica, group.storedIndex)
+            changedAt = replayEnd
+        }
+    }
+
+    /// An entry's wait for its causes.
+    private struct Wait {
+        let index: LogIndex
+        let since: UInt64
+        var causes: [Cause]
+        /// See `StandbyProgress.obstacle`.
+        var bound: (group: GroupID, index: LogIndex)?
+        var hopelessSince: UInt64?
+    }
+
+    /// After this time, a wait is reported to the other nodes, and the leader serves the replica's reads.
+    private static let longNanoseconds: UInt64 = 1_000_000_000
+    /// How long a wait must look hopeless; this outlasts the interval between complete notices.
+    private static let hopelessNanoseconds: UInt64 = 1_500_000_000
+
+    var progress = StandbyProgress()
+
+    private let store: LedgerStore
+    private let controller: ControllerStateMachine
+    private let node: NodeID
+    private let bugs: PlantedBugs
+    private let clock: any Clock
+    private let turnEnd: TurnEnd
+    private let log: Logger
+    private var tracks: [GroupID: Track] = [:]
+    /// The groups for which nothing waits; empty unless a doubt is durable.
+    private var excused: Set<GroupID> = []
+
+    init(_ core: NodeCore, _ store: LedgerStore) {
+        (self.store, controller, node, bugs) = (store, core.controller, core.settings.node, core.settings.plantedBugs)
+        (clock, turnEnd, log) = (core.clock, core.turnEnd, core.log)
+    }
+
+    private func track(_ group: GroupReplica) -> Track {
+        if let known = tracks[group.id], known.replica == group.replica { return known }
+        let new = Track(group)
+        tracks[group.id] = new
+        return new
+    }
+
+    /// Forgets a replica that has been deleted, or has begun to vote.
+    func forget(_ group: GroupID) { tracks[group] = nil }
+
+    // MARK: Applying
+
+    func admits(_ entry: Entry, of group: GroupReplica) -> Bool {
+        let track = track(group)
+        if entry.index != track.examined { examine(entry, of: group.id, track) }
+        while let cause = track.wait?.causes.last {
+            // If another replica has applied the entry, its causes may be in a group that is deleted by now.
+            guard progress.has(cause) || progress.has(entry.index, of: group.id) || skips(cause) else { return false }
+            track.wait?.causes.removeLast()
+        }
+        track.wait = nil
+        return true
+    }
+
+    private func examine(_ entry: Entry, of group: GroupID, _ track: Track) {
+        let causes =
+            group == .controller
+            ? EntryCauses(entry, after: controller.state) : EntryCauses(entry, of: group, bugs: bugs)
+        if causes.mayBeCause || entry.index != track.examined + 1 {
+            track.changedAt = max(track.changedAt, entry.index)
+        }
+        (track.examined, track.wait) = (entry.index, nil)
+        // A replayed entry must not wait again, because its first wait may have been given up.
+        guard !causes.all.isEmpty, entry.index > max(track.replayEnd, store.record.point?.indexes[group] ?? 0) else {
+            return
+        }
+        track.wait = Wait(index: entry.index, since: clock.monotonicNanoseconds, causes: causes.all)
+    }
+
+    private func skips(_ cause: Cause) -> Bool {
+        guard !excused.isEmpty, excused.contains(progress.source(of: cause, store.record.roster)) else { return false }
+        store.ledger.renewDoubt(at: clock.monotonicNanoseconds)
+        return true
+    }
+
+    func holdsBack(_ group: GroupID) -> Bool {
+        tracks[group]?.wait.map { clock.monotonicNanoseconds >= $0.since + Self.longNanoseconds } == true
+    }
+
+    func prepareForSnapshot(of group: GroupID, then install: @escaping @Sendable () -> Void) {
+        guard !bugs.contains(.consistentAfterSnapshot) else { return install() }
+        store.doubt("group \(group) on node \(node) has installed a snapshot", then: install)
+    }
+
+    // MARK: Announcing
+
+    /// Notes what a replica has applied, and has its commit index synced; returns whether there is more to announce.
+    func observe(_ group: GroupReplica) -> Bool {
+        let (track, applied) = (track(group), group.appliedIndex)
+        if track.wait?.index ?? .max <= applied { track.wait = nil }
+        if applied > track.prefix.newest.index, group.stopReason == nil, !group.isQuarantined,
+            let prefix = prefix(of: group, track)
+        {
+            track.prefix.add(prefix)
+        }
+        let hasGrown = track.prefix.advance(syncedCommit: group.syncedCommitIndex)
+        if !track.prefix.isSynced { group.logCommit() }
+        return hasGrown
+    }
+
+    private func prefix(of group: GroupReplica, _ track: Track) -> AppliedPrefix? {
+        var prefix = track.prefix.newest
+        let applied = group.appliedIndex
+        if prefix.index >= track.changedAt, applied <= track.examined {
+            prefix.index = applied
+            return prefix
+        }
+        // The tablets are ahead of the applied index during a replay, and in the middle of an entry.
+        guard group.storedIndex == applied else { return nil }
+        guard group.id != .controller else { return AppliedPrefix(through: applied, of: controller.state) }
+        do { return try AppliedPrefix(through: applied, of: group.tablets) } catch {
+            group.quarantine("the newest round of shard 0 cannot be read: \(error)")
+            return nil
+        }
+    }
+
+    func news(of group: GroupReplica) -> ProgressNotice.Replica {
+        let track = track(group)
+        let cause = holdsBack(group.id) && track.prefix.isSynced ? missingCause(of: group.id) : nil
+        return ProgressNotice.Replica(
+            group: group.id,
+            id: group.replica,
+            prefix: track.prefix.announced,
+            awaited: cause.map { progress.source(of: $0, store.record.roster) }
+        )
+    }
+
+    /// The cause that keeps the group's replica from applying its next entry.
+    func missingCause(of group: GroupID) -> Cause? {
+        guard let wait = tracks[group]?.wait, !progress.has(wait.index, of: group) else { return nil }
+        return wait.causes.last { !progress.has($0) }
+    }
+
+    // MARK: Giving up
+
+    /// Moves the recovery point forward, and ends the node's doubt if it may.
+    func advance() {
+        store.ledger.advance(progress, bugs: bugs)
+        if store.record.doubt == nil { excused = [] }
+    }
+
+    /// Takes commit indexes that were confirmed by a poll that began at `askedAt`.
+    func note(_ indexes: [GroupID: LogIndex], askedAt: UInt64) {
+        for (group, track) in tracks {
+            guard let wait = track.wait, wait.since < askedAt, let cause = missingCause(of: group) else { continue }
+            let source = progress.source(of: cause, store.record.roster)
+            if wait.bound?.group != source, let index = indexes[source] { track.wait?.bound = (source, index) }
+        }
+    }
+
+    /// Gives up the waits that cannot end.
+    ///
+    /// - Parameters:
+    ///   - confirmedAt: When the latest poll began in which group 0 had a leader; nil if that is not recent. Without the
+    ///     main site, the standby could never become consistent again, so no wait is given up.
+    ///   - isLogFull: Whether waiting entries fill the disk, so that their causes may find no room.
+    func review(confirmedAt: UInt64?, isLogFull: Bool, isUp: (NodeID) -> Bool) {
+        let (now, roster) = (clock.monotonicNanoseconds, store.record.roster)
+        func obstacle(_ waiter: GroupID, _ source: GroupID, _ bound: LogIndex?) -> StandbyProgress.Obstacle {
+            let found = progress.obstacle(of: waiter, awaiting: source, bound: bound, roster, isUp: isUp)
+            return found == .slowReplica && isLogFull ? .noReplica : found
+        }
+        excused = excused.filter { obstacle($0, $0, nil) == .noReplica }
+        for (group, track) in tracks.filter({ $0.value.wait != nil }).ordered(by: { $0.key < $1.key }) {
+            guard let wait = track.wait, let cause = missingCause(of: group) else { continue }
+            let source = progress.source(of: cause, roster)
+            let found = obstacle(group, source, wait.bound.flatMap { $0.group == source ? $0.index : nil })
+            let isHopeless = (found == .noReplica || found == .lostCause) && confirmedAt ?? 0 > wait.since
+            track.wait?.hopelessSince = isHopeless ? wait.hopelessSince ?? now : nil
+            guard isHopeless, now >= (wait.hopelessSince ?? now) + Self.hopelessNanoseconds else { continue }
+            track.wait?.hopelessSince = nil
+            giveUp(wait.index, of: group, awaiting: source, excusesSource: found == .noReplica)
+        }
+    }
+
+    private func giveUp(_ index: LogIndex, of group: GroupID, awaiting source: GroupID, excusesSource: Bool) {
+        let reason = "group \(group) on node \(node) has stopped waiting for entries of group \(source)"
+        log.warning("the standby is not consistent until it has caught up", metadata: ["reason": "\(reason)"])
+        store.ledger.doubt(reason, at: clock.monotonicNanoseconds)
+        store.save { [self, doubtedSince = store.ledger.doubtedSince] in
+            guard store.record.doubt != nil, store.ledger.doubtedSince == doubtedSince else { return }
+            if excusesSource {
+                excused.insert(source)
+            } else if tracks[group]?.wait?.index == index {
+                tracks[group]?.wait = nil
+                store.ledger.renewDoubt(at: clock.monotonicNanoseconds)
+            }
+            turnEnd.ask()
+        }
+    }
+}
+
+extension GroupReplica {
+    /// The last entry whose effects are in any tablet.
+    var storedIndex: LogIndex { tablets.reduce(appliedIndex) { max($0, $1.tablet.mark.appliedIndex) } }
+}

@@ -1,0 +1,100 @@
+import KVBase
+import KVEnvironment
+import KVNodeCore
+import KVReplication
+import Logging
+
+/// Keeps a node's `StandbyLedger`, and writes its record to the data directory.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class LedgerStore: @unchecked Sendable {
+    /// How often a point with new indexes is written; a restart loses at most this much of the recovery point.
+    private static let busyNanoseconds: UInt64 = 2_000_000_000
+    private static let idleNanoseconds: UInt64 = 30_000_000_000
+    private static let retryNanoseconds: UInt64 = 500_000_000
+
+    var ledger: StandbyLedger
+
+    private let home: any Scheduler
+    private let clock: any Clock
+    private let lifecycle: Lifecycle
+    private let log: Logger
+    private let file: DurableState<StandbyRecord>
+    private var savedAt: UInt64 = 0
+    private var writeCount = 0
+    private var hasFailed = false
+
+    /// Reads the record; a file that is missing, damaged or from another cluster means "not consistent".
+    init(_ core: NodeCore) {
+        let (fileSystem, directory) = (core.environment.fileSystem, core.settings.dataDirectory)
+        let path = directory + "/" + StandbyFormat.fileName
+        var record = StandbyRecord(cluster: core.identity.cluster)
+        if fileSystem.exists(path) {
+            do {
+                let stored = try StandbyRecord(decoding: fileSystem.readAll(path))
+                if stored.cluster == record.cluster { record = stored }
+            } catch {
+                core.log.warning(
+                    "the standby's record is unreadable, so the standby is not consistent until it has caught up",
+                    metadata: ["path": "\(path)", "error": "\(error)"]
+                )
+            }
+        }
+        (home, clock, lifecycle, log) = (core.home, core.clock, core.lifecycle, core.log)
+        ledger = StandbyLedger(record, now: core.clock.monotonicNanoseconds)
+        file = DurableState(record, workers: core.environment.errands, home: core.home) { record in
+            do {
+                try fileSystem.replace(path, with: record.encoded)
+            } catch  where record.doubt != nil {
+                // A missing file records the doubt too, and needs no space. Replicas may be waiting to free some.
+                if fileSystem.exists(path) { try fileSystem.remove(path) }
+                try fileSystem.synchronizeDirectory(directory)
+            }
+        }
+    }
+
+    var record: StandbyRecord { ledger.record }
+
+    /// Records a doubt, and calls `completion` once it is durable.
+    func doubt(_ reason: String, then completion: @escaping @Sendable () -> Void) {
+        ledger.doubt(reason, at: clock.monotonicNanoseconds)
+        save(then: completion)
+    }
+
+    /// Writes the record, and retries until that succeeds or the node stops.
+    func save(then completion: @escaping @Sendable () -> Void) {
+        write { [self] in
+            guard hasFailed else { return completion() }
+            _ = home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in save(then: completion) }
+        }
+    }
+
+    /// Writes the record if it has changed; a new recovery point alone may wait.
+    func saveIfDue() {
+        guard writeCount == 0 else { return }
+        var saved = file.state
+        // A point that has stopped advancing may be the last one, because the main site is lost.
+        let lag = ledger.lag(at: clock.monotonicNanoseconds, wallMilliseconds: clock.wallMilliseconds) ?? 0
+        let isBusy =
+            hasFailed || saved.point?.indexes != record.point?.indexes || lag > StandbyBoard.usualLagMillisecondsMax
+        let isLate = clock.monotonicNanoseconds >= savedAt + (isBusy ? Self.busyNanoseconds : Self.idleNanoseconds)
+        if !isLate { (saved.point, saved.roster.index) = (record.point, record.roster.index) }
+        if saved != record || (hasFailed && isLate) { write {} }
+    }
+
+    private func write(completion: @escaping @Sendable () -> Void) {
+        guard !lifecycle.isStopping else { return }
+        savedAt = clock.monotonicNanoseconds
+        writeCount += 1
+        file.change { [record] in
+            $0 = record
+        } completion: { [self] error in
+            writeCount -= 1
+            if let error, !hasFailed {
+                log.error("the standby's record cannot be written; check the disk", metadata: ["error": "\(error)"])
+            }
+            hasFailed = error != nil
+            completion()
+        }
+    }
+}

@@ -1,0 +1,119 @@
+package import KVBase
+
+/// The state from which a recovery would continue, once the standby has applied all that it can.
+package struct SettledStandby: Sendable, Equatable {
+    package struct Replica: Sendable, Equatable {
+        package var group: GroupID
+        package var node: NodeID
+        package var id: ReplicaID
+        /// The last entry to keep.
+        package var appliedIndex: LogIndex
+        package var commitIndex: LogIndex
+        /// The time of the last applied command, in milliseconds since 1970.
+        package var appliedTime: UInt64
+    }
+
+    /// Each group's most advanced standby replica, by ascending group; only that replica holds all causes.
+    package var groups: [Replica] = []
+    /// The other standby replicas, such as those of group 0.
+    package var spares: [Replica] = []
+    /// The groups that have no replica in `groups`.
+    package var missingGroups: [GroupID] = []
+    package var silentNodes: [NodeID] = []
+    /// `groups` holds every write that was acknowledged before this time, by the clock of this node.
+    package var point: Point?
+    /// Why `groups` may hold half of a transaction or of a shard move; nil if the standby is consistent.
+    package var inconsistency: String?
+    /// False if replicas were still receiving or applying entries; the indexes are then already outdated.
+    package var isFinal = false
+
+    package struct Point: Sendable, Equatable {
+        package var milliseconds: UInt64
+        package var clockNode: NodeID
+    }
+}
+
+/// A standby node's answer to the question of where its logs would be cut.
+struct CutAnswer: Sendable, Equatable {
+    var replicas: [SettledStandby.Replica] = []
+    /// Whether every replica has applied all that it may, and has announced it.
+    var isAtRest = true
+    /// The indexes that this node has announced, and those that it knows of the whole standby.
+    var announced: [GroupID: LogIndex] = [:]
+    var heard: [GroupID: LogIndex] = [:]
+    /// The groups in this node's own copy of group 0's state.
+    var groups: [GroupID] = []
+    var doubt: String?
+    var point: RecoveryPoint?
+}
+
+/// Decides from successive rounds of answers when the standby has settled.
+///
+/// The nodes answer at different moments. Two equal rounds prove that all answers were true at the same time.
+struct Settling {
+    /// After this many rounds with new commit indexes, the main site is evidently alive.
+    static let busyRoundsMax = 10
+    /// After this many equal rounds without rest, a replica is stuck or the nodes do not hear each other.
+    static let stuckRoundsMax = 100
+
+    /// The nodes to ask in the next round.
+    private(set) var nodes: [NodeID]
+    private var silent: [NodeID] = []
+    private var former: [SettledStandby.Replica]?
+    private var busyRounds = 0
+    private var stuckRounds = 0
+
+    init(_ nodes: [NodeID]) { self.nodes = nodes.ordered() }
+
+    /// Takes one round of answers; returns nil if another round is needed.
+    mutating func take(_ answers: [NodeID: CutAnswer]) -> SettledStandby? {
+        silent += nodes.filter { answers[$0] == nil }
+        nodes.removeAll { answers[$0] == nil }
+        let all = nodes.compactMap { answers[$0] }
+        let replicas = all.flatMap(\.replicas)
+        guard let before = exchange(&former, with: replicas) else { return nil }
+        stuckRounds = before == replicas ? stuckRounds + 1 : 0
+        if before.map(\.commitIndex) != replicas.map(\.commitIndex) { busyRounds += 1 }
+        let isHeard = all.allSatisfy { sender in
+            sender.announced.allSatisfy { group, index in all.allSatisfy { $0.heard[group] ?? 0 >= index } }
+        }
+        let isFinal = before == replicas && isHeard && all.allSatisfy(\.isAtRest)
+        guard isFinal || busyRounds >= Self.busyRoundsMax || stuckRounds >= Self.stuckRoundsMax else { return nil }
+        return result(answers, replicas, isFinal: isFinal)
+    }
+
+    private func result(
+        _ answers: [NodeID: CutAnswer],
+        _ replicas: [SettledStandby.Replica],
+        isFinal: Bool
+    ) -> SettledStandby {
+        var best: [GroupID: SettledStandby.Replica] = [:]
+        for replica in replicas where best[replica.group].map({ $0.appliedIndex < replica.appliedIndex }) != false {
+            best[replica.group] = replica
+        }
+        let groups = best[.controller].flatMap { answers[$0.node]?.groups } ?? [.controller]
+        var result = SettledStandby(silentNodes: silent.ordered(), isFinal: isFinal)
+        result.groups = groups.compactMap { best[$0] }
+        result.spares = replicas.filter { best[$0.group] != $0 || !groups.contains($0.group) }
+        result.missingGroups = groups.filter { best[$0] == nil }
+        for node in nodes {
+            guard let point = answers[node]?.point, point.milliseconds > result.point?.milliseconds ?? 0,
+                groups.allSatisfy({ best[$0]?.appliedIndex ?? 0 >= point.indexes[$0] ?? 0 })
+            else { continue }
+            result.point = SettledStandby.Point(milliseconds: point.milliseconds, clockNode: node)
+        }
+        let reasons = [
+            result.silentNodes.first.map { "standby node \($0) does not answer" },
+            result.missingGroups.first.map { "group \($0) has no standby replica with data" },
+            nodes.lazy.compactMap { answers[$0]?.doubt }.first, isFinal ? nil : unrest(answers),
+        ]
+        result.inconsistency = reasons.compactMap { $0 }.first
+        return result
+    }
+
+    private func unrest(_ answers: [NodeID: CutAnswer]) -> String {
+        guard busyRounds < Self.busyRoundsMax else { return "the standby still receives entries from the main site" }
+        return nodes.first { answers[$0]?.isAtRest == false }.map { "node \($0) cannot finish applying its entries" }
+            ?? "the standby nodes do not reach each other"
+    }
+}

@@ -1,0 +1,204 @@
+import KVBase
+import KVEnvironment
+import KVNodeCore
+import KVRaft
+import KVReplication
+
+/// The work of a node while it is in the standby: it announces its progress, and polls for the main site's.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class StandbyFollower: @unchecked Sendable {
+    /// The interval between polls while entries are being applied.
+    static let tickNanoseconds: UInt64 = 200_000_000
+    /// An idle standby polls, and repeats its complete notice, once in this many ticks.
+    private static let idleTicks = 5
+
+    let gate: CauseGate
+    /// Called with a roster that another node has sent.
+    var onRoster: (StandbyRoster) -> Void = { _ in }
+
+    private let core: NodeCore
+    private let store: LedgerStore
+    private var tickCount = 0
+    private var heardAt: [NodeID: UInt64] = [:]
+    /// The peers that were connected at the last tick, and so have had a complete notice.
+    private var informed: [NodeID] = []
+    private var hasAdvanced = false
+    private var polledInconsistency = ""
+    /// The polls that still lack an index, by the time at which they began.
+    private var samples: [UInt64: (sample: CommitSample, openCalls: Int)] = [:]
+    /// The group that the last poll could not confirm.
+    private var unconfirmed: GroupID? = .controller
+    /// When the latest poll began in which group 0 had a leader.
+    private var confirmedAt: UInt64?
+
+    init(_ core: NodeCore, _ store: LedgerStore) {
+        (self.core, self.store) = (core, store)
+        gate = CauseGate(core, store)
+    }
+
+    private var now: UInt64 { core.clock.monotonicNanoseconds }
+    private var roster: StandbyRoster { store.record.roster }
+    private var peers: [NodeID] { roster.nodes.filter { $0 != core.settings.node && core.calls.canCall($0) } }
+
+    private func isUp(_ node: NodeID) -> Bool {
+        node == core.settings.node
+            || (core.cluster.isConnected(node)
+                && heardAt[node].map { now < $0 + StandbyBoard.silenceNanoseconds } == true)
+    }
+
+    // MARK: Progress
+
+    /// Announces what the replicas have applied in this turn.
+    func endTurn() {
+        var news: [ProgressNotice.Replica] = []
+        for group in core.groups.roster.listed where enlist(group) && gate.observe(group) {
+            news.append(gate.news(of: group))
+        }
+        guard !news.isEmpty else { return }
+        hasAdvanced = true
+        announce(ProgressNotice(isComplete: false, replicas: news), to: peers)
+    }
+
+    /// Returns whether a replica is a standby replica; a change raises a doubt before anything is announced.
+    private func enlist(_ group: GroupReplica) -> Bool {
+        let learner = group.isLearner ? group.replica : nil
+        if store.record.learners[group.id] != learner { note(learner, of: group.id) }
+        return learner != nil
+    }
+
+    private func note(_ learner: ReplicaID?, of group: GroupID) {
+        store.ledger.note(learner: learner, of: group, on: core.settings.node, at: now)
+        if learner == nil { gate.forget(group) }
+        informed = []
+    }
+
+    /// Looks at all replicas, including those that sleep or were deleted, and returns the standby replicas.
+    func observeAll() -> [GroupReplica] {
+        for group in store.record.learners.keys.filter({ core.groups[$0] == nil }).ordered() { note(nil, of: group) }
+        let learners = core.groups.sorted.filter(enlist)
+        var isNews = tickCount % Self.idleTicks == 0 || informed != peers
+        for group in learners where gate.observe(group) { (isNews, hasAdvanced) = (true, true) }
+        informed = peers
+        announce(ProgressNotice(isComplete: true, replicas: learners.map(gate.news)), to: isNews ? informed : [])
+        return learners
+    }
+
+    private func announce(_ notice: ProgressNotice, to nodes: [NodeID]) {
+        gate.progress.take(notice, from: core.settings.node, roster)
+        core.turnEnd.ask()
+        guard !nodes.isEmpty else { return }
+        let payload = notice.encoded
+        for node in nodes { core.calls.tell(node, .standbyProgress, payload) }
+    }
+
+    func receive(_ notice: ProgressNotice, from node: NodeID) {
+        guard roster.nodes.contains(node) else { return }
+        heardAt[node] = now
+        if !notice.isComplete { hasAdvanced = true }
+        gate.progress.take(notice, from: node, roster)
+        core.turnEnd.ask()
+    }
+
+    // MARK: Polls
+
+    func tick() {
+        _ = observeAll()
+        gate.advance()
+        let log = core.host.log
+        gate.review(
+            confirmedAt: confirmedAt.flatMap { now < $0 + StandbyBoard.silenceNanoseconds ? $0 : nil },
+            isLogFull: log.isDiskFull && log.retainedBytes > core.settings.group.retainedLogBytes,
+            isUp: isUp
+        )
+        store.saveIfDue()
+        let report = report
+        if hasAdvanced || tickCount % Self.idleTicks == 0 || report.inconsistency != polledInconsistency {
+            poll(with: report)
+        }
+        tickCount += 1
+    }
+
+    private func poll(with report: StandbyReport) {
+        (hasAdvanced, polledInconsistency) = (false, report.inconsistency)
+        let nodes = core.cluster.connected.keys.ordered() + [core.settings.node]
+        let sample = CommitSample(askedAt: now, milliseconds: core.host.clock.wallMilliseconds)
+        samples[sample.askedAt] = (sample, nodes.count)
+        let payload = StandbyPoll(rosterIndex: roster.index, report: report).encoded
+        for node in nodes {
+            core.calls.call(node, .standbyPoll, payload, timeoutNanoseconds: StandbyBoard.silenceNanoseconds) {
+                [weak self, askedAt = sample.askedAt] in self?.take(try? PollAnswer(decoding: $0.get()), askedAt)
+            }
+        }
+    }
+
+    private func take(_ answer: PollAnswer?, _ askedAt: UInt64) {
+        if let newer = answer?.roster { onRoster(newer) }
+        guard roster.nodes.contains(core.settings.node), var (sample, openCalls) = samples.removeValue(forKey: askedAt)
+        else { return }
+        let confirmed = sample.add(answer?.replicas ?? [])
+        if confirmed[.controller] != nil { confirmedAt = max(confirmedAt ?? 0, askedAt) }
+        gate.note(confirmed, askedAt: askedAt)
+        openCalls -= 1
+        // A frozen node must not delay the point, so the sample ends as soon as it is complete.
+        if let missing = sample.missingGroup(of: roster) {
+            if openCalls > 0 { samples[askedAt] = (sample, openCalls) } else { unconfirmed = missing }
+        } else {
+            unconfirmed = nil
+            store.ledger.aim(at: sample.point(for: roster), askedAt: askedAt)
+            gate.advance()
+        }
+    }
+
+    // MARK: Reports
+
+    var report: StandbyReport {
+        let lag = store.ledger.lag(at: now, wallMilliseconds: core.host.clock.wallMilliseconds)
+        var report = StandbyReport(point: store.record.point?.milliseconds, lag: lag ?? 0)
+        let silence = roster.nodes.first { !isUp($0) }.map { "standby node \($0) does not answer" }
+        let absent = roster.groups.keys.filter { gate.progress.best(of: $0) == nil }.min()
+        let absence = absent.map { "group \($0) has no standby replica with data yet" }
+        report.inconsistency = silence ?? absence ?? damage ?? store.record.doubt ?? ""
+        if lag ?? .max > StandbyBoard.usualLagMillisecondsMax { report.hindrance = silence ?? absence ?? delay }
+        return report
+    }
+
+    /// Names a local standby replica whose data cannot be trusted.
+    var damage: String? {
+        core.groups.sorted.first { ($0.stopReason != nil || $0.isQuarantined) && $0.isLearner }.map {
+            "group \($0.id) \($0.isQuarantined ? "is being rebuilt" : "has stopped") on node \(core.settings.node)"
+        }
+    }
+
+    private var delay: String {
+        let behind = store.ledger.goals.first.map { gate.progress.groups(behind: $0.point.indexes) } ?? []
+        let replicas = behind.compactMap { gate.progress.best(of: $0) }
+        // Prefer a replica that does not wait, because the others may be waiting for it.
+        if let replica = replicas.first(where: { $0.news.awaited == nil }) ?? replicas.first {
+            let state = replica.news.awaited.map { "waits for group \($0)" } ?? "is behind its leader"
+            return "group \(replica.news.group) on node \(replica.node) \(state)"
+        }
+        return unconfirmed.map { "node \(core.settings.node) reaches no leader and majority of group \($0)" } ?? ""
+    }
+}
+
+extension PollAnswer {
+    /// Answers a poll without disturbing any replica.
+    init(to poll: StandbyPoll, at core: NodeCore) {
+        replicas = core.groups.sorted.filter { $0.stopReason == nil }.map { group in
+            // Group 0's leader must have applied its commit index, so that its roster lists every group.
+            let mayLead =
+                group.hasAppliedItsTerm && !group.mayBeReplaced
+                && (group.id != .controller || group.appliedIndex == group.commitIndex)
+            var replica = Replica(group: group.id, id: group.replica, term: group.term)
+            guard mayLead else { return replica }
+            let members = group.configuration
+            replica.lead = Lead(commitIndex: group.commitIndex, voters: members.voters, outgoing: members.outgoing)
+            return replica
+        }
+        guard core.controller.appliedIndex > poll.rosterIndex, core.groups[.controller]?.isQuarantined == false else {
+            return
+        }
+        roster = StandbyRoster(core.controller.state, at: core.controller.appliedIndex)
+    }
+}

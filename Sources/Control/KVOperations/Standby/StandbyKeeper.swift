@@ -1,0 +1,180 @@
+package import KVAdminModel
+package import KVBase
+import KVController
+import KVEnvironment
+import KVNodeCore
+import KVReplication
+
+/// Runs a `StandbyFollower` while this node is in the standby, and tells any node how the standby is doing.
+///
+/// In a cluster without a standby it has no timer, and sends nothing. See docs/design/recovery-point.md.
+///
+/// SENDABLE: touched on the home scheduler only.
+package final class StandbyKeeper: @unchecked Sendable {
+    /// One standby node's own knowledge, for tests.
+    package struct Inspection: Sendable, Equatable {
+        /// In milliseconds since 1970, by this node's clock.
+        package var point: UInt64?
+        package var lagMilliseconds: UInt64
+        /// Nil if this node knows no reason; the standby is consistent if no standby node knows one.
+        package var inconsistency: String?
+        /// The indexes that the standby's nodes have announced, as far as this node has heard.
+        package var indexes: [GroupID: LogIndex]
+    }
+
+    private static let settlingPauseNanoseconds: UInt64 = 50_000_000
+
+    private let core: NodeCore
+    private let store: LedgerStore
+    private var follower: StandbyFollower?
+    private var board = StandbyBoard()
+    private var isStarted = false
+
+    /// Closes the gate before any replica runs, if the record or the flushed state of group 0 says so.
+    init(_ core: NodeCore) {
+        self.core = core
+        store = LedgerStore(core)
+        controllerChanged()
+        followRole()
+    }
+
+    package func start() {
+        isStarted = true
+        if let follower { scheduleTick(of: follower, after: 0) }
+    }
+
+    /// The standby's nodes, according to the newest version of group 0's state that this node has seen.
+    package var nodes: [NodeID] {
+        store.record.roster.index > core.controller.appliedIndex
+            ? store.record.roster.nodes : core.controller.state.standbyNodes
+    }
+
+    // MARK: Joining and leaving the standby
+
+    private var isListed: Bool { store.record.roster.nodes.contains(core.settings.node) }
+
+    package func controllerChanged() {
+        if isListed || core.controller.state.isStandby(core.settings.node) {
+            adopt(StandbyRoster(core.controller.state, at: core.controller.appliedIndex))
+        }
+        board.expect(nodes, at: core.clock.monotonicNanoseconds)
+    }
+
+    private func adopt(_ roster: StandbyRoster) {
+        guard roster.index > store.record.roster.index else { return }
+        let now = core.clock.monotonicNanoseconds
+        follower?.gate.progress.follow(roster)
+        store.ledger.adopt(roster, on: core.settings.node, follower?.gate.progress ?? StandbyProgress(), at: now)
+        board.expect(roster.nodes, at: now)
+        followRole()
+    }
+
+    private func followRole() {
+        guard isListed != (follower != nil) else { return }
+        guard isListed else {
+            follower = nil
+            // After a crash, this node's copy of group 0 may call it a standby again, so the doubt must be durable.
+            return store.save { [self] in
+                if follower == nil { core.host.applyGate = nil }
+                core.turnEnd.ask()
+            }
+        }
+        let new = StandbyFollower(core, store)
+        new.onRoster = { [weak self] in self?.adopt($0) }
+        (follower, core.host.applyGate) = (new, new.gate)
+        if isStarted { scheduleTick(of: new, after: 0) }
+    }
+
+    private func scheduleTick(of follower: StandbyFollower, after nanoseconds: UInt64) {
+        _ = core.home.schedule(afterNanoseconds: nanoseconds) { [weak self, weak follower] in
+            guard let self, let follower, follower === self.follower, !core.lifecycle.isStopping else { return }
+            follower.tick()
+            scheduleTick(of: follower, after: StandbyFollower.tickNanoseconds)
+        }
+    }
+
+    // MARK: Turns and calls
+
+    /// Announces the entries that this turn has applied.
+    package func endTurn() { follower?.endTurn() }
+
+    package func receiveProgress(_ payload: [UInt8], from node: NodeID) throws {
+        follower?.receive(try ProgressNotice(decoding: payload), from: node)
+    }
+
+    package func answerPoll(_ payload: [UInt8], from node: NodeID) throws -> [UInt8] {
+        let poll = try StandbyPoll(decoding: payload)
+        board.take(poll.report, from: node, at: core.clock.monotonicNanoseconds)
+        return PollAnswer(to: poll, at: core).encoded
+    }
+
+    // MARK: Status
+
+    /// Nil if the cluster has no standby.
+    package var status: NodeStatus.Standby? { currentBoard.status(at: core.clock.monotonicNanoseconds) }
+
+    var alarms: [(alarm: NodeAlarm, text: String)] { currentBoard.alarms(at: core.clock.monotonicNanoseconds) }
+
+    private var currentBoard: StandbyBoard {
+        if let follower { board.take(follower.report, from: core.settings.node, at: core.clock.monotonicNanoseconds) }
+        return board
+    }
+
+    /// Nil outside the standby.
+    package var inspection: Inspection? {
+        guard let follower else { return nil }
+        let report = follower.report
+        return Inspection(
+            point: report.point,
+            lagMilliseconds: report.lag,
+            inconsistency: report.inconsistency.isEmpty ? nil : report.inconsistency,
+            indexes: follower.gate.progress.indexes
+        )
+    }
+
+    // MARK: Recovery
+
+    /// Asks all standby nodes until nothing more can be applied, which needs no node of the main site.
+    ///
+    /// Any thread may call this method; `completion` runs on the home scheduler.
+    package func settle(completion: @escaping @Sendable (SettledStandby) -> Void) {
+        core.home.perform { [self] in ask(Settling(nodes), completion) }
+    }
+
+    private func ask(_ settling: Settling, _ completion: @escaping @Sendable (SettledStandby) -> Void) {
+        core.calls.callAll(settling.nodes, .standbyCut, [], timeoutNanoseconds: StandbyBoard.silenceNanoseconds) {
+            [self] replies in
+            var (next, answers) = (settling, [NodeID: CutAnswer]())
+            for (node, reply) in replies { answers[node] = try? CutAnswer(decoding: reply.get()) }
+            if let result = next.take(answers) { return completion(result) }
+            _ = core.home.schedule(afterNanoseconds: Self.settlingPauseNanoseconds) { [self, next] in
+                ask(next, completion)
+            }
+        }
+    }
+
+    package func describeCut() -> [UInt8] {
+        guard let follower else { return CutAnswer(doubt: "node \(core.settings.node) has left the standby").encoded }
+        var answer = CutAnswer(groups: core.controller.state.groups.keys.ordered())
+        for group in follower.observeAll() where group.stopReason == nil && !group.isQuarantined {
+            let (applied, announced) = (group.appliedIndex, follower.gate.news(of: group).prefix.index)
+            answer.replicas.append(
+                SettledStandby.Replica(
+                    group: group.id,
+                    node: core.settings.node,
+                    id: group.replica,
+                    appliedIndex: applied,
+                    commitIndex: group.commitIndex,
+                    appliedTime: group.appliedTime
+                )
+            )
+            answer.announced[group.id] = min(announced, follower.gate.progress.index(of: group.id))
+            let hasEnded = applied == group.commitIndex || follower.gate.missingCause(of: group.id) != nil
+            // A full disk may have no room for the commit index. Nothing depends on the entries that it would cover.
+            if !hasEnded || (announced < applied && !core.host.log.isDiskFull) { answer.isAtRest = false }
+        }
+        (answer.heard, answer.point) = (follower.gate.progress.indexes, store.record.point)
+        answer.doubt = follower.damage ?? store.record.doubt
+        return answer.encoded
+    }
+}

@@ -1,0 +1,94 @@
+import KVBase
+
+/// The state that a standby node keeps across restarts; see docs/formats/standby.md.
+struct StandbyRecord: Sendable, Equatable {
+    var cluster: ClusterID
+    var roster = StandbyRoster()
+    /// The local replicas that apply entries only after their causes.
+    var learners: [GroupID: ReplicaID] = [:]
+    /// Why the standby may hold an entry without its cause; nil if this node knows no reason.
+    var doubt: String? = "it has not caught up with the main site yet"
+    var point: RecoveryPoint?
+}
+
+/// Decides a standby node's recovery point, and when the node doubts that the standby is consistent.
+///
+/// All causes of an applied entry were committed before it. So a doubt ends once the standby has applied the indexes of
+/// a poll that began after the doubt. Both moments are on this node's monotonic clock.
+struct StandbyLedger {
+    static let goalsMax = 32
+
+    private(set) var record: StandbyRecord
+    /// When the present doubt arose.
+    private(set) var doubtedSince: UInt64
+    /// When the last event happened that justifies the doubt.
+    private var doubtRenewedAt: UInt64
+    /// The points that the standby has yet to reach, oldest first.
+    private(set) var goals: [(askedAt: UInt64, point: RecoveryPoint)] = []
+    /// When the poll of `record.point` began; nil if that was before this process started.
+    private var pointAskedAt: UInt64?
+
+    init(_ record: StandbyRecord, now: UInt64) { (self.record, doubtedSince, doubtRenewedAt) = (record, now, now) }
+
+    // MARK: Doubts
+
+    mutating func doubt(_ reason: String, at now: UInt64) {
+        if record.doubt == nil { doubtedSince = now }
+        (record.doubt, doubtRenewedAt) = (reason, now)
+    }
+
+    /// Records that another entry was applied without its cause.
+    mutating func renewDoubt(at now: UInt64) { doubtRenewedAt = now }
+
+    /// Takes a newer roster; `progress` must already follow it.
+    mutating func adopt(_ roster: StandbyRoster, on node: NodeID, _ progress: StandbyProgress, at now: UInt64) {
+        let former = exchange(&record.roster, with: roster)
+        guard roster.nodes.contains(node) else {
+            doubt("node \(node) was outside the standby", at: now)
+            (record.learners, record.point, goals) = ([:], nil, [])
+            return
+        }
+        if !former.nodes.contains(node) { doubtedSince = now }
+        guard let loss = former.loss(in: roster) else { return }
+        doubt("the replica of group \(loss.group) on node \(loss.node) has left the standby", at: now)
+        if let point = record.point, !progress.groups(behind: point.indexes).isEmpty { record.point = nil }
+    }
+
+    /// Records a group's local standby replica, or that there is none.
+    mutating func note(learner: ReplicaID?, of group: GroupID, on node: NodeID, at now: UInt64) {
+        guard record.learners[group] != learner else { return }
+        record.learners[group] = learner
+        if learner != nil {
+            doubt("group \(group) has a new standby replica on node \(node)", at: now)
+        } else if record.roster.groups[group] != nil {
+            doubt("the replica of group \(group) on node \(node) has left the standby", at: now)
+        }
+    }
+
+    // MARK: The recovery point
+
+    mutating func aim(at point: RecoveryPoint, askedAt: UInt64) {
+        guard askedAt > goals.last?.askedAt ?? pointAskedAt ?? 0 else { return }
+        // Keep the oldest goal, or a standby that is far behind would never reach one.
+        if goals.count == Self.goalsMax { goals = stride(from: 0, to: goals.count, by: 2).map { goals[$0] } }
+        goals.append((askedAt, point))
+    }
+
+    /// Moves the recovery point to the newest goal that the standby has reached.
+    mutating func advance(_ progress: StandbyProgress, bugs: PlantedBugs = []) {
+        let excused = bugs.contains(.pointIgnoresLaggingGroup) ? 1 : 0
+        guard let last = goals.lastIndex(where: { progress.groups(behind: $0.point.indexes).count <= excused }) else {
+            return
+        }
+        (pointAskedAt, record.point) = (goals[last].askedAt, goals[last].point)
+        if goals[last].askedAt > doubtRenewedAt { record.doubt = nil }
+        goals.removeFirst(last + 1)
+    }
+
+    /// The age of the recovery point, in milliseconds.
+    func lag(at now: UInt64, wallMilliseconds: UInt64) -> UInt64? {
+        guard let point = record.point else { return nil }
+        return pointAskedAt.map { (now - $0) / 1_000_000 }
+            ?? wallMilliseconds - min(wallMilliseconds, point.milliseconds)
+    }
+}

@@ -1,0 +1,150 @@
+import KVBase
+import KVShard
+
+/// Tells the other standby nodes what a node's replicas have applied.
+struct ProgressNotice: Sendable, Equatable {
+    struct Replica: Sendable, Equatable {
+        var group: GroupID
+        var id: ReplicaID
+        var prefix: AppliedPrefix
+        /// The group that the replica has been waiting for, if the wait is long.
+        var awaited: GroupID?
+    }
+
+    /// Whether the node has no other standby replicas.
+    var isComplete: Bool
+    var replicas: [Replica]
+}
+
+/// What the standby has durably applied, as far as this node has heard.
+///
+/// If a group has several standby replicas, the most advanced one counts, because a recovery would choose it.
+struct StandbyProgress {
+    /// The reason why a wait has not ended.
+    enum Obstacle: Equatable {
+        /// A replica is still receiving or applying entries.
+        case slowReplica
+        /// The wait depends on a node that does not answer, but is expected to return.
+        case silentNode(NodeID)
+        /// No standby replica will apply further entries of the awaited group.
+        case noReplica
+        /// The awaited group's log has lost the cause, as after `kvctl group recover`.
+        case lostCause
+    }
+
+    struct Replica {
+        let node: NodeID
+        var news: ProgressNotice.Replica
+    }
+
+    private var groups: [GroupID: [Replica]] = [:]
+    private var closedRound = RoundID()
+
+    // MARK: Learning
+
+    mutating func take(_ notice: ProgressNotice, from node: NodeID, _ roster: StandbyRoster) {
+        if notice.isComplete {
+            let listed = Dictionary(notice.replicas.map { ($0.group, $0.id) }) { one, _ in one }
+            keep { $0.node != node || listed[$0.news.group] == $0.news.id }
+        }
+        for news in notice.replicas where roster.counts(news.id, of: news.group, on: node) {
+            closedRound = max(closedRound, news.prefix.closedRound)
+            guard let known = groups[news.group]?.firstIndex(where: { $0.news.id == news.id }) else {
+                groups[news.group, default: []].append(Replica(node: node, news: news))
+                continue
+            }
+            // A restarted replica announces less while it replays its log, but will apply the same entries again.
+            if groups[news.group]?[known].news.prefix.index ?? 0 > news.prefix.index {
+                groups[news.group]?[known].news.awaited = nil
+            } else {
+                groups[news.group]?[known].news = news
+            }
+        }
+    }
+
+    /// Forgets the replicas that have left the standby.
+    mutating func follow(_ roster: StandbyRoster) { keep { roster.counts($0.news.id, of: $0.news.group, on: $0.node) } }
+
+    private mutating func keep(where isKept: (Replica) -> Bool) {
+        guard !groups.values.joined().allSatisfy(isKept) else { return }
+        groups = groups.mapValues { $0.filter(isKept) }.filter { !$0.value.isEmpty }
+        closedRound = groups.values.joined().map(\.news.prefix.closedRound).max() ?? RoundID()
+    }
+
+    // MARK: Causes
+
+    func has(_ cause: Cause) -> Bool {
+        switch cause {
+        case .entry(let group, let index): has(index, of: group)
+        case .decision(let round): closedRound >= round
+        case .stage(let group, let shard, let stage):
+            groups[group]?.contains { $0.news.prefix.stages[shard].map { $0 >= stage } == true } == true
+                || isRemoved(group)
+        }
+    }
+
+    /// A removed group counts as fully applied, because group 0 has waited for all of its shards to move away.
+    func has(_ index: LogIndex, of group: GroupID) -> Bool { self.index(of: group) >= index || isRemoved(group) }
+
+    func index(of group: GroupID) -> LogIndex { groups[group]?.reduce(0) { max($0, $1.news.prefix.index) } ?? 0 }
+
+    var indexes: [GroupID: LogIndex] { groups.mapValues { $0.reduce(0) { max($0, $1.news.prefix.index) } } }
+
+    /// The groups in which the standby has not reached these indexes, in ascending order.
+    func groups(behind indexes: [GroupID: LogIndex]) -> [GroupID] {
+        indexes.compactMap { has($1, of: $0) ? nil : $0 }.ordered()
+    }
+
+    /// The group's most advanced replica among those on the given nodes.
+    func best(of group: GroupID, on isUp: (NodeID) -> Bool = { _ in true }) -> Replica? {
+        groups[group]?.filter { isUp($0.node) }.max { $0.news.prefix.index < $1.news.prefix.index }
+    }
+
+    private func isRemoved(_ group: GroupID) -> Bool {
+        groups[.controller]?.contains { $0.news.prefix.removedGroups.contains(group) } == true
+    }
+
+    // MARK: Long waits
+
+    /// The group whose log should bring the cause.
+    func source(of cause: Cause, _ roster: StandbyRoster) -> GroupID {
+        switch cause {
+        case .entry(let group, _), .stage(let group, _, _): return group
+        case .decision:
+            let holders = groups.values.joined().compactMap { replica in
+                replica.news.prefix.stages[.ofCoordinator].map { (stage: $0, group: replica.news.group) }
+            }
+            let latest = holders.filter { $0.group != .controller }.max { $0.stage < $1.stage }
+            return latest.flatMap { $0.stage.phase == .settled ? $0.group : nil } ?? roster.coordinator
+        }
+    }
+
+    /// Follows the chain of waits that starts at `waiter`.
+    ///
+    /// - Parameter bound: A commit index of `awaited` that was read after the wait began, and so covers the cause.
+    func obstacle(
+        of waiter: GroupID,
+        awaiting awaited: GroupID,
+        bound: LogIndex?,
+        _ roster: StandbyRoster,
+        isUp: (NodeID) -> Bool
+    ) -> Obstacle {
+        var (group, visited) = (awaited, Set<GroupID>())
+        while visited.insert(group).inserted {
+            let news = best(of: group, on: isUp)?.news
+            if group == awaited, let bound, let news, news.prefix.index >= bound { return .lostCause }
+            guard let next = news?.awaited else {
+                let seats = roster.groups[group]
+                if news == nil, let seat = seats?.first(where: { !$0.isLeaving && !isUp($0.node) }) {
+                    return .silentNode(seat.node)
+                }
+                // Further along the chain, the replica that waits for this group gives up instead.
+                return group == awaited && (news == nil || seats == nil) ? .noReplica : .slowReplica
+            }
+            // Causes form no cycle, so one of these replicas waits for an entry that does not exist.
+            if group == waiter { return .lostCause }
+            group = next
+        }
+        return .slowReplica
+    }
+}

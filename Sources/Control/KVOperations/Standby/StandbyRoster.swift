@@ -1,0 +1,48 @@
+import KVBase
+import KVController
+
+/// The standby's nodes and replicas, as one version of group 0's state lists them.
+///
+/// A standby node's own replica of group 0 may be waiting, so the node also takes newer rosters from other nodes.
+struct StandbyRoster: Sendable, Equatable {
+    struct Seat: Sendable, Equatable {
+        var replica: ReplicaID
+        var node: NodeID
+        var isLeaving = false
+    }
+
+    /// The index of the last command in that version.
+    var index: LogIndex = 0
+    var nodes: [NodeID] = []
+    /// Every group of the cluster, with its standby replicas.
+    var groups: [GroupID: [Seat]] = [:]
+    /// The group that owns shard 0.
+    var coordinator = GroupID.controller
+
+    /// Whether a replica's progress counts; a removed group's replica counts until its node deletes it.
+    func counts(_ replica: ReplicaID, of group: GroupID, on node: NodeID) -> Bool {
+        nodes.contains(node) && groups[group]?.contains { $0.replica == replica } != false
+    }
+
+    /// The lowest group that has lost a standby replica in a later roster, and the node of that replica.
+    func loss(in later: StandbyRoster) -> (group: GroupID, node: NodeID)? {
+        for group in groups.keys.ordered() {
+            if let seat = groups[group]?.first(where: { !later.counts($0.replica, of: group, on: $0.node) }) {
+                return (group, seat.node)
+            }
+        }
+        return nil
+    }
+}
+
+extension StandbyRoster {
+    init(_ state: ControllerState, at index: LogIndex) {
+        (self.index, nodes) = (index, state.standbyNodes)
+        coordinator = state.shardMap?.owners.first?.group ?? .controller
+        for group in state.groups.keys {
+            groups[group] = state.standbyReplicas(of: group).map {
+                Seat(replica: $0.id, node: $0.placement.node, isLeaving: $0.placement.isLeaving)
+            }
+        }
+    }
+}
