@@ -82,8 +82,16 @@ final class NodeMetrics: Sendable {
         showTransactions(node, in: registry)
         showStorage(node, in: registry)
         showPlacement(node, in: registry)
+        showStandby(node.status.standby, in: registry)
         showWatches(node.changes, in: registry)
         showEviction(node.eviction, in: registry)
+    }
+
+    private func showStandby(_ standby: NodeStatus.Standby?, in registry: MetricRegistry) {
+        registry.gauge(.standbyNodes).set(Double(standby?.nodes.count ?? 0))
+        registry.gauge(.standbyRecoveryPoint).set(Double(standby?.recoveryPointMs ?? 0) / 1_000)
+        registry.gauge(.standbyLagSeconds).set(Double(standby?.lagMs ?? 0) / 1_000)
+        registry.gauge(.standbyConsistent).set(standby?.isConsistent == true ? 1 : 0)
     }
 
     private func showEviction(_ status: EvictionStatus, in registry: MetricRegistry) {

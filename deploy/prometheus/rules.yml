@@ -84,7 +84,7 @@ groups:
   - name: kv-alarms
     rules:
       - alert: KVAlarm
-        expr: kv_alarm{job="kv", alarm!~"backup_behind|group_stopped|disk_failing|tablet_failing|log_disk_full|commit_stalled|superseded|cluster_diverged|no_majority|slots_locked"} == 1
+        expr: kv_alarm{job="kv", alarm!~"backup_behind|standby_behind|standby_inconsistent|group_stopped|disk_failing|tablet_failing|log_disk_full|commit_stalled|superseded|cluster_diverged|no_majority|slots_locked"} == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -104,6 +104,14 @@ groups:
         annotations:
           summary: "the scheduled backups have fallen behind"
           description: "Recent writes may not be restorable. kvctl snapshot status gives the cause."
+      # Every node judges the standby too.
+      - alert: KVStandbyAtRisk
+        expr: avg by (alarm) (kv_alarm{job="kv", alarm=~"standby_behind|standby_inconsistent"}) >= 0.5
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "the nodes raised {{ $labels.alarm }}"
+          description: "Losing the main site now would lose many writes, or parts of transactions. kvctl status gives the cause."
       - alert: KVDiskFillsUp
         expr: >-
           predict_linear(kv_disk_free_bytes{job="kv"}[1h], 6 * 3600) < 0

@@ -381,6 +381,23 @@ tests:
               summary: "a raised slots_locked"
               description: "See kvctl status or GET /readyz for details."
 
+  - name: the standby falls behind, which one node alone does not prove
+    interval: 1m
+    input_series:
+      - {series: 'kv_alarm{job="kv", instance="a", alarm="standby_behind"}', values: "1x20"}
+      - {series: 'kv_alarm{job="kv", instance="b", alarm="standby_behind"}', values: "0x9 1x10"}
+      - {series: 'kv_alarm{job="kv", instance="c", alarm="standby_behind"}', values: "0x9 1x10"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: KVStandbyAtRisk}
+      - {eval_time: 13m, alertname: KVAlarm}
+      - eval_time: 13m
+        alertname: KVStandbyAtRisk
+        exp_alerts:
+          - exp_labels: {severity: critical, alarm: standby_behind}
+            exp_annotations:
+              summary: "the nodes raised standby_behind"
+              description: "Losing the main site now would lose many writes, or parts of transactions. kvctl status gives the cause."
+
   - name: the backups fall behind, which one node alone does not prove
     interval: 1m
     input_series:

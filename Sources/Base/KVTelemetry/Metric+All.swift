@@ -51,6 +51,7 @@ extension Metric {
         .etcdLaggingWatches,
         .backupScheduled, .backupLagSeconds, .backupLastTime, .backupGaps, .backupStoredBytes,
         .backupUploadedBytesTotal,
+        .standbyNodes, .standbyRecoveryPoint, .standbyLagSeconds, .standbyConsistent,
         .watches, .watchCompactedTotal, .watchEventsTotal, .watchReadsTotal, .watchTailBytes,
         .historyBytes, .historyOldestTime, .historyTrimsTotal,
         .diskFreeBytes, .diskSizeBytes, .memoryLimitBytes, .processMaxDescriptors, .processThreads,

@@ -1,13 +1,13 @@
 // The first page: whether all is well, how busy the cluster is, and what it consists of.
 
 import { backupsCard, backupsFeed } from "./backups.js";
-import { card, h, patch, table, withCode } from "./dom.js";
+import { card, factRow, h, patch, table, withCode } from "./dom.js";
 import { eventsCard, eventsFeed } from "./events.js";
-import { clock, latency, named, sentence, size } from "./format.js";
+import { clock, duration, latency, moment, named, sentence, size } from "./format.js";
 import { groupsCard } from "./groups.js";
 import { History } from "./history.js";
 import { hotCard, hotFeed } from "./hot.js";
-import { bar, nodesSection } from "./nodes.js";
+import { badge, bar, nodesSection } from "./nodes.js";
 import { placementCard, placementFeed } from "./placement.js";
 import { trafficSection } from "./traffic.js";
 
@@ -32,6 +32,7 @@ export function overviewPage() {
       h(failure ? "div.stack.stale" : "div.stack",
         trafficSection(monitor, history.points, view),
         h("div.trio", eventsCard(events, now), hotCard(hot), backupsCard(backups, now)),
+        cluster.standby && standbyCard(cluster.standby, now),
         nodesSection(judged, monitor, view),
         groupsCard(judged.groups, cluster.layout.owners, view),
         placementCard(placement),
@@ -54,6 +55,17 @@ function verdict({ verdict: { level, title, text }, problems }, links) {
 function otherConsoles(nodes) {
   const others = nodes.filter((node) => node.contact === "up" && node.http).slice(0, listedMax);
   return h("p.links", others.map((node) => h("a", { href: `${location.protocol}//${node.http}/` }, `Open the console of node ${node.id}`)));
+}
+
+function standbyCard({ nodes, recoveryPointMs, clockNode, lagMs, lagReason, consistent, inconsistencyReason }, now) {
+  const [level, state] = !consistent ? ["warn", "Not consistent"] : lagReason ? ["warn", "Behind"] : ["good", "Consistent"];
+  const reasons = new Set([lagReason, inconsistencyReason].filter(Boolean));
+  return h("div", { id: "standby" }, card("Standby", badge({ level, state }),
+    h("p.lead", recoveryPointMs ? `Has every write up to ${lagMs < 10_000 ? latency(lagMs * 1000) : duration(lagMs)} ago` : "No recovery point yet"),
+    h("dl.rows.labelled",
+      factRow("Nodes", nodes.join(", ")),
+      recoveryPointMs && factRow("Recovery point", `${moment(recoveryPointMs, now)}, by the clock of node ${clockNode}`)),
+    [...reasons].map((text) => h("div.notice.warn", h("p", sentence(text))))));
 }
 
 function transfers({ nodes, layout }) {

@@ -54,6 +54,7 @@ extension Console {
                 json.key("repair")
                 json.object { $0.write(repair) }
             }
+            if let standby = overview.standby { json.field("standby", report: standby) }
             json.field("layoutTag", overview.layoutTag)
             guard let layout = overview.layout else { return }
             json.key("layout")
