@@ -85,6 +85,7 @@ struct StatusCommand: AsyncParsableCommand {
         } else {
             write(Self.nodeTable(answers, statuses))
         }
+        write(standbyText(statuses))
         if !verdict.notes.isEmpty { write("\nnote: " + verdict.notes.joined(separator: "\n      ") + "\n") }
         if verdict.isHealthy {
             write("\nhealthy: every member answers and is ready, every group has a leader\n")
