@@ -24,6 +24,11 @@ enum CallTargets {
         roundTrip(payload, NodeReport.init(decoding:), \.encoded)
         roundTrip(payload, ClusterPlacement.init(decoding:), \.encoded)
         roundTrip(payload, NodeSummary.init(decoding:), \.encoded)
+        roundTrip(payload, ProgressNotice.init(decoding:), \.encoded)
+        roundTrip(payload, StandbyPoll.init(decoding:), \.encoded)
+        roundTrip(payload, PollAnswer.init(decoding:), \.encoded)
+        roundTrip(payload, CutAnswer.init(decoding:), \.encoded)
+        roundTrip(withChecksum(payload), StandbyRecord.init(decoding:), \.encoded)
         roundTrip(payload, SentinelNotice.init(decoding:), \.encoded)
         roundTrip(payload, WaitOrder.init(decoding:), \.encoded)
         roundTrip(payload, WaitAnswer.init(decoding:), \.encoded)
@@ -60,7 +65,44 @@ enum CallTargets {
             ShardFindings(shards, page: ScanPage(rows: [row, row], hasMore: true)).encoded,
             SentinelNotice(availability: .ready, master: NodeID(300), hasClients: true).encoded,
             messageSeed(), [7, 3, 7, 10, 20, 100, 5],
-        ] + placementSeeds() + waitSeeds() + ChangeFeedTargets.callSeeds()
+        ] + placementSeeds() + waitSeeds() + standbySeeds() + ChangeFeedTargets.callSeeds()
+    }
+
+    /// Lets the fuzzer get past the checksum of the standby's file.
+    private static func withChecksum(_ body: [UInt8]) -> [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.append(littleEndian: CRC32C.checksum(body))
+        return bytes + body
+    }
+
+    private static func standbySeeds() -> [[UInt8]] {
+        let (group, id, node) = (GroupID(2), ReplicaID(300), NodeID(4))
+        let roster = StandbyRoster(index: 9, nodes: [node], groups: [group: [.init(replica: id, node: node)]])
+        let point = RecoveryPoint(milliseconds: 5_000, indexes: [group: 7])
+        let prefix = AppliedPrefix(index: 7, stages: [ShardID(1): .init(Epoch(2), .settled)], removedGroups: [group])
+        let leader = PollAnswer.Replica(group: group, id: id, term: 3, lead: .init(commitIndex: 7, voters: [id]))
+        let cut = SettledStandby.Replica(
+            group: group,
+            node: node,
+            id: id,
+            appliedIndex: 7,
+            commitIndex: 8,
+            appliedTime: 9
+        )
+        let record = StandbyRecord(
+            cluster: ClusterID(high: 1, low: 2),
+            roster: roster,
+            learners: [group: id],
+            point: point
+        )
+        return [
+            ProgressNotice(isComplete: true, replicas: [.init(group: group, id: id, prefix: prefix, awaited: group)])
+                .encoded,
+            StandbyPoll(rosterIndex: 9, report: StandbyReport(point: 5_000, lag: 3, inconsistency: "a")).encoded,
+            PollAnswer(roster: roster, replicas: [leader]).encoded,
+            CutAnswer(replicas: [cut], announced: [group: 7], groups: [group], doubt: "a", point: point).encoded,
+            Array(record.encoded.dropFirst(4)),
+        ]
     }
 
     /// Checks that the hub is empty again once a peer is gone, regardless of what the peer sent.
