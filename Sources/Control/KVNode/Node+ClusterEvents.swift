@@ -22,6 +22,7 @@ extension Node {
         control.reconciliation.pursueMembershipSoon()
         control.takeovers.noteRecoveries()
         control.recoveryParticipant.noteControllerChange()
+        control.standby.controllerChanged()
         core.groups.mayHaveMovingShards = true
         placementsChanged()
     }

@@ -87,6 +87,9 @@ extension Node: PeerReceiver {
         case .recoveryOrder: try control.recoveryParticipant.obey(try RecoveryOrder(decoding: payload), reply: reply)
         case .record: try recordKeeper.obey(payload, reply: reply)
         case .service: try services.receive(payload, from: node, reply: reply)
+        case .standbyProgress: try control.standby.receiveProgress(payload, from: node)
+        case .standbyPoll: reply(.success(try control.standby.answerPoll(payload, from: node)))
+        case .standbyCut: reply(.success(control.standby.describeCut()))
         }
     }
 

@@ -106,6 +106,7 @@ extension Node {
         control.recoveryParticipant.start()
         control.takeovers.startWatchingRecoveries()
         control.keyUsage.start()
+        control.standby.start()
         placementsChanged()
         control.membership.syncPeers()
         control.replicaKeeper.syncGroups()
