@@ -186,6 +186,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     ///   - confirmedAt: When the latest poll began in which group 0 had a leader; nil if that is not recent. Without the
     ///     main site, the standby could never become consistent again, so no wait is given up.
     ///   - isLogFull: Whether waiting entries fill the disk, so that their causes may find no room.
+    ///   - isUp: Whether a standby node answers.
     func review(confirmedAt: UInt64?, isLogFull: Bool, isUp: (NodeID) -> Bool) {
         let (now, roster) = (clock.monotonicNanoseconds, store.record.roster)
         func obstacle(_ waiter: GroupID, _ source: GroupID, _ bound: LogIndex?) -> StandbyProgress.Obstacle {

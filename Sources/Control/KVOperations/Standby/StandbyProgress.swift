@@ -121,7 +121,7 @@ struct StandbyProgress {
 
     /// Follows the chain of waits that starts at `waiter`.
     ///
-    /// - Parameter bound: A commit index of `awaited` that was read after the wait began, and so covers the cause.
+    /// `bound` is a commit index of `awaited` that was read after the wait began, and so covers the cause.
     func obstacle(
         of waiter: GroupID,
         awaiting awaited: GroupID,
