@@ -129,7 +129,7 @@ struct SessionCommands: CommandHandlers {
         guard command.flags.contains(.write), namesKeys, !command.flags.contains(.transaction) else {
             throw .line("ERR '\(command.name)' does not write a key: send it without a session")
         }
-        if session.admission.isOverDataLimit { try session.admission.refuseIfGrowing(index, inner) }
+        if session.admission.hasDataLimit { try session.admission.refuseIfGrowing(index, inner) }
         if session.admission.lacksReplicas { throw ReplicaMinimum.refusal }
         let first = batch.items.count
         let capture = Capture()

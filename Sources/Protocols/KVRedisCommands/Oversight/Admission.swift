@@ -1,3 +1,5 @@
+import KVBase
+
 /// Holds back or refuses commands because of CLIENT PAUSE, a busy script, `min-replicas-to-write` or `maxmemory`.
 ///
 /// Above `maxmemory`, it refuses the same commands as Redis does with the policy `noeviction`.
@@ -48,28 +50,44 @@ struct Admission: SessionPart {
     }
 
     /// Increments the counter of commands refused by the data size limit, and returns the error to reply with.
-    func dataLimitRefusal() -> RESPError {
+    func dataLimitRefusal(in target: Database? = nil) -> RESPError {
         shared.dataLimitRefusals.add()
-        return .line("\(Self.shortDataLimitLine) \(shared.oversight.dataLimit.remedy(for: database))")
+        return .line("\(Self.shortDataLimitLine) \(shared.oversight.dataLimit.remedy(for: target ?? database))")
     }
 
-    /// Throws if the command can add data.
+    /// The database whose limit applies to a command; a full one if the command's keys are in several.
     ///
-    /// Call this method only while the data size limit is exceeded.
+    /// Imports stay in database 0, and reach the other databases through the keys' prefixes.
+    private func target(of index: Int, _ arguments: Arguments) -> Database {
+        guard database == .first, (0..<arguments.count).contains(where: { Database(of: arguments[$0]) != .first }),
+            let keys = try? shared.table.commands[index].keyIndices(in: arguments)
+        else { return database }
+        let targets = keys.map { Database(of: arguments[$0]) }.map { $0 == .system ? database : $0 }
+        return targets.first(where: shared.oversight.dataLimit.isExceeded) ?? targets.first ?? database
+    }
+
+    /// The error for a command that would add data to a full database.
+    private func growthRefusal(_ index: Int, _ arguments: Arguments, in target: Database) -> RESPError? {
+        guard shared.oversight.dataLimit.isExceeded(in: target), mayGrow(index, arguments) else { return nil }
+        return dataLimitRefusal(in: target)
+    }
+
+    /// Throws if the command would add data above a limit.
     func refuseIfGrowing(_ index: Int, _ arguments: Arguments) throws(RESPError) {
-        if mayGrow(index, arguments) { throw dataLimitRefusal() }
+        if let refusal = growthRefusal(index, arguments, in: target(of: index, arguments)) { throw refusal }
     }
 
     /// Refuses a command that would add data above a limit, and returns whether the command was refused.
     @inline(never)
     func isRefusedByDataLimit(_ index: Int, _ arguments: Arguments) -> Bool {
-        if isOverDataLimit, mayGrow(index, arguments) {
-            session.dispatcher.reject(index, dataLimitRefusal().text)
+        let target = target(of: index, arguments)
+        if let refusal = growthRefusal(index, arguments, in: target) {
+            session.dispatcher.reject(index, refusal.text)
             return true
         }
         // A value that can never fit would be evicted right after it was acknowledged.
         let longest = arguments.ranges.dropFirst().reduce(0) { max($0, $1.count) }
-        guard let limit = shared.oversight.dataLimit.ruleLimit(below: longest, in: database), mayGrow(index, arguments)
+        guard let limit = shared.oversight.dataLimit.ruleLimit(below: longest, in: target), mayGrow(index, arguments)
         else { return false }
         shared.dataLimitRefusals.add()
         let reason = "A value of \(longest) bytes exceeds the whole limit of \(limit) bytes; raise the limit."
@@ -77,13 +95,15 @@ struct Admission: SessionPart {
         return true
     }
 
-    /// Throws if any command in the transaction can add data.
+    /// Throws if any command in the transaction would add data above a limit.
     ///
     /// The data size limit may have been reached after the command was queued.
     func refuseIfGrowing(_ queue: CommandQueue) throws(RESPError) {
-        var grows = false
-        for queued in queue.commands where !grows { queued.withArguments { grows = mayGrow(queued.index, $0) } }
-        if grows { throw .line("EXECABORT Transaction discarded because of: \(dataLimitRefusal().text)") }
+        var refusal: RESPError?
+        for queued in queue.commands where refusal == nil {
+            queued.withArguments { refusal = growthRefusal(queued.index, $0, in: target(of: queued.index, $0)) }
+        }
+        if let refusal { throw .line("EXECABORT Transaction discarded because of: \(refusal.text)") }
     }
 
     /// Whether the script's commands must be checked against `maxmemory`, because that limit is exceeded.

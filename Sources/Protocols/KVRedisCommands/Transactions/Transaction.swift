@@ -95,7 +95,7 @@ struct Transaction: CommandHandlers {
             throw .line("EXECABORT Transaction discarded because of previous errors.")
         }
         try session.authorization.recheck(queue)
-        if session.admission.isOverDataLimit { try session.admission.refuseIfGrowing(queue) }
+        if session.admission.hasDataLimit { try session.admission.refuseIfGrowing(queue) }
         if session.admission.lacksReplicas, queue.commands.contains(where: { session.admission.isPlainWrite($0.index) })
         {
             throw .line("EXECABORT Transaction discarded because of: \(ReplicaMinimum.refusal.text)")

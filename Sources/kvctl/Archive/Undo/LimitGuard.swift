@@ -1,9 +1,9 @@
 import KVBase
 import KVRedisFormat
 
-/// Keeps an undo within the limits of the eviction rules, which the cluster does not enforce for it.
+/// Keeps an undo within the limits of the eviction rules.
 ///
-/// A cache would accept the writes and evict other keys. And a node checks only the limit of the connection's database.
+/// A cache would accept the writes and evict other keys. And older nodes check only the connection's database.
 struct LimitGuard {
     private let mayEvict: Bool
     /// The node's `INFO memory` before the first write.

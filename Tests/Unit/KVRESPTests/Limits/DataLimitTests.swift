@@ -1,4 +1,6 @@
+import KVBase
 import KVFakeService
+import KVService
 import NIOCore
 import NIOEmbedded
 import Testing
@@ -67,6 +69,28 @@ final class DataLimitTests {
         _ = try WordClient(harness, "CONFIG SET maxmemory 10")
         #expect(try client.ask("EXEC").hasPrefix("-EXECABORT Transaction discarded because of: OOM "))
         #expect(try client.ask("MULTI; EXISTS big k; DEL big; EXEC").hasSuffix("*2 :1 :1"))
+    }
+
+    @Test func `a key with a database's prefix is held to that database's limit`() throws {
+        try client.ask("CONFIG SET maxmemory 0")
+        let third = try #require(Database(3))
+        func ask(_ words: String, full: Database?) throws -> String {
+            var status = EvictionStatus()
+            status.full = full.map { DatabaseSet($0) } ?? .none
+            client.connection.session.shared.oversight.dataLimit.follow(status)
+            let parts = words.split(separator: " ").map { $0 == "KEY" ? third.stored("k".utf8) : Array($0.utf8) }
+            var request = Array("*\(parts.count)\r\n".utf8)
+            for part in parts { request += Array("$\(part.count)\r\n".utf8) + part + [13, 10] }
+            return try harness.send(request, on: client.channel)
+        }
+        for command in ["SET KEY v", "MSET k v KEY v", "KV.SESSION DO 1 1 1 SET KEY v"] {
+            #expect(try ask(command, full: third).hasPrefix("-OOM "), "\(command)")
+        }
+        #expect(try ask("SET k KEY", full: third) == "+OK\r\n")
+        #expect(try ask("SET KEY v", full: .first) == "+OK\r\n")
+        #expect(try ask("MSET KEY v k v", full: .first).hasPrefix("-OOM "))
+        #expect(try ask("MULTI", full: nil) + ask("SET KEY v", full: nil) == "+OK\r\n+QUEUED\r\n")
+        #expect(try ask("EXEC", full: third).hasPrefix("-EXECABORT Transaction discarded because of: OOM "))
     }
 
     @Test(arguments: [["k"], ["k", "other"]])
