@@ -16,7 +16,7 @@ package struct TruncationPoint: Sendable, Equatable {
 }
 
 /// The records of the log that all groups of a node share, described in docs/formats/log.md.
-enum NodeLogFormat {
+package enum NodeLogFormat {
     static let entriesHeaderBytes = 4 + 8 + 4
     static let entryHeaderBytes = 8 + 1 + 8 + 4 + 4
     static let stateBytes = 4 + 8 + 8 + 8
@@ -36,7 +36,7 @@ enum NodeLogFormat {
     }
 
     /// Encodes consecutive entries as one record's payload; empty if there are no entries.
-    static func encodeRun(_ group: GroupID, _ entries: [Entry]) -> [UInt8] {
+    package static func encodeRun(_ group: GroupID, _ entries: [Entry]) -> [UInt8] {
         guard let first = entries.first else { return [] }
         var bytes: [UInt8] = []
         bytes.reserveCapacity(entries.reduce(entriesHeaderBytes) { $0 + size(of: $1) })

@@ -1,4 +1,5 @@
 import KVBase
+import KVReplication
 import KVRequests
 import KVShard
 
@@ -27,24 +28,16 @@ package enum LogSieve: Codable, Equatable, Sendable {
     /// - Throws: `damage` if an entry is corrupt.
     package func sift(_ page: [UInt8], of group: UInt32) throws(BackupError) -> [UInt8] {
         let id = GroupID(group)
-        let entries = try RetainedLog.entries(page, id)
+        var entries = try RetainedLog.entries(page, id)
         guard let first = entries.first, first.index > 0 else { return page }
         // Verify the entries first, because the new checksums would hide any damage.
         _ = try RetainedLog.follow(entries, id, after: first.index - 1)
-        var bytes: [UInt8] = []
-        bytes.append(littleEndian: group)
-        bytes.append(littleEndian: first.index)
-        bytes.append(littleEndian: UInt32(entries.count))
-        for entry in entries {
-            let payload = entry.kind == .commands ? try sift(entry, of: group) : entry.payload
-            bytes.append(littleEndian: entry.term)
-            bytes.append(entry.kind.rawValue)
-            bytes.append(littleEndian: entry.time)
-            bytes.append(littleEndian: Entry.checksum(group: id, kind: entry.kind, time: entry.time, payload: payload))
-            bytes.append(littleEndian: UInt32(payload.count))
-            bytes += payload
+        for (position, entry) in entries.enumerated() where entry.kind == .commands {
+            let payload = try sift(entry, of: group)
+            entries[position].payload = payload
+            entries[position].checksum = Entry.checksum(group: id, kind: entry.kind, time: entry.time, payload: payload)
         }
-        return bytes
+        return NodeLogFormat.encodeRun(id, entries)
     }
 
     private func sift(_ entry: Entry, of group: UInt32) throws(BackupError) -> [UInt8] {
