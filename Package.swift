@@ -343,9 +343,10 @@ let tree: [[Module]] = [
             "kvctl",
             .executable,
             [
-                "KVArchive", "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVEnvironment", "KVEtcd",
-                "KVInspection", "KVObjectStore", "KVPlacement", "KVPosix", "KVRESPReader", "KVRedisFormat", "KVRestore",
-                "KVSetup", "ArgumentParser", "AsyncHTTPClient", "NIOCore", "NIOEmbedded", "NIOSSL", "SystemPackage",
+                "KVArchive", "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVController", "KVEnvironment",
+                "KVEtcd", "KVInspection", "KVObjectStore", "KVPlacement", "KVPosix", "KVRESPReader", "KVRedisFormat",
+                "KVRestore", "KVSetup", "ArgumentParser", "AsyncHTTPClient", "NIOCore", "NIOEmbedded", "NIOSSL",
+                "SystemPackage",
             ]
         ),
         Module(
@@ -431,7 +432,7 @@ let tree: [[Module]] = [
         Module(
             "KVCtlTests",
             .test,
-            ["KVBackup", "KVBase", "KVClient", "KVEtcd", "KVRedisFormat", "kvctl", "ArgumentParser"]
+            ["KVBackup", "KVBase", "KVClient", "KVController", "KVEtcd", "KVRedisFormat", "kvctl", "ArgumentParser"]
         ),
         Module("KVDigestTests", .test, ["KVDigest"]),
         Module("KVEtcdTests", .test, ["KVBase", "KVEtcd", "KVFakeService", "KVRequests", "KVTestSupport"]),
