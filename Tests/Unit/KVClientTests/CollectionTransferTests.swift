@@ -140,6 +140,16 @@ struct CollectionTransferTests {
         try await server.stop()
     }
 
+    @Test func `a transaction can keep its results, unless one is an error`() {
+        var commands = RESPCommands()
+        commands.keepsResults = true
+        for _ in 1...2 { commands.append(transaction: [[bytes("A")]]) }
+        var replies = TransactionReplies(of: commands)
+        let (start, error) = ([RESPValue.simple("OK"), .simple("QUEUED")], RESPValue.error(code: "ERR", message: ""))
+        let received: [RESPValue] = start + [.array([.integer(0)])] + start + [.array([error])]
+        #expect(received.compactMap { replies.fold($0) } == [.array([.integer(0)]), error])
+    }
+
     @Test func `an aborted transaction reports why its command was refused`() {
         var commands = RESPCommands()
         commands.appendSet(key: [1], value: [2])

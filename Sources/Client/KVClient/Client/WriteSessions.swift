@@ -125,12 +125,19 @@ extension KVClient {
             for words in commands { _ = try await write(words, key: key) }
             return
         }
+        _ = try await write(transaction: commands, key: key)
+    }
+
+    /// Sends commands on the slot of `key` as one atomic write, and returns their replies or throws the first error.
+    package func write(transaction commands: [[[UInt8]]], key: [UInt8]) async throws(ClientError) -> [RESPValue] {
         let reply = try await write(key: key) { session in
             var request = RESPCommands()
+            request.keepsResults = true
             request.append(transaction: commands, exec: session + [Array("EXEC".utf8)])
             return request
         }
-        guard reply == .simple("OK") else { throw Self.unexpected("EXEC", reply) }
+        guard case .array(let results) = reply else { throw Self.unexpected("EXEC", reply) }
+        return results
     }
 
     /// Sends a write that `request` builds.

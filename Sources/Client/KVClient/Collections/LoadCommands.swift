@@ -1,6 +1,6 @@
 /// The Redis commands that write a value from its elements.
-struct LoadCommands {
-    typealias Command = [[UInt8]]
+package struct LoadCommands {
+    package typealias Command = [[UInt8]]
 
     /// The maximum number of elements in one request.
     static let partElementsMax = 5_000
@@ -10,8 +10,10 @@ struct LoadCommands {
     let key: [UInt8]
     let type: KeyType
 
+    package init(key: [UInt8], type: KeyType) { (self.key, self.type) = (key, type) }
+
     /// Splits elements into parts that each fit into one request.
-    static func parts(of elements: [ValueElement]) -> [ArraySlice<ValueElement>] {
+    package static func parts(of elements: [ValueElement]) -> [ArraySlice<ValueElement>] {
         var parts: [ArraySlice<ValueElement>] = []
         var (start, bytes) = (0, 0)
         for (index, element) in elements.enumerated() {
@@ -29,7 +31,7 @@ struct LoadCommands {
         type == .string ? adding(elements) : [command("DEL")] + adding(elements)
     }
 
-    func adding(_ elements: ArraySlice<ValueElement>) -> [Command] {
+    package func adding(_ elements: ArraySlice<ValueElement>) -> [Command] {
         guard !elements.isEmpty else { return [] }
         let name = type.loadingCommand
         switch type {

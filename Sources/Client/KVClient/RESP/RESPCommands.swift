@@ -8,6 +8,8 @@ public struct RESPCommands: Sendable {
     public private(set) var count = 0
     /// Maps a transaction's request index to the number of replies that precede its EXEC reply.
     private(set) var queuedReplies: [Int: Int] = [:]
+    /// Whether a transaction without an error is answered with its results, instead of `OK`.
+    var keepsResults = false
 
     /// Creates an empty batch with a capacity of `bytes`.
     public init(reserving bytes: Int = 256) {
