@@ -224,12 +224,15 @@ final class UndoRun {
         var isFirst = true
         do {
             try forEachPart { part in
+                // A part of a hash is empty if all its fields have expired.
+                guard !part.payload.elements.isEmpty else { return }
                 try check([part])
                 try target.wait { [isFirst] in try await staged.add(part.elements, isFirst: isFirst, $0) }
                 count(part)
                 isFirst = false
             }
-            return try target.wait { try await staged.publish($0) }
+            if isFirst { return .uncounted }
+            return try target.wait { [clock] in try await staged.publish($0, clock) }
         } catch {
             // If the cluster cannot delete the temporary key now, the next run or the key's expiry does.
             try? target.wait { try await staged.discard($0) }

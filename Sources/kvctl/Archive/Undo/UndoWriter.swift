@@ -60,7 +60,7 @@ struct UndoWriter: Sendable {
 
     /// Each run has its own temporary keys, so that a late write of an earlier run cannot change them.
     func staged(_ value: UndoValue, earlier: Bool = false) -> StagedValue {
-        StagedValue(value, owner: "\(job)-\(earlier ? run - 1 : run)", replaces: replaces, clock: clock)
+        StagedValue(value, owner: "\(job)-\(earlier ? run - 1 : run)", replaces: replaces)
     }
 
     /// A fingerprint without elements.
@@ -106,7 +106,7 @@ struct UndoWriter: Sendable {
         let staged = staged(value)
         do {
             try await staged.add(value.elements, isFirst: true, client)
-            return try await staged.publish(client)
+            return try await staged.publish(client, clock)
         } catch {
             // If the cluster cannot delete the temporary key now, the key expires.
             try? await staged.discard(client)
@@ -117,8 +117,8 @@ struct UndoWriter: Sendable {
 
 /// A collection that is built under a temporary key, and then renamed.
 ///
-/// The temporary key has the slot of the real key, so the rename is atomic and takes constant time. It expires if the
-/// undo is abandoned.
+/// The temporary key has the slot of the real key, so the rename is atomic and takes constant time. Each transaction
+/// leaves that key with an expiry or removes it, so it never outlasts a killed undo for long.
 struct StagedValue: Sendable {
     static let prefix = "kvctl-undo:"
     private static let lifeMs = 3_600_000
@@ -129,11 +129,10 @@ struct StagedValue: Sendable {
     private let type: KeyType
     private let expiresAt: UInt64
     private let replaces: Bool
-    private let clock: ClusterClock
 
-    fileprivate init(_ value: UndoValue, owner: String, replaces: Bool, clock: ClusterClock) {
+    init(_ value: UndoValue, owner: String, replaces: Bool) {
         (key, type, expiresAt) = (value.key, KeyType(value.payload.type), value.expiresAt)
-        (name, self.replaces, self.clock) = (Self.name(for: value.key, owner: owner), replaces, clock)
+        (name, self.replaces) = (Self.name(for: value.key, owner: owner), replaces)
     }
 
     /// Searches for a name in the key's slot, because a hash tag cannot hold a key that has a brace.
@@ -148,35 +147,41 @@ struct StagedValue: Sendable {
         return name
     }
 
+    /// The transaction that adds a part; after the first part, its first reply says whether the earlier parts exist.
+    func adding(_ part: ArraySlice<ValueElement>, isFirst: Bool) -> [[[UInt8]]] {
+        [command(isFirst ? "DEL" : "EXISTS")] + LoadCommands(key: name, type: type).adding(part)
+            + [command("PEXPIRE", words(["\(Self.lifeMs)"]))]
+    }
+
+    /// The transaction that gives the value its own expiry and name; its second reply is 0 if the key is kept.
+    var publishing: [[[UInt8]]] {
+        [
+            expiresAt == 0 ? command("PERSIST") : command("PEXPIREAT", words(["\(expiresAt)"])),
+            command(replaces ? "RENAME" : "RENAMENX", [key]), command("DEL"),
+        ]
+    }
+
+    private func command(_ verb: String, _ arguments: [[UInt8]] = []) -> [[UInt8]] {
+        words([verb]) + [name] + arguments
+    }
+
     func add(_ elements: [ValueElement], isFirst: Bool, _ client: KVClient) async throws {
-        if isFirst {
-            let life = KeyExpiry.after(.milliseconds(Self.lifeMs))
-            try await client.load(name, type: type, elements: Array(elements.prefix(1)), mode: .replace, expiry: life)
-        }
-        try await client.load(name, type: type, elements: Array(elements.dropFirst(isFirst ? 1 : 0)), mode: .extend)
-        // If the key was evicted or flushed, these elements have created it again, without an expiry.
-        guard try await client.write("PEXPIRE", name, words(["\(Self.lifeMs)", "XX"])) == .integer(1) else {
-            throw loss
+        for (number, part) in LoadCommands.parts(of: elements).enumerated() {
+            let isFirst = isFirst && number == 0
+            let replies = try await client.write(transaction: adding(part, isFirst: isFirst), key: name)
+            guard isFirst || replies.first == .integer(1) else { throw loss }
         }
     }
 
-    func publish(_ client: KVClient) async throws -> KeyWrite.Outcome {
-        _ = try await client.write(
-            expiresAt == 0 ? "PERSIST" : "PEXPIREAT",
-            name,
-            expiresAt == 0 ? [] : words(["\(expiresAt)"])
-        )
+    func publish(_ client: KVClient, _ clock: ClusterClock) async throws -> KeyWrite.Outcome {
         do {
-            guard try await client.write(replaces ? "RENAME" : "RENAMENX", name, [key]) == .integer(0) else {
-                return .written
-            }
+            let replies = try await client.write(transaction: publishing, key: name)
+            return replies.dropFirst().first == .integer(0) ? .kept : .written
         } catch {
             guard error == .rejected(code: "ERR", message: "no such key") else { throw error }
             guard expiresAt != 0, expiresAt <= clock.nowMs + 1_000 else { throw loss }
             return .uncounted
         }
-        try await discard(client)
-        return .kept
     }
 
     func discard(_ client: KVClient) async throws { try await client.delete(name) }
