@@ -63,7 +63,7 @@ actor ClusterMirror {
 
     /// Checks that the import will not destroy data, and returns whether it resumes an earlier run.
     private func prepare() async throws -> Bool {
-        async let ids = [source.clusterIdentity()?.id, target.clusterIdentity()?.id]
+        async let ids = [source.clusterID(), target.clusterID()]
         state = await MirrorState(source: ids[0], target: ids[1])
         guard state.source == nil || state.source != state.target else {
             throw CtlFailure.usage("--from names the cluster that you import into; check the addresses")

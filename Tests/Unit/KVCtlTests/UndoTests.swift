@@ -1,6 +1,7 @@
 import KVBackup
 import KVBase
 import KVClient
+import KVController
 import KVRedisFormat
 import Testing
 
@@ -66,14 +67,16 @@ struct UndoTests {
         )
     }
 
-    @Test func `another cluster's backups are foreign, unless this cluster was recovered`() {
-        func origin(_ target: String?, isScheduled: Bool = false, wasRecovered: Bool = false) -> BackupOrigin {
-            BackupOrigin(backups: "a", target: target, isScheduled: isScheduled, wasRecovered: wasRecovered)
+    @Test func `another cluster's backups are foreign, unless this cluster was recovered from it`() {
+        let (old, other) = (ClusterID(high: 1, low: 2), ClusterID(high: 3, low: 4))
+        func origin(_ target: ClusterID?, isScheduled: Bool = false) -> BackupOrigin {
+            BackupOrigin(backups: old.description, target: target?.description, isScheduled: isScheduled)
         }
-        #expect([origin("a"), origin(nil), origin("b")] == [.own, .unknown, .foreign])
-        #expect(
-            [origin("b", isScheduled: true), origin("b", wasRecovered: true)].allSatisfy { $0 == .possiblePredecessor }
-        )
+        #expect([origin(old), origin(nil), origin(other)] == [.own, .unknown, .foreign])
+        let child = old.successor(random: 5)
+        #expect([origin(child), origin(child.successor(random: 7))] == [.predecessor, .predecessor])
+        #expect(origin(other.successor(random: 5)) == .foreign)
+        #expect(origin(other, isScheduled: true) == .possiblePredecessor)
     }
 
     @Test func `an undo waits for the log only while the newest span can grow`() {
@@ -90,6 +93,18 @@ struct UndoTests {
         let key = database.stored(name.utf8)
         let staged = StagedValue.name(for: key, owner: "id-1")
         #expect(Slot(key: staged) == Slot(key: key) && staged.starts(with: database.stored("kvctl-undo:".utf8)))
+    }
+
+    @Test func `every transaction leaves a temporary key with an expiry, or removes it`() {
+        let value = UndoValue(key: Array("k".utf8), DumpPayload(.set, [RedisElement([0x61])]), 0, false)
+        let staged = StagedValue(value, owner: "id-1", replaces: false)
+        func text(_ commands: [[[UInt8]]]) -> String {
+            let words = commands.map { $0.map { $0 == staged.name ? "T" : String(decoding: $0, as: UTF8.self) } }
+            return words.map { $0.joined(separator: " ") }.joined(separator: "; ")
+        }
+        #expect(text(staged.adding(value.elements[...], isFirst: true)) == "DEL T; SADD T a; PEXPIRE T 3600000")
+        #expect(text(staged.adding(value.elements[...], isFirst: false)) == "EXISTS T; SADD T a; PEXPIRE T 3600000")
+        #expect(text(staged.publishing) == "PERSIST T; RENAMENX T k; DEL T")
     }
 
     @Test func `an undo stops before a cache would evict, also if the cluster's figure lags`() throws {

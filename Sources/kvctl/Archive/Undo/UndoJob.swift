@@ -22,18 +22,24 @@ struct UndoJob {
         let status = try await backupStatus()
         let source = try await UndoSource(command.backup, command.scheduled, schedule: status?.schedule)
         let isScheduled = status?.schedule?.destination == source.location
-        let cluster = await client.clusterIdentity()
+        let cluster = await client.clusterID()
         let isOwn = try await checkOrigin(of: source, cluster, isScheduled: isScheduled)
         let outside = source.location.hasPrefix("/") ? source.location : nil
         let folder = try WorkFolder(path, flag: "--work-dir", outside: outside)
         defer { folder.unlock() }
-        let earlier = try earlierLedger(request.identity(source: source.location), cluster?.id)
+        let earlier = try earlierLedger(request.identity(source: source.location), cluster)
         var ledger: UndoLedger
         do {
             if let earlier {
+                if request.replaces {
+                    try confirm(
+                        "This erases what was written to the remaining keys, and to up to \(UndoLedger.batchKeysMax) keys"
+                            + " that the interrupted run may have replaced already."
+                    )
+                }
                 ledger = earlier
             } else {
-                ledger = try await begin(source, cluster?.id, nowMs: clock.nowMs)
+                ledger = try await begin(source, cluster, nowMs: clock.nowMs)
                 // If the status is hidden from this user, the backups may still be growing.
                 if let timeMs = ledger.timeMs, isOwn, request.time != .end, isScheduled || status == nil {
                     try await awaitUpload(through: timeMs + request.marginMs, source, asksCluster: isScheduled)
@@ -60,17 +66,10 @@ struct UndoJob {
     }
 
     /// Refuses the backups of an unrelated cluster, and returns whether they may be this cluster's.
-    private func checkOrigin(of source: UndoSource, _ target: ClusterIdentity?, isScheduled: Bool) async throws -> Bool
-    {
+    private func checkOrigin(of source: UndoSource, _ target: String?, isScheduled: Bool) async throws -> Bool {
         let owner = try await source.cluster()
-        let origin = BackupOrigin(
-            backups: owner,
-            target: target?.id,
-            isScheduled: isScheduled,
-            wasRecovered: target?.wasRecovered == true
-        )
-        let fact =
-            "\(source.location) has the backups of cluster \(owner ?? ""), and this is cluster \(target?.id ?? "")"
+        let origin = BackupOrigin(backups: owner, target: target, isScheduled: isScheduled)
+        let fact = "\(source.location) has the backups of cluster \(owner ?? ""), and this is cluster \(target ?? "")"
         switch origin {
         case .own: break
         case .unknown: tell("warning: cannot read the cluster's id, so the backups may be another cluster's")
@@ -79,8 +78,9 @@ struct UndoJob {
                 "\(fact); check the addresses, or pass --other-cluster, for example if this cluster was restored from them"
             )
         case .foreign: tell(fact)
+        case .predecessor: tell("\(fact), which was recovered from that cluster")
         case .possiblePredecessor:
-            tell("\(fact), which got a new id when it was recovered")
+            tell("\(fact), whose schedule names that destination")
             if !command.otherCluster { try confirm("Copy keys from the backups of that cluster?") }
         }
         return origin == .own || origin == .unknown

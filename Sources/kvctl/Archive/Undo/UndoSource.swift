@@ -2,6 +2,7 @@ import KVArchive
 import KVBackup
 import KVBase
 import KVClient
+import KVController
 import KVEnvironment
 import KVInspection
 import KVObjectStore
@@ -133,18 +134,22 @@ enum BackupOrigin: Equatable {
     case own
     /// The user may not read the cluster's id.
     case unknown
-    /// The cluster got a new id in a recovery, which leaves no record of the old id.
+    /// The cluster was recovered from the one that made the backups.
+    case predecessor
+    /// The ids show no ancestry, but the cluster's schedule names the destination, as after many recoveries.
     case possiblePredecessor
     case foreign
 
-    init(backups: String?, target: String?, isScheduled: Bool, wasRecovered: Bool) {
+    init(backups: String?, target: String?, isScheduled: Bool) {
         self =
             if target == nil {
                 .unknown
             } else if backups == nil || backups == target {
                 .own
+            } else if let old = ClusterID(backups ?? ""), ClusterID(target ?? "")?.descends(from: old) == true {
+                .predecessor
             } else {
-                isScheduled || wasRecovered ? .possiblePredecessor : .foreign
+                isScheduled ? .possiblePredecessor : .foreign
             }
     }
 }
