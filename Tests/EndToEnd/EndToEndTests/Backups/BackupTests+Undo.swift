@@ -7,7 +7,8 @@ extension EndToEnd.`backups of a cluster` {
         let folder = try TemporaryFolder()
         defer { folder.remove() }
         let (key, work) = (folder.file("key"), folder.file("work").path)
-        try Data(String(repeating: "ab", count: 32).utf8).write(to: key)
+        let digits: [String] = (0..<32).map { _ in String(format: "%02x", Int.random(in: 0...255)) }
+        try Data(digits.joined().utf8).write(to: key)
         try TestCluster.run(nodes: 1, settings: ["cluster.shards=4"]) { cluster in
             let client = try RESPConnection(port: cluster.node(1).resp, within: 60)
             try cluster.change("group", "add")
