@@ -77,7 +77,7 @@ final class DataLimitTests {
         func ask(_ words: String, full: Database?) throws -> String {
             var status = EvictionStatus()
             status.full = full.map { DatabaseSet($0) } ?? .none
-            client.connection.session.shared.oversight.dataLimit.follow(status)
+            try client.connection.session.shared.oversight.dataLimit.follow(status)
             let parts = words.split(separator: " ").map { $0 == "KEY" ? third.stored("k".utf8) : Array($0.utf8) }
             var request = Array("*\(parts.count)\r\n".utf8)
             for part in parts { request += Array("$\(part.count)\r\n".utf8) + part + [13, 10] }
