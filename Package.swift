@@ -344,8 +344,8 @@ let tree: [[Module]] = [
             "kvctl",
             .executable,
             [
-                "KVArchive", "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVEnvironment", "KVEtcd",
-                "KVEtcdSnapshot", "KVInspection", "KVObjectStore", "KVPlacement", "KVPosix", "KVRESPReader",
+                "KVArchive", "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVController", "KVEnvironment",
+                "KVEtcd", "KVEtcdSnapshot", "KVInspection", "KVObjectStore", "KVPlacement", "KVPosix", "KVRESPReader",
                 "KVRedisFormat", "KVRestore", "KVSetup", "ArgumentParser", "AsyncHTTPClient", "NIOCore", "NIOEmbedded",
                 "NIOSSL", "SystemPackage",
             ]
@@ -434,8 +434,8 @@ let tree: [[Module]] = [
             "KVCtlTests",
             .test,
             [
-                "KVBackup", "KVBase", "KVClient", "KVEtcd", "KVEtcdSnapshot", "KVRedisFormat", "KVTestSupport", "kvctl",
-                "ArgumentParser",
+                "KVBackup", "KVBase", "KVClient", "KVController", "KVEtcd", "KVEtcdSnapshot", "KVRedisFormat",
+                "KVTestSupport", "kvctl", "ArgumentParser",
             ]
         ),
         Module("KVDigestTests", .test, ["KVDigest"]),
