@@ -60,14 +60,16 @@ package struct ClusterRecovery: Sendable, Equatable, Codable {
     package var lostZones: [String] = []
     /// The nodes that an unfinished recovery keeps out of the old cluster.
     package var fenced: [String] = []
-    /// If the standby supplies all data groups: the time before which it has every write, in milliseconds since 1970.
+    /// If a standby survives: the time before which every write is kept, in milliseconds since 1970.
     package var recoveryPointMs: UInt64?
+    /// If the standby supplies all data and may hold half of a transaction: the reason.
+    package var standbyInconsistency: String?
     package var warnings: [String] = []
 
     private enum CodingKeys: String, LenientKey {
         case stageName = "stage"
         case detail, cluster, plan, startsNewCluster, groups, withoutMajority, survivors, lostNodes, lostZones, fenced,
-            recoveryPointMs, warnings
+            recoveryPointMs, standbyInconsistency, warnings
     }
 
     package init(_ stage: Stage, _ detail: String, in cluster: ClusterID) {
@@ -89,7 +91,8 @@ package struct ClusterRecovery: Sendable, Equatable, Codable {
     package func losesNoMore(than accepted: ClusterRecovery) -> Bool {
         guard cluster == accepted.cluster, Set(lostNodes).isSubset(of: accepted.lostNodes),
             Set(warnings).isSubset(of: accepted.warnings), accepted.startsNewCluster || !startsNewCluster,
-            recoveryPointMs ?? .max >= accepted.recoveryPointMs ?? 0
+            recoveryPointMs ?? 0 >= accepted.recoveryPointMs ?? 0,
+            standbyInconsistency == nil || accepted.standbyInconsistency != nil
         else { return false }
         return groups.allSatisfy { new in
             new.losesNothing

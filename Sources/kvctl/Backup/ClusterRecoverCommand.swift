@@ -16,7 +16,8 @@ struct ClusterRecoverCommand: AsyncParsableCommand {
         discussion: """
             Without --accept-data-loss, the command only shows what would be lost. With it, the command gives up all \
             members that are not running, and waits until every group accepts writes. Each group that has lost its \
-            majority continues from its newest surviving replica. Acknowledged writes that this replica lacks are lost.
+            majority continues from its newest surviving replica. Acknowledged writes that this replica lacks are lost. \
+            If only the standby survives, it becomes the main site.
 
             If group 0 has lost its majority, the survivors restart by themselves, under a new cluster id. If the \
             command is interrupted, run it again.
@@ -25,6 +26,7 @@ struct ClusterRecoverCommand: AsyncParsableCommand {
 
     @OptionGroup var global: GlobalOptions
     @Flag(help: "Give up the lost nodes, and the writes that only they have.") var acceptDataLoss = false
+    @Flag(help: "Recover from a standby even if it may hold half of a transaction.") var acceptInconsistent = false
     @Option(help: ArgumentHelp("Refuse unless the preview is still the one with this id.", valueName: "id"))
     var plan: String?
     @Flag(help: "Show what would be lost, without changing anything.") var dryRun = false
@@ -77,8 +79,10 @@ struct ClusterRecoverCommand: AsyncParsableCommand {
         if let plan, plan != preview.plan {
             throw conflict("nothing was changed: the survivors have changed since plan \(plan); check the new preview")
         }
-        guard isOrder || dryRun else {
-            let next = "kvctl cluster recover --accept-data-loss --plan \(preview.plan ?? "")"
+        let isInconsistent = preview.standbyInconsistency != nil
+        guard (isOrder && (acceptInconsistent || !isInconsistent)) || dryRun else {
+            let flags = "--accept-data-loss" + (isInconsistent ? " --accept-inconsistent" : "")
+            let next = "kvctl cluster recover \(flags) --plan \(preview.plan ?? "")"
             let failure = CtlFailure.badRequest("nothing was changed; to recover, run '\(next)'")
             if printsTable { throw failure }
             return try present(preview, failure: failure, text: "")

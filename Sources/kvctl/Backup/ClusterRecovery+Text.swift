@@ -21,6 +21,7 @@ extension ClusterRecovery {
         let (whole, lossy) = (groups.filter(\.losesNothing).map(\.id), groups.filter { !$0.losesNothing })
         if !whole.isEmpty { lines.append("loses nothing:  \(Self.groupsText(whole))") }
         if let recoveryPointMs { lines.append("has every write from before \(backupTimeText(recoveryPointMs))") }
+        if let standbyInconsistency { lines.append("the standby is NOT CONSISTENT: \(standbyInconsistency)") }
         if !lossy.isEmpty {
             let rows = lossy.map { group in
                 let time = group.lastTimeMs > 0 ? backupTimeText(group.lastTimeMs) : "-"

@@ -90,7 +90,7 @@ enum CallTargets {
             configuration: Configuration(voters: [ReplicaID(1)])
         )
         var replica = ReplicaSurvey(summary: summary, tablets: [ShardID(1): .init(epoch: Epoch(2), slots: 5..<9)])
-        replica.cut = StandbyCut(index: 3, pointMilliseconds: 4, isConsistent: true)
+        replica.standbyIndex = 3
         survey.replicas[GroupID(2)] = replica
         return [record.encoded, survey.encoded, RecoveryOrder.prepare(plan).encoded]
     }

@@ -14,8 +14,8 @@ struct ClusterRebuild {
     private var steps: [NodeID: [GroupID: RecoveryPlan.Step]] = [:]
     /// How each group continues, in the order of the groups' ids.
     private(set) var groups: [ClusterRecovery.Group] = []
-    /// The cut of each data group's survivor; nil for a replica outside the standby.
-    private(set) var cuts: [StandbyCut?] = []
+    /// Each data group's survivor, with the last index that it keeps.
+    private(set) var kept: [GroupID: (survivor: ReplicaSurvey, index: LogIndex)] = [:]
 
     /// `state` is the state after the log of the newest replica of group 0.
     ///
@@ -46,7 +46,7 @@ struct ClusterRebuild {
                 continue
             }
             let losesNothing = describe(group, from: survivor, at: end)
-            cuts.append(survivor.survey.cut)
+            kept[group] = (survivor.survey, end.index)
             guard !losesNothing || !mayContinue(group, viewIndex: control.survey.end.index) else { continue }
             layout.groups[group] = RecoveredLayout.Survivor(survivor.id, on: survivor.node)
             try restart(group, from: survivor, at: end)

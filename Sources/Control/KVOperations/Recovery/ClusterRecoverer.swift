@@ -23,15 +23,17 @@ package final class ClusterRecoverer: @unchecked Sendable {
 
     private let core: NodeCore
     private let surveyor: Surveyor
+    private let standby: StandbyKeeper
     private let startedAt: UInt64
 
     private var disconnectedAt: [NodeID: UInt64] = [:]
     /// Whether a call is giving orders to the survivors.
     private var isOrdering = false
 
-    init(_ core: NodeCore, _ surveyor: Surveyor) {
+    init(_ core: NodeCore, _ surveyor: Surveyor, _ standby: StandbyKeeper) {
         self.core = core
         self.surveyor = surveyor
+        self.standby = standby
         startedAt = core.clock.monotonicNanoseconds
     }
 
@@ -112,13 +114,30 @@ package final class ClusterRecoverer: @unchecked Sendable {
                 let text = "node \(control.node) has the newest state of group 0, and coordinates the recovery"
                 return completion(.failure(ServiceError(.notLeader, text, leader: control.node)))
             }
-            surveyor.loggedState(through: control.survey.end.index) { [self] result in
-                do throws(ServiceError) {
-                    var planner = RecoveryPlanner(cluster: cluster, state: try result.get(), survivors: survivors)
-                    planner.mayReturn = recentlyAbsent(of: planner.state, survivors)
-                    next(planner.verdict, survivors)
-                } catch { completion(.failure(Self.failure(of: control.node, to: "plan", error))) }
+            let hasStandby = survivors.replicas(of: .controller).contains { $0.survey.standbyIndex != nil }
+            guard hasStandby, survivors.controllerLeader == nil else {
+                return plan(survivors, through: control.survey.end.index, standby: nil, completion, then: next)
             }
+            standby.settle { [self] in
+                plan(survivors, through: control.survey.end.index, standby: $0, completion, then: next)
+            }
+        }
+    }
+
+    private func plan(
+        _ survivors: Survivors,
+        through index: LogIndex,
+        standby: SettledStandby?,
+        _ completion: @escaping Completion,
+        then next: @escaping @Sendable (RecoveryPlanner.Verdict, Survivors) -> Void
+    ) {
+        surveyor.loggedState(through: index) { [self] result in
+            do throws(ServiceError) {
+                let state = try result.get()
+                var planner = RecoveryPlanner(cluster: core.identity.cluster, state: state, survivors: survivors)
+                (planner.mayReturn, planner.standby) = (recentlyAbsent(of: state, survivors), standby)
+                next(planner.verdict, survivors)
+            } catch { completion(.failure(Self.failure(of: core.settings.node, to: "plan", error))) }
         }
     }
 

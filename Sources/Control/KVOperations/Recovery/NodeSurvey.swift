@@ -1,4 +1,4 @@
-package import KVBase
+import KVBase
 import KVNodeCore
 import KVShard
 
@@ -12,20 +12,6 @@ struct NodeSurvey: Sendable, Equatable {
     /// Whether a replica is still being created, written or moved, so that the survey may soon be outdated.
     var isBusy = false
     var replicas: [GroupID: ReplicaSurvey] = [:]
-}
-
-/// The point up to which a standby replica may keep its log, so that the standby holds no half transaction.
-package struct StandbyCut: Sendable, Equatable {
-    /// The last entry to keep; a fenced replica must not apply any later one.
-    package var index: LogIndex
-    /// The replica has every write that was acknowledged before this time, in milliseconds since 1970.
-    package var pointMilliseconds: UInt64
-    /// Whether the standby has applied the causes of all entries through `index`.
-    package var isConsistent: Bool
-
-    package init(index: LogIndex, pointMilliseconds: UInt64, isConsistent: Bool) {
-        (self.index, self.pointMilliseconds, self.isConsistent) = (index, pointMilliseconds, isConsistent)
-    }
 }
 
 /// An entry at which a log could end; positions compare like logs in an election.
@@ -62,7 +48,7 @@ struct ReplicaSurvey: Sendable, Equatable {
         }
     }
 
-    /// The replica, with its log as far as it is durable and within `cut`.
+    /// The replica, with its log as far as it is durable; a standby replica's log ends at `standbyIndex`.
     var summary: SurvivingReplica
     var term: Term = 0
     /// The log cannot end before this index.
@@ -77,7 +63,8 @@ struct ReplicaSurvey: Sendable, Equatable {
     var isServing = false
     /// Whether the log has a change of the configuration that is not applied.
     var isChangingMembers = false
-    var cut: StandbyCut?
+    /// The last entry that a standby replica has applied; nil for any other replica.
+    var standbyIndex: LogIndex?
     var tablets: [ShardID: Tablet] = [:]
     var orders: [Order] = []
 

@@ -1,4 +1,4 @@
-package import KVBase
+import KVBase
 import KVEnvironment
 package import KVNodeCore
 import KVReplication
@@ -19,15 +19,17 @@ package final class RecoveryParticipant: @unchecked Sendable {
 
     private let core: NodeCore
     private let surveyor: Surveyor
+    private let standby: StandbyKeeper
 
     private(set) var record: RecoveryRecord
     private var isWriting = false
     private var isRestartDue = false
     private var restart: (@Sendable () -> Void)?
 
-    init(_ core: NodeCore, _ surveyor: Surveyor, record: RecoveryRecord) {
+    init(_ core: NodeCore, _ surveyor: Surveyor, _ standby: StandbyKeeper, record: RecoveryRecord) {
         self.core = core
         self.surveyor = surveyor
+        self.standby = standby
         self.record = record
     }
 
@@ -37,12 +39,6 @@ package final class RecoveryParticipant: @unchecked Sendable {
             self.restart = restart
             if isRestartDue { restart() }
         }
-    }
-
-    /// Says where a recovery must cut this node's replica of a group; nil keeps the whole log.
-    package var standbyCut: (GroupID) -> StandbyCut? {
-        get { surveyor.standbyCut }
-        set { surveyor.standbyCut = newValue }
     }
 
     // MARK: Events
@@ -98,6 +94,7 @@ package final class RecoveryParticipant: @unchecked Sendable {
             for (id, step) in plan.steps[core.settings.node] ?? [:] where core.groups[id]?.heldIndex ?? 0 > step.end {
                 throw ServiceError(.conflict, "it has applied further entries of group \(id)")
             }
+            holdStandby(at: plan)
         }
         guard next != record else { return reply(.success([])) }
         store(next) { reply($0.map { .failure($0) } ?? .success([])) }
@@ -150,6 +147,7 @@ package final class RecoveryParticipant: @unchecked Sendable {
         record = next
         core.lifecycle.participation.isRecovering = !next.isEmpty
         fenceReplicas()
+        holdStandby(at: next.plan)
         if let text = alarmText { core.health.raise(.recovering, text) } else { core.health.clear(.recovering) }
         if next.isCommitted, !wasCommitted, let plan = next.plan { carryOut(plan) }
         noteControllerChange()
@@ -159,6 +157,11 @@ package final class RecoveryParticipant: @unchecked Sendable {
         for group in core.groups.sorted {
             group.setFenced(record.isFenced || (record.isArriving && group.id != .controller))
         }
+    }
+
+    /// Keeps the standby replicas within a plan, even if a node that returns announces further causes.
+    private func holdStandby(at plan: RecoveryPlan?) {
+        standby.stop(at: plan?.steps[core.settings.node]?.mapValues(\.end) ?? [:])
     }
 
     private var alarmText: String? {

@@ -27,6 +27,8 @@ struct RecoveryPlanner {
     let survivors: Survivors
     /// The nodes that have been absent too briefly to count as lost.
     var mayReturn: Set<NodeID> = []
+    /// Nil if no standby replica survives, or if group 0 has a leader.
+    var standby: SettledStandby?
 
     var verdict: Verdict {
         guard state.cluster != nil else {
@@ -51,10 +53,20 @@ struct RecoveryPlanner {
         if fenced.isEmpty, state.placement != nil, !lacking.contains(.controller), let verdict = repair(lacking) {
             return verdict
         }
+        guard !isStandbyApplying else { return stop(.waiting, "waiting for the standby to apply its last entries") }
         do { return preview(try ClusterRebuild(state, survivors)) } catch { return stop(.blocked, error.message) }
     }
 
     private var fenced: [NodeID] { survivors.nodes(where: \.record.isFenced) }
+
+    /// Whether the standby has applied further entries since the survey, which is then no state of a single moment.
+    private var isStandbyApplying: Bool {
+        guard let standby, standby.isFinal else { return false }
+        return (standby.groups + standby.spares).contains { settled in
+            let surveyed = survivors.replicas(of: settled.group).first { $0.id == settled.id }
+            return surveyed?.survey.standbyIndex.map { $0 != settled.appliedIndex } == true
+        }
+    }
 
     private var allGroups: [GroupID] { [.controller] + state.dataGroups }
 
@@ -140,10 +152,20 @@ struct RecoveryPlanner {
     private func preview(_ rebuild: ClusterRebuild) -> Verdict {
         var report = report(.preview, "the survivors restart as a new cluster", staying: rebuild.members.nodes)
         (report.groups, report.startsNewCluster) = (rebuild.groups, true)
-        let cuts = rebuild.cuts.compactMap { $0 }
-        let isFromStandby = !cuts.isEmpty && cuts.count == rebuild.cuts.count
-        if isFromStandby { report.recoveryPointMs = cuts.map(\.pointMilliseconds).min() }
-        let isConsistent = isFromStandby && cuts.allSatisfy(\.isConsistent)
+        var isConsistent = false
+        if let standby {
+            let isCovered = standby.groups.allSatisfy { rebuild.kept[$0.group]?.index ?? .max >= $0.appliedIndex }
+            if isCovered { report.recoveryPointMs = standby.point?.milliseconds }
+            if rebuild.kept.values.allSatisfy({ $0.survivor.standbyIndex != nil }) {
+                report.standbyInconsistency = standby.inconsistency ?? (isCovered ? nil : "a node has not joined fully")
+                isConsistent = report.standbyInconsistency == nil
+            } else if standby.inconsistency == nil {
+                report.warnings.append(
+                    "Nodes of the main site survive, and their newer writes are kept. To keep only whole transactions"
+                        + " instead, stop those nodes, and recover from the standby alone."
+                )
+            }
+        }
         return Verdict(report: completed(report, isConsistent: isConsistent), action: .rebuild(rebuild))
     }
 
@@ -191,7 +213,7 @@ struct RecoveryPlanner {
         if state.placement?.isPaused == true {
             report.warnings.append("Placement is paused, so groups get no new replicas until 'kvctl placement resume'.")
         }
-        var bytes = [UInt8](fields: cluster, report.lostNodes, report.warnings)
+        var bytes = [UInt8](fields: cluster, report.lostNodes, report.warnings, report.standbyInconsistency != nil)
         for group in losses { bytes.append(fields: group.id, group.lastIndex, group.lastTimeMs) }
         report.plan = String(String(UInt64(CRC32C.checksum(bytes)) | 1 << 32, radix: 16).dropFirst())
         return report

@@ -32,8 +32,8 @@ extension ReplicaSurvey {
     fileprivate func write(to bytes: inout [UInt8]) {
         bytes.append(fields: summary.encoded, term, heldIndex, commitIndex, viewIndex, lowestPeerReplica)
         bytes.append(bits: isIntact, isServing, isChangingMembers)
-        bytes.append(bits: cut != nil, cut?.isConsistent == true)
-        if let cut { bytes.append(fields: cut.index, cut.pointMilliseconds) }
+        bytes.append(bits: standbyIndex != nil)
+        if let standbyIndex { bytes.append(fields: standbyIndex) }
         bytes.append(table: tablets) { bytes, tablet in
             bytes.append(fields: tablet.epoch)
             bytes.append(bits: tablet.isFrozen, tablet.isReleased, tablet.slots != nil)
@@ -49,11 +49,7 @@ extension ReplicaSurvey {
         (term, heldIndex, commitIndex) = (try reader.readVarint(), try reader.readVarint(), try reader.readVarint())
         (viewIndex, lowestPeerReplica) = (try reader.readVarint(), try reader.readVarint())
         (isIntact, isServing, isChangingMembers) = try reader.readBits()
-        let (hasCut, isConsistent, _) = try reader.readBits()
-        if hasCut {
-            let (index, point) = (try reader.readVarint(), try reader.readVarint())
-            cut = StandbyCut(index: index, pointMilliseconds: point, isConsistent: isConsistent)
-        }
+        if try reader.readFlag() { standbyIndex = try reader.readVarint() }
         for _ in 0..<(try reader.readListCount()) {
             let (shard, epoch): (ShardID, Epoch) = (try reader.readID(), try reader.readID())
             let (isFrozen, isReleased, isSplit) = try reader.readBits()

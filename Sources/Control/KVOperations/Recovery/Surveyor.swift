@@ -18,8 +18,6 @@ final class Surveyor: @unchecked Sendable {
     private let groupRecoverer: GroupRecoverer
     private let shardMover: ShardMover
 
-    var standbyCut: (GroupID) -> StandbyCut? = { _ in nil }
-
     init(_ core: NodeCore, _ groupRecoverer: GroupRecoverer, _ shardMover: ShardMover) {
         self.core = core
         self.groupRecoverer = groupRecoverer
@@ -35,7 +33,9 @@ final class Surveyor: @unchecked Sendable {
         var ends: [GroupID: LogIndex] = [:]
         for group in core.groups.sorted {
             survey.replicas[group.id] = appliedPart(of: group)
-            let end = min(core.host.log.lastIndex(group.id), survey.replicas[group.id]?.cut?.index ?? .max)
+            // The standby may lack the causes of the entries that it has not applied.
+            var end = survey.replicas[group.id]?.standbyIndex ?? core.host.log.lastIndex(group.id)
+            if core.settings.plantedBugs.contains(.recoversEntryWithoutCause) { end = max(end, group.commitIndex) }
             if group.stopReason == nil, end > group.appliedIndex { ends[group.id] = end }
         }
         addTails(ends.ordered { $0.key < $1.key }[...], to: survey, completion)
@@ -60,7 +60,7 @@ final class Surveyor: @unchecked Sendable {
         survey.lowestPeerReplica = group.lowestPeerReplica
         survey.isIntact = group.stopReason == nil && !group.isQuarantined
         survey.isServing = group.hasAppliedItsTerm && !group.mayBeReplaced
-        survey.cut = standbyCut(group.id)
+        if core.host.applyGate != nil, group.isLearner { survey.standbyIndex = group.heldIndex }
         for hosted in group.tablets where group.id != .controller {
             survey.tablets[hosted.shard] = ReplicaSurvey.Tablet(
                 epoch: hosted.presentEpoch,
@@ -84,7 +84,7 @@ final class Surveyor: @unchecked Sendable {
                 var (next, replica) = (survey, try result.get())
                 if let order = replica.orders.first, order.before.index < replica.commitIndex {
                     if !lacksSource(for: order.entry, in: replica) {
-                        next.isBusy = next.isBusy || replica.isIntact
+                        next.isBusy = next.isBusy || (replica.isIntact && replica.standbyIndex == nil)
                     } else if order.before.index == applied.end.index, let group = core.groups[id] {
                         // The replica's data is sound, even if it has given up waiting and asked for a snapshot.
                         replica.isIntact = group.stopReason == nil && group.rebuildReason == nil

@@ -22,7 +22,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         var wait: Wait?
 
         init(_ group: GroupReplica) {
-            (replica, replayEnd) = (group.replica, group.storedIndex)
+            (replica, replayEnd) = (group.replica, group.heldIndex)
             changedAt = replayEnd
         }
     }
@@ -43,6 +43,8 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     private static let hopelessNanoseconds: UInt64 = 1_500_000_000
 
     var progress = StandbyProgress()
+    /// The last entries that the plan of a recovery keeps.
+    var ends: [GroupID: LogIndex] = [:]
 
     private let store: LedgerStore
     private let controller: ControllerStateMachine
@@ -73,6 +75,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     // MARK: Applying
 
     func admits(_ entry: Entry, of group: GroupReplica) -> Bool {
+        guard ends.isEmpty || entry.index <= ends[group.id] ?? .max else { return false }
         let track = track(group)
         if entry.index != track.examined { examine(entry, of: group.id, track) }
         while let cause = track.wait?.causes.last {
@@ -138,7 +141,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
             return prefix
         }
         // The tablets are ahead of the applied index during a replay, and in the middle of an entry.
-        guard group.storedIndex == applied else { return nil }
+        guard group.heldIndex == applied else { return nil }
         guard group.id != .controller else { return AppliedPrefix(through: applied, of: controller.state) }
         do { return try AppliedPrefix(through: applied, of: group.tablets) } catch {
             group.quarantine("the newest round of shard 0 cannot be read: \(error)")
@@ -221,9 +224,4 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
             turnEnd.ask()
         }
     }
-}
-
-extension GroupReplica {
-    /// The last entry whose effects are in any tablet.
-    var storedIndex: LogIndex { tablets.reduce(appliedIndex) { max($0, $1.tablet.mark.appliedIndex) } }
 }

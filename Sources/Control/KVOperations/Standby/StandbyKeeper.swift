@@ -134,6 +134,12 @@ package final class StandbyKeeper: @unchecked Sendable {
 
     // MARK: Recovery
 
+    /// Lets no standby replica apply an entry after its group's index; the other groups are not limited.
+    func stop(at ends: [GroupID: LogIndex]) {
+        follower?.gate.ends = ends
+        core.turnEnd.ask()
+    }
+
     /// Asks all standby nodes until nothing more can be applied, which needs no node of the main site.
     ///
     /// Any thread may call this method; `completion` runs on the home scheduler.
@@ -169,7 +175,9 @@ package final class StandbyKeeper: @unchecked Sendable {
                 )
             )
             answer.announced[group.id] = min(announced, follower.gate.progress.index(of: group.id))
-            let hasEnded = applied == group.commitIndex || follower.gate.missingCause(of: group.id) != nil
+            let hasEnded =
+                applied >= min(group.commitIndex, follower.gate.ends[group.id] ?? .max)
+                || follower.gate.missingCause(of: group.id) != nil
             // A full disk may have no room for the commit index. Nothing depends on the entries that it would cover.
             if !hasEnded || (announced < applied && !core.host.log.isDiskFull) { answer.isAtRest = false }
         }

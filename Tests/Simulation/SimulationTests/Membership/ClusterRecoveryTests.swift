@@ -170,32 +170,26 @@ extension ScriptedCluster {
     }
 
     @Test(arguments: [3, 5])
-    func `from learners alone, whose logs end at the cut`(nodes: Int) throws {
+    func `from learners alone, which keep their whole logs`(nodes: Int) throws {
         let site = try LostSite(seed: 4, nodes: nodes, survivors: []) { $0.placement.divide = .never }
         let (placed, group) = (site.placed, GroupID(1))
         let learners = [NodeID(UInt64(nodes + 1)), NodeID(UInt64(nodes + 2))]
         for id in learners { try placed.add(id, staysLearner: true) }
         try placed.waitForRest()
         let leader = try placed.leader(of: group)
-        let cut = try #require(try placed.node(leader).hostedReplica(of: group)?.lastIndex)
-        // The learners store entries that they never learn to be committed, as a standby stores what it may not apply.
+        let committed = try #require(try placed.node(leader).hostedReplica(of: group)?.lastIndex)
+        // The learners store entries that they never learn to be committed.
         for id in site.lost where id != leader { placed.deafen(id, to: group, for: .seconds(1)) }
         placed.send(RequestBatch(writing: "late", [1], tag: 0), at: leader, to: ReplyLog())
         try placed.run(for: .milliseconds(20))
         placed.lose(site.lost)
-        for id in learners {
-            #expect(try placed.node(id).hostedReplica(of: group)?.lastIndex == cut + 1)
-            try placed.node(id).control.recoveryParticipant.standbyCut = {
-                $0 == group ? StandbyCut(index: cut, pointMilliseconds: 77, isConsistent: true) : nil
-            }
-        }
         let preview = try placed.previewRecovery(at: learners[0])
-        #expect(preview.recoveryPointMs == 77 && preview.groups.last?.lastIndex == cut)
+        #expect(preview.recoveryPointMs == nil && preview.groups.last?.lastIndex == committed + 1)
         try site.finish(preview, members: learners)
         for id in learners { placed.crash(id, .loseAll) }
         for id in learners { placed.start(id) }
         try placed.verify(keys: LostSite.keyCount)
-        for id in learners { #expect(try placed.get("late", at: id) == nil) }
+        for id in learners { #expect(try placed.get("late", at: id) != nil) }
     }
 
     @Test func `but not while it has a majority, an outdated survivor, or a group without a replica`() throws {

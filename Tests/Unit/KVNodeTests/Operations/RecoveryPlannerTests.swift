@@ -15,6 +15,7 @@ private struct Scene {
 
     var state = ControllerState()
     var surveys: [NodeSurvey] = []
+    var standby: SettledStandby?
 
     init(survivors: [UInt64] = [1]) throws {
         let nodes = (1...3).map { NodeID($0) }
@@ -33,6 +34,21 @@ private struct Scene {
         }
         try apply(.colocatedGroupAdded(GroupID(2), like: GroupID(1), isManual: false))
         surveys = try survivors.map { try survey(of: NodeID($0)) }
+    }
+
+    /// Node 1 survives with standby replicas, which have applied their whole logs.
+    static func ofStandby() throws -> Scene {
+        var scene = try Scene()
+        var standby = SettledStandby(point: .init(milliseconds: 800, clockNode: NodeID(1)), isFinal: true)
+        for (group, replica) in scene.surveys[0].replicas.ordered(by: { $0.key < $1.key }) {
+            scene.surveys[0].replicas[group]?.standbyIndex = 50
+            let id = replica.summary.replica
+            standby.groups.append(
+                .init(group: group, node: NodeID(1), id: id, appliedIndex: 50, commitIndex: 50, appliedTime: 5_000)
+            )
+        }
+        scene.standby = standby
+        return scene
     }
 
     private func survey(of node: NodeID) throws -> NodeSurvey {
@@ -82,7 +98,7 @@ private struct Scene {
     var report: ClusterRecovery { verdict.report }
 
     private var verdict: RecoveryPlanner.Verdict {
-        RecoveryPlanner(cluster: Self.cluster, state: state, survivors: Survivors(surveys)).verdict
+        RecoveryPlanner(cluster: Self.cluster, state: state, survivors: Survivors(surveys), standby: standby).verdict
     }
 
     /// The plan, and the state that its encoded commands lead to.
@@ -200,14 +216,25 @@ extension ShardOrder {
     }
 
     @Test func `a consistent standby has a recovery point, and no half transaction`() throws {
-        var scene = try Scene()
-        for (group, point) in [(GroupID(1), UInt64(900)), (GroupID(2), 800)] {
-            scene.surveys[0].replicas[group]?.cut = StandbyCut(index: 50, pointMilliseconds: point, isConsistent: true)
-        }
+        var scene = try Scene.ofStandby()
         let consistent = scene.report
         #expect(consistent.recoveryPointMs == 800 && !consistent.warnings.contains { $0.contains("transaction") })
-        scene.surveys[0].replicas[GroupID(2)]?.cut?.isConsistent = false
+        scene.standby?.inconsistency = "a snapshot"
+        #expect(scene.report.standbyInconsistency == "a snapshot")
         #expect(!scene.report.losesNoMore(than: consistent) && scene.report.plan != consistent.plan)
+    }
+
+    @Test func `a survey from before the standby has settled is not used`() throws {
+        var scene = try Scene.ofStandby()
+        scene.standby?.groups[1].appliedIndex = 51
+        #expect(scene.report.stage == .waiting)
+    }
+
+    @Test func `a voter's log keeps the standby's recovery point, but not its whole transactions`() throws {
+        var scene = try Scene.ofStandby()
+        scene.surveys[0].replicas[GroupID(2)]?.standbyIndex = nil
+        #expect(scene.report.recoveryPointMs == 800 && scene.report.standbyInconsistency == nil)
+        #expect(scene.report.warnings.contains { $0.contains("may remain in part") })
     }
 
     @Test func `a longer log is accepted with the shorter one, but not the reverse`() throws {
