@@ -223,5 +223,7 @@ extension DestinationOptions {
 }
 
 extension CtlFailure {
-    func adding(_ remedy: String) -> CtlFailure { CtlFailure(exit, code, "\(message); \(remedy)") }
+    func adding(_ remedy: String) -> CtlFailure {
+        CtlFailure(exit, code, "\(message.hasSuffix(".") ? message.dropLast() : message[...]); \(remedy)")
+    }
 }

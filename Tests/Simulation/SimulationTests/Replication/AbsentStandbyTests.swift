@@ -140,7 +140,7 @@ struct AbsentStandbyTests {
     @Test func `a standby that missed the log gets a snapshot at its own rate`() throws {
         let placed = try makeCluster { $0.group.standbyBytesPerSecond = 4_000 }
         let holder = try #require(placed.state.standbyReplicas(of: GroupID(1)).first).placement.node
-        cause(.cutOff, in: placed)
+        placed.crash(holder)
         _ = try medianOfWrites(200, in: placed)
         try placed.run(for: .seconds(3))
         var chunks: [(at: UInt64, bytes: Int)] = []
@@ -149,9 +149,9 @@ struct AbsentStandbyTests {
                 chunks.append((world.now, chunk.bytes.count))
             }
         }
-        end(.cutOff, in: placed)
+        placed.start(holder)
         try placed.wait("the standby has caught up") {
-            replicas(on: [holder], in: placed)[0].appliedIndex == replicas(on: main, in: placed)[0].commitIndex
+            replicas(on: [holder], in: placed).first?.appliedIndex == replicas(on: main, in: placed)[0].commitIndex
         }
         let seconds = Double(try #require(chunks.last).at - chunks[0].at) / 1e9
         let rate = Double(chunks.dropLast().reduce(0) { $0 + $1.bytes }) / seconds
