@@ -123,7 +123,7 @@ enum MemberChanges {
     }
 
     /// Waits for a change; returns false if it was already complete.
-    private static func wait(
+    static func wait(
         _ client: KVClient,
         _ limit: Duration,
         until deadline: ContinuousClock.Instant,
