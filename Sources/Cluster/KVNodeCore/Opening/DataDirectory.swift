@@ -162,7 +162,9 @@ package enum DataDirectory {
     /// Removes the log and the groups, and leaves the identity.
     private static func empty(_ directory: String, log: String, _ fileSystem: any FileSystem) throws(FileError) {
         if fileSystem.exists(log) {
-            for name in try fileSystem.list(log) where name != "LOCK" && name != "lost+found" {
+            // `kvctl host install --set-data-aside` keeps an earlier log in a folder named old-INCARNATION.
+            for name in try fileSystem.list(log) where name != "LOCK" && name != "lost+found" && !name.hasPrefix("old-")
+            {
                 try fileSystem.removeTree(log + "/" + name)
             }
             try fileSystem.synchronizeDirectory(log)
