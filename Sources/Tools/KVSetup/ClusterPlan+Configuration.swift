@@ -48,11 +48,9 @@ extension ClusterPlan {
                 "\n    - {id: \($0.id), peer: \(Self.scalar($0.host.endpoint(.peer).description))}"
             }
             lines.append(Line(path: "cluster.nodes", text: members.joined()))
-        } else {
-            // The node learns of all other members from the first one that answers.
-            let others = nodes.filter { $0.id != node.id }.prefix(Self.joinAddressesMax)
-            let peers = (others.isEmpty ? [node] : others).map { $0.host.endpoint(.peer).description }
-            lines.append(Line("cluster.join", peers.joined(separator: " ")))
+        }
+        if !node.isFounder || node.isReset == true {
+            lines.append(Line("cluster.join", joinAddresses(for: [node]).joined(separator: " ")))
         }
         for listener in node.host.listeners {
             lines.append(Line("\(listener.section).listen", node.host.socket(listener).description))
@@ -66,6 +64,18 @@ extension ClusterPlan {
         ]
         if node.isFounder { lines.append(Line("auth.bootstrap_file", paths.file(SetupFormat.administrator))) }
         return lines
+    }
+
+    /// The peer addresses at which these nodes ask to join; they learn of all members from the first that answers.
+    ///
+    /// The zones take turns, so that the list has a running node after the loss of a site.
+    func joinAddresses(for joining: [Node]) -> [String] {
+        let others = nodes.filter { other in !joining.contains { $0.id == other.id } }
+        func turn(_ node: Node) -> (Int, Int) {
+            (others.count { $0.host.zone == node.host.zone && $0.id < node.id }, node.id)
+        }
+        let chosen = others.isEmpty ? joining : others.ordered { turn($0) < turn($1) }
+        return chosen.prefix(Self.joinAddressesMax).map { $0.host.endpoint(.peer).description }
     }
 
     private static let joinAddressesMax = 9

@@ -15,6 +15,8 @@ package struct ClusterPlan: Codable, Equatable, Sendable {
         package let isInstance: Bool
         /// A removed node stays in the plan, so that its id is never used again.
         var isRemoved = false
+        /// Whether the node must join although it may be a founder; nil if it has never been reset.
+        var isReset: Bool?
     }
 
     package static let daysDefault = 365
@@ -86,6 +88,22 @@ package struct ClusterPlan: Codable, Equatable, Sendable {
     package mutating func remove(_ node: Node) throws(SetupError) {
         guard nodes.count > 1 else { throw SetupError("node \(node.id) is the last node, and cannot be removed") }
         for index in everyNode.indices where everyNode[index].id == node.id { everyNode[index].isRemoved = true }
+    }
+
+    /// Makes nodes join the others, instead of founding the cluster again when they start without data.
+    mutating func reset(_ chosen: [Node]) throws(SetupError) {
+        guard chosen.count < nodes.count else {
+            throw SetupError("no host would be left for the others to join; name only the hosts that were lost")
+        }
+        for index in everyNode.indices where chosen.contains(where: { $0.id == everyNode[index].id }) {
+            everyNode[index].isReset = true
+        }
+    }
+
+    /// Finds each of several nodes once.
+    package func nodes(named texts: [String]) throws(SetupError) -> [Node] {
+        let ids = try texts.map(node).map(\.id)
+        return nodes.filter { ids.contains($0.id) }
     }
 
     /// Finds a node by its id, its address or the name of its folder.

@@ -1,5 +1,6 @@
 import KVBase
 package import KVConfiguration
+package import KVEnvironment
 
 /// Decides how the files of a host's folder are installed on a machine; times are in seconds since 1970.
 package struct Installation {
@@ -74,6 +75,28 @@ package struct Installation {
     }
 
     package func contents(of name: String) -> [UInt8]? { files[name] }
+
+    /// The data of the installed node, wherever its configuration keeps it; `root` is empty for the running system.
+    package func oldData(_ existing: Existing, root: String, _ files: any FileSystem) throws -> OldData? {
+        let sources = existing.configuration.map { (SetupFormat.configuration, $0) }
+        let installed = sources.flatMap { try? ConfigurationLoader.load(.init(file: $0, isLatecomer: true)) }
+        let used = installed?.configuration ?? node
+        return try OldData(in: root + used.node.dataDirectory, log: used.log.directory.map { root + $0 }, files)
+    }
+
+    /// The configuration with which the node joins after its data was set aside; a renewal keeps the operator's edits.
+    /// - Throws: a refusal if the folder is a founder's, which would form a new, empty cluster.
+    package func joiningConfiguration(_ existing: Existing, _ change: Change) throws(SetupError) -> [UInt8] {
+        guard node.cluster.join != nil else {
+            throw SetupError(
+                "node \(node.node.id) would form a new, empty cluster, because its folder has no cluster.join; run"
+                    + " 'kvctl host reset \(node.node.id)', and copy the folder again"
+            )
+        }
+        let name = SetupFormat.configuration
+        let kept = change.names.contains(name) ? files[name] : existing.configuration
+        return try JoinSetting.setting(node.cluster.joinAddresses, in: kept ?? [], at: paths.file(name))
+    }
 
     /// Chooses the files to write; a renewal keeps the installed configuration, which the operator may have edited.
     /// - Throws: a refusal if the change would take over another node, or cut this node off from its peers.

@@ -84,18 +84,36 @@ package final class SetupFolder {
 
     // MARK: Hosts
 
-    /// Writes the folder of a node that joins; repeating this for the same host returns the same node.
-    package func add(_ host: Host, id: Int?, now: Int64) throws -> ClusterPlan.Node {
-        if let known = plan.nodes.first(where: { !$0.isFounder && $0.host == host && $0.id == id ?? $0.id }) {
-            if certificate(of: known) == nil { try issue([known], now: now) }
-            return known
+    /// Writes the folders of nodes that join, or none if a host is refused; their ids count up from `firstID`.
+    ///
+    /// Repeating this for the same hosts returns the same nodes.
+    package func add(_ hosts: [Host], firstID: Int?, now: Int64) throws -> [ClusterPlan.Node] {
+        var (changed, nodes) = (plan, [ClusterPlan.Node]())
+        for (offset, host) in hosts.enumerated() {
+            let id = firstID.map { $0 &+ offset }
+            let known = plan.nodes.first { !$0.isFounder && $0.host == host && $0.id == id ?? $0.id }
+            nodes.append(try known ?? changed.add(host, id: id))
         }
-        let node = try plan.add(host, id: id)
-        // Saving first reserves the id, even if the folder cannot be written.
-        _ = try (plan.configuration(of: node, in: path), signer())
+        let unwritten = nodes.filter { certificate(of: $0) == nil }
+        guard !unwritten.isEmpty else { return nodes }
+        // Saving first reserves the ids, even if the folders cannot be written.
+        _ = try (unwritten.map { try changed.configuration(of: $0, in: path) }, signer())
+        plan = changed
         try save()
-        try issue([node], now: now)
-        return node
+        try issue(unwritten, now: now)
+        return nodes
+    }
+
+    /// Makes the nodes' configurations join the other nodes, and renews their certificates, which may have expired.
+    package func reset(_ nodes: [ClusterPlan.Node], now: Int64) throws {
+        try plan.reset(nodes)
+        try save()
+        try issue(nodes, now: now)
+        for node in nodes {
+            let path = file("\(node.folder)/\(SetupFormat.configuration)")
+            let addresses = plan.joinAddresses(for: nodes)
+            try files.replace(path, with: try JoinSetting.setting(addresses, in: try files.readAll(path), at: path))
+        }
     }
 
     /// Deletes the files that were written for a node, but not the data of a node that ran in place.

@@ -18,6 +18,9 @@ package enum SetupFormat {
     package static let key = "node.key"
     package static let administrator = "administrator"
 
+    /// In a node's data directory: starts the name of a folder with data that was set aside.
+    static let oldDataPrefix = "old-"
+
     package static let administratorName = "admin"
 
     /// A host's folder cannot have one of these names.

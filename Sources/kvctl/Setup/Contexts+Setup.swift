@@ -36,13 +36,13 @@ extension Contexts {
     /// The option that sends a command to the cluster of a set-up, whichever context is current.
     func flag(for setup: SetupFolder) -> String { " --context \(shellWord(names(of: setup).first ?? setup.plan.name))" }
 
-    /// Adds or removes a host in the contexts of a set-up, and returns a sentence about that for a report.
-    mutating func list(_ host: Host, isMember: Bool, of setup: SetupFolder) throws -> String {
+    /// Adds or removes hosts in the contexts of a set-up, and returns a sentence about that for a report.
+    mutating func list(_ hosts: [Host], areMembers: Bool, of setup: SetupFolder) throws -> String {
         let names = names(of: setup)
         guard !names.isEmpty else {
             return "No context uses this folder; update your contexts with 'kvctl context set'."
         }
-        for name in names { contexts[name]?.list(host, isMember: isMember) }
+        for name in names { for host in hosts { contexts[name]?.list(host, isMember: areMembers) } }
         try write()
         return "Updated the addresses of the context \(names.joined(separator: ", "))."
     }

@@ -5,38 +5,73 @@ import KVSetup
 struct HostCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "host",
-        abstract: "Install, add or remove the folder of a host from 'kvctl init'.",
-        subcommands: [HostInstallCommand.self, HostAddCommand.self, HostRemoveCommand.self]
+        abstract: "Install, add, join, reset or remove the hosts of a cluster from 'kvctl init'.",
+        subcommands: [
+            HostInstallCommand.self, HostAddCommand.self, HostJoinCommand.self, HostResetCommand.self,
+            HostRemoveCommand.self,
+        ]
     )
 }
 
 private struct HostAddCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add",
-        abstract: "Write the folder for one more host, and print the steps that make it a member.",
+        abstract: "Write the folders for more hosts, and print the steps that make them members.",
         discussion: "The other hosts need no change and no restart.\n\n\(hostSyntax)"
     )
 
     @OptionGroup var options: SetupOptions
-    @Argument(help: "Run the new node on this host.") var host: String
-    @Option(help: "Use this node id. Default: one more than the highest id in the folder.") var id: Int?
+    @Argument(help: ArgumentHelp("Run a new node on each of these hosts.", valueName: "host")) var hosts: [String]
+    @Option(help: "Give the first new node this id. Default: one more than the highest id in the folder.") var id: Int?
 
     func run() throws {
         try options.perform { setup in
-            let host = try checkingArguments { try Host(self.host, servesEtcd: setup.plan.servesEtcd) }
+            let hosts = try checkingArguments { try self.hosts.map { try Host($0, servesEtcd: setup.plan.servesEtcd) } }
             var contexts = try Contexts.read()
-            let node = try setup.add(host, id: id, now: secondsSince1970)
-            let note = try contexts.list(host, isMember: true, of: setup)
-            var report = SetupReport("Wrote the folder of node \(node.id). \(note)", [node], in: setup, options)
+            let nodes = try setup.add(hosts, firstID: id, now: secondsSince1970)
+            let note = try contexts.list(hosts, areMembers: true, of: setup)
+            let subject = "folder\(nodes.count == 1 ? "" : "s") of \(nodesText(nodes.map { "\($0.id)" }))"
+            var report = SetupReport("Wrote the \(subject). \(note)", nodes, in: setup, options)
             report.warnings = setup.plan.warnings
-            report.deliver([node], areNew: true, of: setup.plan, options)
-            let peer = shellWord(host.endpoint(.peer).description)
-            report.steps.append(
-                .init(
-                    text: "Make the node a member. To replace a dead node, write 'replace OLD' instead of 'add':",
-                    commands: ["kvctl member add \(node.id) \(peer) --wait\(contexts.flag(for: setup))"]
+            report.deliver(nodes, areNew: true, of: setup.plan, options)
+            if nodes.count == 1 {
+                let peer = shellWord(hosts[0].endpoint(.peer).description)
+                report.steps.append(
+                    .init(
+                        text: "Make the node a member. To replace a dead node, write 'replace OLD' instead of 'add':",
+                        commands: ["kvctl member add \(nodes[0].id) \(peer) --wait\(contexts.flag(for: setup))"]
+                    )
                 )
-            )
+            } else {
+                report.join(nodes, options)
+            }
+            try report.show()
+        }
+    }
+}
+
+private struct HostResetCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "reset",
+        abstract: "Prepare the folders of hosts that return without their data, after a recovery has given them up.",
+        discussion: """
+            The hosts keep their ids, and get new certificates. Their configurations then join the other hosts, so \
+            name all lost hosts in one command. This changes neither the hosts nor the cluster.
+            """
+    )
+
+    @OptionGroup var options: SetupOptions
+    @Argument(help: ArgumentHelp("Select the hosts by their node ids or addresses.", valueName: "host"))
+    var hosts: [String]
+
+    func run() throws {
+        try options.perform { setup in
+            let nodes = try setup.plan.nodes(named: hosts)
+            try setup.reset(nodes, now: secondsSince1970)
+            let summary = "Prepared \(nodesText(nodes.map { "\($0.id)" })) to join the cluster again."
+            var report = SetupReport(summary, nodes, in: setup, options)
+            report.bringBack(nodes, of: setup.plan, options)
+            report.join(nodes, options)
             try report.show()
         }
     }
@@ -59,7 +94,7 @@ private struct HostRemoveCommand: ParsableCommand {
             var rest = setup.plan
             try rest.remove(node)
             // Update the contexts first. After a failure, the command can be repeated only while the plan has the node.
-            let note = try contexts.list(node.host, isMember: false, of: setup)
+            let note = try contexts.list([node.host], areMembers: false, of: setup)
             try setup.remove(node)
             var report = SetupReport("Removed the files of node \(node.id). \(note)", [], in: setup, options)
             report.warnings = setup.plan.warnings

@@ -14,6 +14,8 @@ struct HostInstallCommand: ParsableCommand {
             Run this as root, after installing the package or the tarball. The files go to /etc/kv, and the data to \
             /var/lib/kv. A further node on the same machine uses /etc/kv-ID and /var/lib/kv-ID. If the machine already \
             has this node, only the certificates are replaced, and the node loads them without a restart.
+
+            To bring a host back after a recovery, run 'kvctl host reset', and install its folder with --set-data-aside.
             """
     )
 
@@ -24,6 +26,8 @@ struct HostInstallCommand: ParsableCommand {
     var replaceConfig = false
     @Flag(help: "Replace all files even if they belong to another node or another CA, and restart the node.")
     var force = false
+    @Flag(help: "Stop a superseded or removed node, move its data into a subfolder, and let the node join again.")
+    var setDataAside = false
     @Option(
         help: ArgumentHelp("Install into the system image at this path, and start nothing.", valueName: "folder"),
         completion: .directory
@@ -53,14 +57,28 @@ struct HostInstallCommand: ParsableCommand {
                 hasData: files.exists(prefix + paths.data + "/node.yaml")
             )
             let change = try installation.change(from: existing, replacesConfiguration: replaceConfig, isForced: force)
+            var contents = change.names.map { (name: $0, bytes: installation.contents(of: $0) ?? []) }
+            let old = try installation.oldData(existing, root: prefix, files)
+            if setDataAside {
+                contents.removeAll { $0.name == SetupFormat.configuration }
+                contents.append((SetupFormat.configuration, try installation.joiningConfiguration(existing, change)))
+                if !force { try old?.requireRetired() }
+            }
             let target = try NodeFiles(root: prefix, paths)
             try target.prepare()
             var notes = try configurationNotes(installation, change, existing, target)
-            try target.install(change.names.map { ($0, installation.contents(of: $0) ?? []) })
+            // The configuration comes first. Without cluster.join, an emptied founder would form a new cluster.
+            try target.install(contents)
             let service = NodeService(paths, data: node.node.dataDirectory, account: target.account)
-            notes.append(
-                noStart || root != nil ? "the node was not started" : try service.start(again: !change.isRenewal)
-            )
+            if setDataAside, let old {
+                if root == nil { try service.stop() }
+                let folders = try old.setAside().joined(separator: " and ")
+                notes.append("moved the old data to \(folders); delete it when you no longer need its writes")
+            } else if old?.isRetired == true {
+                notes.append("the node cannot serve, because it was superseded or removed; see --set-data-aside")
+            }
+            let restarts = !change.isRenewal || setDataAside
+            notes.append(noStart || root != nil ? "the node was not started" : try service.start(again: restarts))
             if absolutePath(folder) != prefix + paths.files {
                 notes.append("delete \(folder), because it contains the node's key")
             }
@@ -74,7 +92,7 @@ struct HostInstallCommand: ParsableCommand {
             )
             try present(result) {
                 write(
-                    "installed \(change.isRenewal ? "the certificates of " : "")node \(result.node) of '\(result.cluster)'"
+                    "installed \(!restarts ? "the certificates of " : "")node \(result.node) of '\(result.cluster)'"
                         + " (\(node.peer.advertised.host)) in \(result.directory), valid until"
                         + " \(result.certificateExpires.prefix(10))\n" + notes.map { $0 + "\n" }.joined()
                 )
@@ -93,12 +111,13 @@ struct HostInstallCommand: ParsableCommand {
         guard let old = existing.configuration, old != installation.contents(of: name) else { return [] }
         let path = installation.paths.file(name)
         guard change.names.contains(name) else {
+            if setDataAside { return ["kept \(path), and set its cluster.join"] }
             return ["kept \(path), which differs from the folder's; --replace-config replaces it"]
         }
         try target.install([(name + ".old", old)])
         return [
             "the previous configuration is in \(path).old"
-                + (change.isRenewal ? "; restart the node to use the new one" : "")
+                + (change.isRenewal && !setDataAside ? "; restart the node to use the new one" : "")
         ]
     }
 }

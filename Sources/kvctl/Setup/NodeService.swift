@@ -23,17 +23,26 @@ struct NodeService {
 
     /// Makes sure that the node runs, and says what was done; with `again`, a running node is restarted.
     func start(again: Bool) throws -> String {
-        // This is how sd_booted(3) detects systemd.
-        files.exists("/run/systemd/system") ? try startUnit(again: again) : try startProcess(again: again)
+        hasSystemd ? try startUnit(again: again) : try startProcess(again: again)
+    }
+
+    /// Stops the node if it runs under systemd; any other process is left to the operator.
+    func stop() throws {
+        guard hasSystemd, try !systemctl("stop") else { return }
+        throw SetupError("systemd cannot stop \(unit); 'journalctl -u \(unit)' says why")
+    }
+
+    /// Uses the test of sd_booted(3).
+    private var hasSystemd: Bool { files.exists("/run/systemd/system") }
+
+    private func systemctl(_ verb: String) throws -> Bool {
+        var status: Int32 = 0
+        let child = try Self.spawn(["systemctl", "--quiet", verb, unit], log: nil)
+        while waitpid(child, &status, 0) < 0 { guard errno == EINTR else { return false } }
+        return status == 0
     }
 
     private func startUnit(again: Bool) throws -> String {
-        func systemctl(_ verb: String) throws -> Bool {
-            var status: Int32 = 0
-            let child = try Self.spawn(["systemctl", "--quiet", verb, unit], log: nil)
-            while waitpid(child, &status, 0) < 0 { guard errno == EINTR else { return false } }
-            return status == 0
-        }
         guard try systemctl("enable") else {
             throw SetupError("the files are installed, but systemd cannot enable \(unit); reinstall the package")
         }

@@ -44,6 +44,34 @@ struct SetupReport: Encodable {
             let reload = Step(text: "Wait 10 seconds, while the running nodes load the files.")
             return steps.append(areNew ? Step(text: "Start each node:", commands: commands) : reload)
         }
+        copy(nodes, options)
+        if areNew {
+            let package = "sudo apt install ./kv_\(ProductVersion.text)*.deb"
+            steps.append(Step(text: "On each host, install the package (or the tarball):", commands: [package]))
+        }
+        let effect = areNew ? "and start the node" : "which the node loads within 10 seconds"
+        let commands = nodes.map { "sudo kvctl host install \($0.folder)    # on \($0.host.address)" }
+        steps.append(Step(text: "On each host, install its folder\(areNew ? "" : ",") \(effect):", commands: commands))
+    }
+
+    /// Adds the steps that start nodes again without their old data.
+    mutating func bringBack(_ nodes: [ClusterPlan.Node], of plan: ClusterPlan, _ options: SetupOptions) {
+        guard !plan.runsInPlace else {
+            steps.append(Step(text: "Stop each node, and move the folder 'data' out of its folder."))
+            return deliver(nodes, areNew: true, of: plan, options)
+        }
+        copy(nodes, options)
+        let commands = nodes.map { "sudo kvctl host install \($0.folder) --set-data-aside    # on \($0.host.address)" }
+        steps.append(Step(text: "On each host, set the old data aside, and start the node:", commands: commands))
+    }
+
+    /// Adds the step that makes the nodes members.
+    mutating func join(_ nodes: [ClusterPlan.Node], _ options: SetupOptions) {
+        let command = "kvctl host join \(nodes.map { "\($0.id)" }.joined(separator: " ")) --wait\(options.flag)"
+        steps.append(Step(text: "Make the nodes members. If they form a standby, add --standby:", commands: [command]))
+    }
+
+    private mutating func copy(_ nodes: [ClusterPlan.Node], _ options: SetupOptions) {
         let copies = nodes.map { node in
             let address = node.host.address
             let target = address.contains(":") ? "[\(address)]:" : "\(address):"
@@ -52,13 +80,6 @@ struct SetupReport: Encodable {
             return "scp -rp \(shellWord(folder.contains(":") ? absolutePath(folder) : folder)) \(shellWord(target))"
         }
         steps.append(Step(text: "Copy each folder to its host:", commands: copies))
-        if areNew {
-            let package = "sudo apt install ./kv_\(ProductVersion.text)*.deb"
-            steps.append(Step(text: "On each host, install the package (or the tarball):", commands: [package]))
-        }
-        let effect = areNew ? "and start the node" : "which the node loads within 10 seconds"
-        let commands = nodes.map { "sudo kvctl host install \($0.folder)    # on \($0.host.address)" }
-        steps.append(Step(text: "On each host, install its folder\(areNew ? "" : ",") \(effect):", commands: commands))
     }
 
     var text: String {

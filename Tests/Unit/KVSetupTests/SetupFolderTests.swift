@@ -100,12 +100,14 @@ struct SetupFolderTests {
 
     @Test func `adding a host twice adds one node, and removing it deletes its key`() throws {
         let disk = try SimulatedFileSystem.withSetup()
-        for _ in 0..<2 { #expect(try SetupFolder("/setup", disk).add(Host("kv3"), id: nil, now: start).id == 3) }
+        for _ in 0..<2 {
+            #expect(try SetupFolder("/setup", disk).add([Host("kv3")], firstID: nil, now: start)[0].id == 3)
+        }
         #expect(try disk.list("/setup/kv3").sorted() == ["ca.pem", "kvnode.yaml", "node.key", "node.pem"])
         let setup = try SetupFolder("/setup", disk)
         try setup.remove(setup.plan.node("kv3"))
         #expect(!disk.exists("/setup/kv3"))
-        #expect(try setup.add(Host("kv4"), id: nil, now: start).id == 4)
+        #expect(try setup.add([Host("kv4")], firstID: nil, now: start)[0].id == 4)
     }
 
     @Test func `during a rotation, hosts that are one step apart trust each other`() throws {

@@ -10,7 +10,8 @@ enum SetupScript {
         "host install FOLDER/shop --root FOLDER", "host install FOLDER/shop/kv1.example.net --root FOLDER",
         "certificates renew 1 --add-alias 10.0.0.1 --dir FOLDER/shop -o json", "certificates list --dir FOLDER/shop",
         "certificates rotate-ca issue --dir FOLDER/shop", "certificates rotate-ca trust --dir FOLDER/shop",
-        "certificates status",
+        "certificates status", "host add kv5.example.net,zone=west kv6.example.net,zone=west --dir FOLDER/shop",
+        "host reset 1 3 --dir FOLDER/shop", "host join 9 --dir FOLDER/shop",
     ].map { ($0, "") }
 
     /// Masks the expiry dates in a command's output, if it is one of these commands.

@@ -149,6 +149,37 @@ extension EndToEnd {
             #expect(try FileManager.default.contentsOfDirectory(atPath: root + "/etc/kv").count == 5)
         }
 
+        @Test func `sets the data of a superseded host aside, and nobody else's`() throws {
+            let machine = try Operator()
+            let root = machine.folder.file("root")
+            try machine.kvctl(["init", "kv1", "kv2"] + machine.directory).successfulText()
+            try FileManager.default.createDirectory(at: root.appending(path: "etc"), withIntermediateDirectories: true)
+            try Data("kv:x:\(getuid()):\(getgid())::/:/bin/false\n".utf8).write(to: root.appending(path: "etc/passwd"))
+            let install = ["host", "install", "--root", root.path, machine.file("kv1")]
+            try machine.kvctl(install).successfulText()
+            let data = root.appending(path: "var/lib/kv")
+            try Data("incarnation: 00000000000000b5\n".utf8).write(to: data.appending(path: "node.yaml"))
+
+            #expect(try machine.kvctl(install + ["--set-data-aside"]).errors.contains("kvctl host reset 1"))
+            try machine.kvctl(["host", "reset", "kv1"] + machine.directory).successfulText()
+            #expect(try machine.kvctl(install + ["--set-data-aside"]).errors.contains("may still be in use"))
+            try Data().write(to: data.appending(path: "SUPERSEDED"))
+            #expect(try machine.kvctl(install).successfulText().contains("see --set-data-aside"))
+            #expect(try machine.kvctl(install + ["--set-data-aside"]).successfulText().contains("moved the old data"))
+            #expect(try FileManager.default.contentsOfDirectory(atPath: data.path) == ["old-00000000000000b5"])
+            let installed = try String(contentsOf: root.appending(path: "etc/kv/kvnode.yaml"), encoding: .utf8)
+            #expect(installed.contains(#"join: "kv2:7400""#))
+        }
+
+        @Test func `makes no standby of a zone of the main site`() throws {
+            let machine = try Operator()
+            try machine.startCluster()
+            try machine.kvctl(["host", "add", machine.host(4) + ",zone=a"] + machine.directory).successfulText()
+            let refused = try machine.kvctl(["host", "join", "4", "--standby"] + machine.directory)
+            #expect(refused.code == 1 && refused.errors.contains("belongs to the main site"), "\(refused.everything)")
+            #expect(try !machine.kvctl(["zone", "list"]).successfulText().contains("standby"))
+        }
+
         @Test(.thorough, .needs("openssl")) func `gains a host, renews and changes its CA under load`() throws {
             let machine = try Operator()
             try machine.startCluster(["--set", "tls.reload_interval=100ms"])
