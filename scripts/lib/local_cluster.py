@@ -164,6 +164,8 @@ class Node:
         self.joins = record.get("joins", False)
         # Where in its log this start begins.
         self.log_start = 0
+        # Further environment variables for its process.
+        self.environment = {}
 
     def record(self):
         return {key: getattr(self, key) for key in ("id", "config", "data", "resp", "http", "grpc", "peer", "resp_cluster", "resp_sentinel", "etcd", "joins")}
@@ -195,6 +197,7 @@ class Node:
         try:
             process = subprocess.Popen(
                 [self.cluster.program or find_program("kvnode"), "--config", self.config, *self.join_flags()],
+                env={**os.environ, **self.environment},
                 cwd=ROOT, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=not self.cluster.shares_session)
         finally:
             log.close()
@@ -651,9 +654,9 @@ class LocalCluster:
             rows.append(row)
         return rows
 
-    def kvctl(self, *words, timeout=120, standard_input=None):
-        """The output of a kvctl command that must succeed, sent to the running nodes."""
-        environment = self.client_environment([node for node in self.nodes if node.pid and not node.waits_to_join()])
+    def kvctl(self, *words, timeout=120, standard_input=None, nodes=None):
+        """The output of a kvctl command that must succeed, sent to `nodes`, or else to the running nodes."""
+        environment = self.client_environment(nodes or [node for node in self.nodes if node.pid and not node.waits_to_join()])
         done = subprocess.run([find_program("kvctl"), *map(str, words)], env=environment, input=standard_input,
                               capture_output=True, text=True, timeout=timeout)
         if done.returncode != 0:

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any, Protocol
 
-from local_cluster import ClusterError, LocalCluster, find_program
+from local_cluster import ClusterError, LocalCluster, Node, find_program
 from redis_server import Client
 from upgrade_writes import COLLECTIONS, STRING, Command, DataType, Outcome, element, problems
 
@@ -29,10 +29,10 @@ def is_error(reply: object, *codes: str) -> bool:
     return isinstance(reply, str) and reply.startswith(codes or "-")
 
 
-def ask_until_served(cluster: LocalCluster, commands: list[Command]) -> list[Any]:
-    """The replies to commands that are safe to repeat."""
+def ask_until_served(cluster: LocalCluster, commands: list[Command], node: Node | None = None) -> list[Any]:
+    """The replies to commands that are safe to repeat, from the first node unless one is given."""
     deadline = time.monotonic() + WAIT_SECONDS_MAX
-    with contextlib.closing(Client(cluster.nodes[0].resp)) as client:
+    with contextlib.closing(Client((node or cluster.nodes[0]).resp)) as client:
         while True:
             replies: list[Any] = client.ask(commands)
             refusal = next((reply for reply in replies if is_error(reply, "-UNKNOWN", *REFUSALS)), None)
