@@ -82,7 +82,7 @@ def parse(words: list[str] | None) -> tuple[argparse.Namespace, list[Measurement
     add("--previous", type=os.path.abspath, metavar="KVNODE", help="compare with an earlier kvnode in types and scale")
     add("--connections", type=at_least(1), metavar="N", help="use this many gRPC connections (default 8)")
     add("--rate", type=at_least(1), metavar="N",
-        help="send this many writes per second in snapshot, and jobs in bystanders (default 1000)")
+        help="send this many writes per second in snapshot and standby, and jobs in bystanders (default 1000)")
     add("--repair-gigabytes", type=at_least(0.001), metavar="GB", help="lose this much data in repair (default 3)")
     add("--size", dest="sizes", type=size, action="append", metavar="KEY/VALUE",
         help="set the sizes in bytes for engine; may be repeated (default 32/256 and 16/100)")

@@ -13,6 +13,7 @@ from benchmark.sections import (
     operations,
     overview,
     protocols,
+    regions,
     scale,
     splits,
     transactions,
@@ -31,5 +32,6 @@ SECTIONS = {
     "etcd": etcd_api.MEASUREMENTS,
     "engine": engine.MEASUREMENTS,
     "failures": failures.MEASUREMENTS,
+    "regions": regions.MEASUREMENTS,
     "operations": operations.MEASUREMENTS,
 }
