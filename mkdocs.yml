@@ -40,6 +40,7 @@ nav:
       - Members: operations/members.md
       - Placement: operations/placement.md
       - Backup and restore: operations/backup.md
+      - Disasters and regions: operations/regions.md
       - Sizing: operations/sizing.md
       - Security: operations/security.md
       - ACL rules: operations/acl.md
@@ -73,10 +74,13 @@ nav:
           - design/memory.md
           - design/messages.md
           - design/placement.md
+          - design/recovery.md
+          - design/recovery-point.md
           - design/redis.md
           - design/scripts.md
           - design/sentinel.md
           - design/splits.md
+          - design/standby.md
           - design/threats.md
           - design/transactions.md
       - Formats:
@@ -104,9 +108,11 @@ nav:
           - formats/peer-call.md
           - formats/peer-frame.md
           - formats/proxy.md
+          - formats/recovery.md
           - formats/request.md
           - formats/setup.md
           - formats/sstable.md
+          - formats/standby.md
           - formats/status.md
           - formats/streams.md
           - formats/tablet-rows.md
