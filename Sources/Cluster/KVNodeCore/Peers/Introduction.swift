@@ -1,10 +1,11 @@
 package import KVBase
 package import KVController
 
-/// The list of group 0's voters that one member sends to another.
+/// The list of group 0's voters that one member sends to another; it also lists the standby's nodes.
 ///
 /// A node that was offline may know none of the current voters. It would refuse them as unknown nodes, and never catch
-/// up. See docs/formats/peer-call.md.
+/// up. Likewise, a standby node may learn of another standby node only from entries that wait for that node's progress.
+/// See docs/formats/peer-call.md.
 package struct Introduction: Equatable {
     package struct Voter: Equatable {
         package let incarnation: Incarnation
@@ -20,7 +21,8 @@ package struct Introduction: Equatable {
     package init(_ state: ControllerState, viewIndex: LogIndex) {
         self.viewIndex = viewIndex
         // Include voters that are leaving or being demoted, because one of them may still be the leader.
-        for placement in (state.groups[.controller] ?? [:]).values where placement.isVoter || placement.isArriving {
+        for placement in (state.groups[.controller] ?? [:]).values
+        where placement.isVoter || placement.isArriving || state.isStandby(placement.node) {
             guard let node = state.nodes[placement.node], let incarnation = node.incarnation,
                 let address = node.addresses["peer"]
             else { continue }

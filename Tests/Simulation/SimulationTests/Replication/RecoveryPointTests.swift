@@ -192,4 +192,16 @@ struct RecoveryPointTests {
         #expect(try cluster.node(NodeID(4)).control.standby.inspection == nil)
         try cluster.checkReplicas()
     }
+
+    @Test func `a standby node accepts the replacement of the node for which its group 0 waits`() throws {
+        let stage = try Stage(seed: 1)
+        let (cluster, lost) = (stage.cluster, stage.participant.node)
+        cluster.wipe(lost)
+        try cluster.splitNow(try #require(cluster.state.shardMap?.shards(of: stage.participant.group).first))
+        try cluster.order {
+            $0.change(.replace(lost, by: lost, peerAddress: ScriptedCluster.address(lost)), completion: $1)
+        }
+        cluster.start(lost)
+        try stage.waitUntilCurrent()
+    }
 }
