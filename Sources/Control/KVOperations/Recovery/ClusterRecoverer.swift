@@ -231,13 +231,14 @@ package final class ClusterRecoverer: @unchecked Sendable {
                 let nodes = before.nodes(where: \.record.isFenced)
                 let ballot = before.nextBallot(random: core.environment.randomness.next())
                 send(.fence(ballot: ballot, survivors: nodes), to: nodes, "stop the recovery", completion) { [self] in
-                    lift(ballot, of: nodes, completion)
+                    let absent = Set(before.surveys.flatMap(\.record.survivors)).subtracting(before.nodes)
+                    lift(ballot, of: nodes, absent: absent.ordered(), completion)
                 }
             }
         }
     }
 
-    private func lift(_ ballot: UInt64, of nodes: [NodeID], _ completion: @escaping Completion) {
+    private func lift(_ ballot: UInt64, of nodes: [NodeID], absent: [NodeID], _ completion: @escaping Completion) {
         survey(completion) { [self] survivors in
             if let refusal = Self.refusalOfCancelling(survivors) { return completion(.failure(refusal)) }
             guard survivors.surveys.allSatisfy({ [0, ballot].contains($0.record.ballot) }) else {
@@ -246,8 +247,11 @@ package final class ClusterRecoverer: @unchecked Sendable {
                 )
             }
             send(.lift(ballot: ballot), to: nodes, "lift the fence", completion) { [self] in
-                let text =
+                var text =
                     nodes.isEmpty ? "no running node is fenced" : "lifted the fence of \(listText("node", nodes))"
+                if !absent.isEmpty {
+                    text += ". A node that is down keeps its fence: start \(listText("node", absent)), and cancel again"
+                }
                 var report = ClusterRecovery(.cancelled, text, in: core.identity.cluster)
                 report.fenced = nodes.map(\.description)
                 completion(.success(report))

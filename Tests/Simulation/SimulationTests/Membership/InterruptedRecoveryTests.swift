@@ -108,6 +108,17 @@ import Testing
         #expect(try placed.get("old", at: site.survivors[0], .stale) == "site")
     }
 
+    @Test func `names a survivor that is down, and so may keep its fence, when it is cancelled`() throws {
+        let site = try LostSite(seed: 9, nodes: 5, survivors: [4, 5])
+        let placed = site.placed
+        try site.start(try site.strike(), holding: Step.fence.matches)
+        let (coordinator, other) = (placed.held[0].from, placed.held[0].to)
+        try placed.run(for: .milliseconds(100))
+        placed.crash(other)
+        try placed.run(for: .milliseconds(100))
+        #expect(try placed.cancelRecovery(at: coordinator).detail.contains("start node \(other), and cancel again"))
+    }
+
     @Test func `cannot be cancelled while a survivor with the plan is missing`() throws {
         let site = try LostSite(seed: 9, nodes: 5, survivors: [4, 5])
         try site.start(try site.strike(), holding: Step.commit.matches)
