@@ -20,6 +20,7 @@ package enum Simulation {
         if let race = options.sleepRace { return try race.run(seed: seed, options) }
         if let scenario = options.etcdScenario { return try scenario.run(seed: seed, options) }
         if options.checksAtomicity { return try AtomicityRun(seed: seed, options).run() }
+        if options.hasSites { return try SiteRun(seed: seed, options).run() }
         if options.upgrades { return try CollectionUpgradeRun(seed: seed, options).run() }
         if options.faults.contains(.placement) { return try PlacementRun(seed: seed, options).run() }
         let run = SimulationRun(seed: seed, options.sessions ? SessionPlan(seed: seed).options(from: options) : options)

@@ -56,6 +56,7 @@ package struct SimulationOptions: Sendable {
     /// The arguments, other than the seed, with which `scripts/simulate` repeats this run.
     package var arguments: String {
         if checksAtomicity { return "--atomicity" + (usesLoops ? " --loops" : "") }
+        if hasSites { return "--sites" + (usesLoops ? " --loops" : "") }
         if sessions { return "--sessions --nodes \(nodes) --operations \(operations)" }
         if upgrades { return "--nodes \(nodes) --upgrade" }
         if let race { return "--race \(race.rawValue)" }
@@ -152,6 +153,8 @@ package struct SimulationOptions: Sendable {
     package var upgrades = false
     /// Whether the run is an `AtomicityRun`, which makes its own faults.
     package var checksAtomicity = false
+    /// Whether the run is a `SiteRun`, whose seed chooses the nodes, the clients and the faults.
+    package var hasSites = false
     /// The longest pause of a client between two requests.
     var clientPauseNanosecondsMax = 20_000_000
     /// The longest pause between two of the standard faults.

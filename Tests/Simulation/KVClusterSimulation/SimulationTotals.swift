@@ -93,6 +93,7 @@ package struct SimulationTotals: Sendable {
     var eviction: [EvictionCount: Int] = [:]
     var etcd: [EtcdCount: Int] = [:]
     var sessions: [SessionCount: Int] = [:]
+    var sites: [SiteCount: Int] = [:]
 
     package init() {}
 
@@ -157,6 +158,7 @@ package struct SimulationTotals: Sendable {
         changes.merge(other.changes, uniquingKeysWith: +)
         etcd.merge(other.etcd, uniquingKeysWith: +)
         sessions.merge(other.sessions, uniquingKeysWith: +)
+        sites.merge(other.sites, uniquingKeysWith: +)
         eviction.merge(other.eviction, uniquingKeysWith: +)
     }
 
@@ -180,6 +182,9 @@ package struct SimulationTotals: Sendable {
         SessionCount.allCases.filter { $0 != .undecided && sessions[$0, default: 0] == 0 }.map(\.rawValue)
             + (moves == 0 ? ["shard moved"] : []) + (splits == 0 ? ["shard split"] : [])
     }
+
+    /// The expected events that never happened in runs with two sites.
+    package var missingOfSites: [String] { SiteCount.allCases.filter { sites[$0, default: 0] == 0 }.map(\.rawValue) }
 
     /// The number of runs with Redis sessions whose history had too many orders to judge.
     package var undecided: Int { sessions[.undecided, default: 0] }
@@ -285,7 +290,7 @@ package struct SimulationTotals: Sendable {
             ("nodes started anew after they stopped", restarts), ("nodes with a damaged log", refusals),
         ].map { "\($0.0): \($0.1)" }.joined(separator: "\n")
             + rows(placement) + rows(collections) + rows(applications) + rows(rounds) + rows(changes) + rows(eviction)
-            + rows(etcd) + rows(sessions)
+            + rows(etcd) + rows(sessions) + rows(sites)
     }
 
     private func rows<Event: CaseIterable & RawRepresentable<String>>(_ counts: [Event: Int]) -> String {
@@ -299,6 +304,11 @@ extension SimulationTotals {
         self = faults.allTotals
         add(workload.totals)
         runs = 1
+        addCounts(of: cluster, invariants)
+    }
+
+    /// Takes the counts of the network, the disks and the nodes of one run.
+    mutating func addCounts(of cluster: SimulatedCluster, _ invariants: Invariants) {
         elections = invariants.elections
         tornTails = cluster.tornTails
         applied = invariants.appliedCount

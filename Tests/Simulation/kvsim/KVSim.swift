@@ -48,6 +48,9 @@ struct KVSim: ParsableCommand {
     @Flag(help: "Place groups on 4 to 12 nodes in three zones; the seed chooses the size and the faults.")
     var placement = false
 
+    @Flag(help: "Lose the main site, and recover from the standby; the seed chooses the nodes and the faults.")
+    var sites = false
+
     @Flag(help: "Use hashes, lists, sets, sorted sets and programs. Combine it with any scenario.")
     var collections = false
 
@@ -148,9 +151,15 @@ struct KVSim: ParsableCommand {
         if transactions, upgrade || atomicity || nodes < 2 {
             throw ValidationError("--transactions needs at least two nodes, and excludes --upgrade and --atomicity")
         }
-        let hasWorkload = collections || applications || transactions || changes || eviction || etcd || splits || loops
-        if sessions, hasWorkload || hasOtherScenario || placement || upgrade || atomicity || isRace {
+        let hasClients = collections || applications || transactions || changes || eviction || etcd || splits
+        if sessions, hasClients || loops || hasOtherScenario || placement || upgrade || atomicity || isRace {
             throw ValidationError("--sessions chooses its clients and faults by seed; leave out the other scenarios")
+        }
+        let hasOtherRun = hasOtherScenario || placement || sessions || upgrade || atomicity || isRace
+        if sites, hasOtherRun || hasClients || nodes != 3 || operations != nil {
+            throw ValidationError(
+                "--sites chooses its nodes, clients and faults by seed; only --loops combines with it"
+            )
         }
         guard (1...7).contains(nodes) else { throw ValidationError("--nodes must be from 1 to 7, not \(nodes)") }
         guard operations ?? 1 > 0, seeds > 0 else {
@@ -160,7 +169,7 @@ struct KVSim: ParsableCommand {
 
     /// Whether each seed chooses its own scenario.
     private var isVaried: Bool {
-        !(hasOtherScenario || placement || sessions || upgrade || atomicity || isRace || bug != nil)
+        !(hasOtherScenario || placement || sites || sessions || upgrade || atomicity || isRace || bug != nil)
     }
 
     private var isRace: Bool { race != nil || splitRace != nil || sleepRace != nil || etcdScenario != nil }
@@ -201,7 +210,7 @@ struct KVSim: ParsableCommand {
         options.changes = changes
         options.usesLoops = loops
         options.upgrades = upgrade
-        options.checksAtomicity = atomicity
+        (options.checksAtomicity, options.hasSites) = (atomicity, sites)
         if wipe { options.faults.insert(.wipe) }
         if membership { options.faults.insert(.membership) }
         if moves { options.faults.insert(.moves) }
@@ -253,8 +262,9 @@ struct KVSim: ParsableCommand {
             throw ExitCode(1)
         }
         if isVaried { for kind in 0..<UInt64(12) { faults.formUnion(varied(options, by: kind).faults) } }
-        var missing = upgrade || atomicity || isRace || sessions ? [] : totals.missing(of: faults)
+        var missing = upgrade || atomicity || isRace || sessions || sites ? [] : totals.missing(of: faults)
         if sessions { missing += totals.missingOfSessions }
+        if sites { missing += totals.missingOfSites }
         if options.collections { missing += totals.missingOfCollections }
         if transactions { missing += totals.missingOfRounds(with: isVaried ? .moves : faults) }
         if options.applications { missing += totals.missingOfApplications(with: faults) }
@@ -266,7 +276,7 @@ struct KVSim: ParsableCommand {
             print("the model could not judge \(totals.undecided) of \(totals.runs) histories")
             throw ExitCode(1)
         }
-        if !missing.isEmpty, seeds >= (isVaried || placement ? 240 : sessions ? 100 : 20) {
+        if !missing.isEmpty, seeds >= (isVaried || placement || sites ? 240 : sessions ? 100 : 20) {
             print("these events never happened, so they were not tested: \(missing.joined(separator: ", "))")
             throw ExitCode(1)
         }

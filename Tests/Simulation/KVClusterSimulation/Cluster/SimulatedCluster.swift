@@ -64,6 +64,8 @@ final class SimulatedCluster: @unchecked Sendable {
     var onApply: (NodeID, GroupID, AppliedEntry) -> Void
     /// Called after a replica has applied an entry.
     var onReplicaApplied: ((Host, GroupReplica) -> Void)?
+    /// Like `onReplicaApplied`, with the entry's commands.
+    var onEntry: ((Host, GroupReplica, _ payload: [UInt8]) -> Void)?
     /// Called after a node has opened its data, before it takes part in the cluster.
     var onOpen: (Host, Node) -> Void = { _, _ in }
     /// Called when a host loses its disk.
@@ -335,6 +337,9 @@ final class SimulatedCluster: @unchecked Sendable {
                 apply(host.id, group, entry)
                 if let check = self?.onReplicaApplied, let replica = host.node?.hostedReplica(of: group) {
                     check(host, replica)
+                }
+                if let record = self?.onEntry, let replica = host.node?.hostedReplica(of: group) {
+                    record(host, replica, entry.hasCommands ? payload : [])
                 }
                 evictions?.applied(entry, in: group)
                 if let etcd, let replica = host.node?.hostedReplica(of: group) {

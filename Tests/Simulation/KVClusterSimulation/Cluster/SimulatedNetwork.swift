@@ -51,6 +51,8 @@ final class SimulatedNetwork: @unchecked Sendable {
     private var receivers: [NodeID: End] = [:]
     private var connections: [Direction: Connection] = [:]
     private var cutDirections: Set<Direction> = []
+    /// The nodes that reach only each other.
+    private var severed: Set<NodeID> = []
     private(set) var totals = Totals()
 
     /// The probabilities that a Raft message is lost, duplicated, reordered, or corrupted by a bit flip.
@@ -62,6 +64,8 @@ final class SimulatedNetwork: @unchecked Sendable {
     var callDisorderProbability = 0.0
     /// The extra delay of Raft messages to each node, in nanoseconds.
     var lag: [NodeID: UInt64] = [:]
+    /// Like `lag`, for single groups; `heal` leaves these delays.
+    var groupLag: [NodeID: [GroupID: UInt64]] = [:]
     /// The nodes of a second site, and the extra delay of every message to or from the other nodes, in nanoseconds.
     var farSite: (nodes: Set<NodeID>, delay: UInt64) = ([], 0)
     /// The time that each snapshot chunk takes to reach a node; chunks travel one at a time.
@@ -132,6 +136,15 @@ final class SimulatedNetwork: @unchecked Sendable {
         }
     }
 
+    /// Cuts these nodes off from all others, until the next call names other nodes; `heal` does not reconnect them.
+    func sever(_ nodes: [NodeID]) {
+        severed = Set(nodes)
+        for node in nodes {
+            for other in attached where !severed.contains(other) { cut(node, other) }
+        }
+        heal()
+    }
+
     var attached: [NodeID] { receivers.keys.sorted() }
 
     /// Closes a connection; both ends redial until they are accepted.
@@ -143,6 +156,7 @@ final class SimulatedNetwork: @unchecked Sendable {
 
     private func isCut(_ from: NodeID, _ to: NodeID) -> Bool {
         cutDirections.contains(Direction(from: from, to: to))
+            || (!severed.isEmpty && severed.contains(from) != severed.contains(to))
     }
 
     // MARK: Connections
@@ -304,7 +318,7 @@ final class SimulatedNetwork: @unchecked Sendable {
             totals.duplicated += 1
             deliver(message, from, to, connection, at: world.now + latency + UInt64(randomness.below(5_000_000)))
         }
-        var late = lag[to] ?? 0
+        var late = (lag[to] ?? 0) + (groupLag[to]?[group] ?? 0)
         if randomness.chance(reorderProbability) {
             totals.reordered += 1
             late += UInt64(randomness.below(30_000_000))

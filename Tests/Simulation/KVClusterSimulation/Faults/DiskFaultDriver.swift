@@ -76,11 +76,15 @@ final class DiskFaultDriver: @unchecked Sendable {
         world.after(20_000_000 + UInt64(randomness.below(400_000_000))) { [self] in heal(disk) }
     }
 
-    /// Leaves little free space for a while; in half of the cases, even the node's reserve does not help.
+    /// Leaves little free space; in half of the cases, even the node's reserve does not help.
+    static func fill(_ disk: SimulatedFileSystem, _ randomness: SeededRandomness) {
+        let missing = randomness.chance(0.5) ? reserveBytes : 0
+        disk.faults.capacityBytes = max(0, disk.usedBytes - missing) + randomness.below(24_000)
+    }
+
     private func fill(_ disk: SimulatedFileSystem) {
         guard disk.faults.capacityBytes == nil else { return }
-        let missing = randomness.chance(0.5) ? Self.reserveBytes : 0
-        disk.faults.capacityBytes = max(0, disk.usedBytes - missing) + randomness.below(24_000)
+        Self.fill(disk, randomness)
         world.after(200_000_000 + UInt64(randomness.below(1_500_000_000))) { [self] in heal(disk) }
     }
 

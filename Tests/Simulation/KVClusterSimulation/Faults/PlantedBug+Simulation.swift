@@ -9,7 +9,12 @@ extension PlantedBug {
         .followerReadsWithoutIndex, .answersFollowerWithoutQuorum, .logCompletesBeforeSync, .skipsRollCall,
         .viewJoinsRunningRound, .publishesViewOfOldTerm, .publishesMovedShard, .viewOvertakesRoutedRead,
         .backsUpAcrossRound, .restoresByTimeAlone, .sweepsForeignRow, .cleansUnderSnapshot, .chasesLoad,
-        .followsOldLeaderAgain,
+    ]
+
+    /// These bugs need a run with two sites, which they leave as it is.
+    private static let ofSites: PlantedBugs = [
+        .countsStandbyReplica, .finishesBeforeDecision, .recoversEntryWithoutCause, .pointIgnoresLaggingGroup,
+        .consistentAfterSnapshot, .followsOldLeaderAgain,
     ]
 
     /// Finds a simulated bug by its name.
@@ -33,6 +38,10 @@ extension PlantedBug {
     /// Enables the bug, and the faults needed to expose it.
     package func plant(in options: inout SimulationOptions) {
         options.bugs.insert(self)
+        if Self.ofSites.contains(self) {
+            options.hasSites = true
+            return
+        }
         // The recorded seeds need the course that a run has if followers apply each entry immediately.
         options.appliesInRuns = false
         addFaults(to: &options)

@@ -42,6 +42,9 @@ struct ReplicaInvariants {
 
     // MARK: Groups
 
+    /// Treats the entries that a replica has applied as known.
+    mutating func start(after replica: GroupReplica) { groups[replica.id] = History(index: replica.appliedIndex) }
+
     /// Checks an entry that no replica had applied before.
     mutating func firstApplied(_ entry: AppliedEntry, by replica: GroupReplica) {
         var history = groups[replica.id] ?? History()

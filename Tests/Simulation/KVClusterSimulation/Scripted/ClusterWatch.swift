@@ -11,7 +11,7 @@ final class ClusterWatch {
     var invariants = Invariants()
     private var replicas: ReplicaInvariants
     /// Whether all invariants are checked, or only those of applied entries.
-    private let isStrict: Bool
+    private var isStrict: Bool
     var isEnabled = true
     var counts: [PlacementCount: Int] = [:]
     /// Called at the virtual time of the event, but outside of the node's job.
@@ -52,6 +52,15 @@ final class ClusterWatch {
         }
         if isStrict, let violation = replicas.violation { throw violation }
         if let violation = invariants.violation { throw violation }
+    }
+
+    /// Forgets the logs that a recovery has rewritten, and from now on checks only the applied entries.
+    ///
+    /// `leader` leads group 0, and the nodes of the old cluster must be down.
+    func startAnew(from leader: Node) {
+        (invariants, replicas, state) = (Invariants(), ReplicaInvariants(cluster), leader.controllerState)
+        (isStrict, isEnabled) = (false, true)
+        if let control = leader.hostedReplica(of: .controller) { replicas.start(after: control) }
     }
 
     /// The nodes that vote in a group's newest configuration.

@@ -1,0 +1,164 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVNode
+import KVOperations
+import KVReplication
+import KVRequests
+import KVSimulation
+
+/// An operator who runs `kvctl cluster recover` until the cluster serves, while the survivors lose power.
+///
+/// If the survivors lack data, the operator brings the lost nodes back, as the refusal advises.
+final class RecoveryOperator {
+    /// What a preview says will be kept.
+    struct Promise {
+        let preview: ClusterRecovery
+        /// The committed entries that the preview keeps.
+        var kept = SiteHistory.Cut()
+        /// The recovery point in virtual time.
+        var point: UInt64?
+        /// Whether no data group continues from a voter.
+        var isFromStandby = true
+
+        var keepsTransactionsWhole: Bool { !preview.warnings.contains { $0.contains("transaction") } }
+    }
+
+    /// The accepted preview that loses most; nil if the old cluster goes on.
+    private(set) var promise: Promise?
+    private(set) var counts: [SiteCount: Int] = [:]
+    private unowned let placed: ScriptedCluster
+    private let standby: StandbyWatch
+    private let fences: FenceWatch
+    private let randomness: SeededRandomness
+    private let survivors: [NodeID]
+    private let old: String
+    /// Starts the lost nodes, and repairs their links.
+    private let bringBack: () -> Void
+    private var areLostNodesBack = false
+
+    init(_ placed: ScriptedCluster, _ standby: StandbyWatch, survivors: [NodeID], bringBack: @escaping () -> Void) {
+        (self.placed, self.standby, self.survivors, self.bringBack) = (placed, standby, survivors, bringBack)
+        (randomness, old) = (placed.world.randomness.split(), placed.state.cluster?.description ?? "")
+        fences = FenceWatch(placed.cluster, old: placed.state.cluster)
+    }
+
+    /// Returns the members of the cluster that serves in the end.
+    func run(lostNodesReturn: Bool) throws -> [NodeID] {
+        if lostNodesReturn { fences.onFirstFence = { [unowned self] in interruptByReturn() } }
+        defer { fences.isEnabled = false }
+        for id in survivors where randomness.chance(0.25) {
+            counts[.survivorRestarted, default: 0] += 1
+            placed.world.after(UInt64(randomness.below(1_500_000_000))) { [self] in cutPower(of: id) }
+        }
+        var (last, deadline) = ("no answer", placed.world.now + 90_000_000_000)
+        while placed.world.now < deadline {
+            try placed.run(for: .milliseconds(100))
+            if let violation = fences.violation { throw violation }
+            do {
+                let report = try placed.callRecovery(at: randomness.pick(survivors) ?? survivors[0])
+                if report.detail != exchange(&last, with: report.detail) { placed.watch.trace("\(report)") }
+                if let members = try follow(report) { return members }
+            } catch let error as ServiceError { last = error.message }
+        }
+        throw SiteInvariant.ends.violation("\(last)\n\(placed.watch.summary)")
+    }
+
+    private func follow(_ report: ClusterRecovery) throws -> [NodeID]? {
+        switch report.stage {
+        case .serving:
+            // A survivor that was down during the cancelling comes back with its fence.
+            if report.cluster == old, survivors.map(placed.cluster.host).contains(where: fences.hasFence) { return nil }
+            let members = report.survivors.compactMap { UInt64($0) }.map { NodeID($0) }
+            if report.cluster == old, promise?.preview.startsNewCluster == true { promise = nil }
+            return members
+        case .preview: try accept(report)
+        case .blocked where !report.fenced.isEmpty && report.withoutMajority.isEmpty:
+            _ = try placed.cancelRecovery(at: survivors[0])
+            counts[.cancelled] = 1
+        case .blocked where !areLostNodesBack && report.detail.contains("backup"):
+            try SiteInvariant.ends.require(
+                standby.consistentNodes?.allSatisfy(survivors.contains) != true,
+                "the standby is consistent, but \(report.detail)"
+            )
+            placed.watch.trace("the lost nodes are needed")
+            (counts[.refused], areLostNodesBack) = (1, true)
+            bringBack()
+        case .blocked, .waiting, .electing, .underWay, .cancelled: break
+        }
+        return nil
+    }
+
+    private func accept(_ preview: ClusterRecovery) throws {
+        if promise == nil {
+            standby.end()
+            placed.permitDataLoss()
+            fences.begin()
+            planInterruptions()
+        }
+        // A preview of the new cluster says nothing about the old cluster's writes.
+        if preview.cluster == old, promise.map({ preview.losesNoMore(than: $0.preview) }) != true {
+            promise = try promise(of: preview)
+        }
+        if randomness.chance(0.3) {
+            counts[.doubled] = 1
+            for id in survivors {
+                placed.world.after(UInt64(randomness.below(10_000_000))) { [unowned placed] in
+                    placed.tell(id) { $0.control.clusterRecoverer.recover(accepting: preview.plan) { _ in } }
+                }
+            }
+        }
+        _ = try placed.callRecovery(at: randomness.pick(survivors) ?? survivors[0], accepting: preview.plan)
+    }
+
+    private func promise(of preview: ClusterRecovery) throws -> Promise {
+        var promise = Promise(preview: preview)
+        promise.point = preview.recoveryPointMs.map(standby.time)
+        for line in preview.groups {
+            guard let group = UInt32(line.id).map({ GroupID($0) }) else { continue }
+            let host = line.survivor.flatMap { UInt64($0) }.map { placed.cluster.host(NodeID($0)) }
+            let replica = host?.node?.hostedReplica(of: group)
+            let (committed, isVoter) = (replica?.commitIndex ?? 0, replica?.isLearner == false)
+            if isVoter, group != .controller { promise.isFromStandby = false }
+            // A voter's log may end with entries that a later leader has replaced.
+            let index = replica?.isLearner == true ? line.lastIndex : min(line.lastIndex, committed)
+            promise.kept[group] = line.losesNothing ? .max : index
+            if line.lastIndex < committed { counts[.droppedCommitted] = 1 }
+        }
+        if promise.isFromStandby, promise.keepsTransactionsWhole, let flaw = standby.history.flaw(of: promise.kept) {
+            throw SiteInvariant.cut.violation("at \(promise.kept): \(flaw)")
+        }
+        return promise
+    }
+
+    // MARK: Interruptions
+
+    private func planInterruptions() {
+        for id in survivors where randomness.chance(0.3) {
+            let host = placed.cluster.host(id)
+            placed.cluster.losePower(host, inOperation: 1 + randomness.below(70)) { [self] in
+                counts[.interrupted] = 1
+                startLater(host)
+            }
+        }
+    }
+
+    /// Restarts the survivors just after the first fence, and lets the old leaders reach them again.
+    private func interruptByReturn() {
+        placed.world.after(UInt64(randomness.below(4_000_000))) { [self] in
+            guard fences.isEnabled, !exchange(&areLostNodesBack, with: true) else { return }
+            for id in survivors { cutPower(of: id) }
+            bringBack()
+        }
+    }
+
+    private func cutPower(of id: NodeID) {
+        guard fences.isEnabled else { return }
+        placed.crash(id)
+        startLater(placed.cluster.host(id))
+    }
+
+    private func startLater(_ host: SimulatedCluster.Host) {
+        placed.world.after(UInt64(randomness.below(400_000_000))) { [unowned placed] in placed.cluster.start(host) }
+    }
+}

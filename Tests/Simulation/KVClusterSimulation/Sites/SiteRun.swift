@@ -1,0 +1,293 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVNode
+import KVNodeCore
+import KVRequests
+import KVService
+import KVSimulation
+
+/// One random run that loses a site; `SitePlan` derives its layout and its course from the seed.
+///
+/// 1. A standby joins and catches up, while clients and an operator work.
+/// 2. In some runs, faults strike both sites. When they end, the standby must catch up again.
+/// 3. The main site, or a majority of it, dies or is cut off. An operator recovers the cluster.
+/// 4. The old nodes may return. The cluster must serve, come to rest, and hold what the preview promised.
+final class SiteRun {
+    private let plan: SitePlan
+    private let placed: ScriptedCluster
+    private let randomness: SeededRandomness
+    private let bank: SiteBank
+    private let standby: StandbyWatch
+    private let faults: SiteFaults
+    private let admin: SiteOperator
+    private var totals = SimulationTotals()
+
+    private var cluster: SimulatedCluster { placed.cluster }
+    private var state: ControllerState { placed.state }
+
+    init(seed: UInt64, _ options: SimulationOptions) throws {
+        plan = SitePlan(seed: seed, options)
+        placed = try ScriptedCluster(seed: seed, plan.options, configure: plan.configure)
+        randomness = placed.world.randomness.split()
+        bank = SiteBank(placed.cluster)
+        standby = StandbyWatch(placed, bank, standbyHosts: plan.standbyNodes)
+        (faults, admin) = (SiteFaults(placed), SiteOperator(placed))
+    }
+
+    func run() throws -> SimulationTotals {
+        // The jobs and callbacks form cycles, which would keep every seed's cluster in memory.
+        defer {
+            cluster.network.onSend = { _, _, _ in }
+            cluster.end()
+        }
+        do {
+            try begin()
+            if plan.outrunsLog { try outrunLog() }
+            if plan.hasStorm { try weatherStorm() }
+            let lost = try loseSite()
+            let (members, promise) = try recover(from: lost)
+            try resume(with: members)
+            try audit(promise)
+        } catch let error as ServiceError {
+            throw SimulationViolation("a healthy cluster serves requests", "\(error)\n\(placed.watch.summary)")
+        }
+        totals.runs = 1
+        bank.add(to: &totals)
+        for counts in [standby.counts, faults.counts, admin.counts] { totals.sites.merge(counts, uniquingKeysWith: +) }
+        return totals
+    }
+
+    private func count(_ event: SiteCount, if happened: Bool = true) {
+        totals.sites[event, default: 0] += happened ? 1 : 0
+    }
+
+    private func pause(upTo milliseconds: Int) throws {
+        try placed.run(for: .microseconds(randomness.below(milliseconds * 1_000)))
+    }
+
+    // MARK: Before the loss
+
+    private func begin() throws {
+        placed.watch.trace("\(plan)")
+        for host in cluster.hosts { host.clock.wallOffsetMilliseconds += UInt64(randomness.below(20)) }
+        try addStandby(plan.standbyNodes)
+        standby.begin()
+        placed.separate(plan.standbyNodes, byRoundTrip: plan.roundTrip)
+        bank.begin()
+        admin.begin()
+    }
+
+    private func addStandby(_ ids: [NodeID]) throws {
+        let zones = Set(ids.compactMap { cluster.settings[$0]?.zone })
+        try cluster.insist("zones \(zones) are the standby", placed.wait) { [self] in
+            state.zoneRoles.standby == zones
+        } order: { [self] in
+            cluster.leader(of: .controller)?.node?.changePlacement(.zones(.standby(zones)), isDryRun: false) { _ in }
+        }
+        for id in ids {
+            try placed.order {
+                $0.change(.add(id, peerAddress: ScriptedCluster.address(id), staysLearner: false), completion: $1)
+            }
+            placed.start(id)
+        }
+        try placed.wait("nodes \(ids) join") { state.standbyNodes == ids }
+        try standby.awaitCatchingUp()
+    }
+
+    /// Lets the operator work and the paces vary for a while, with or without faults.
+    private func disturb(hasFaults: Bool, switches: Bool, mayReplace: Bool, then last: () throws -> Void) throws {
+        let driver = FaultDriver(placed.world, cluster, plan.options)
+        admin.isPaused = false
+        if switches {
+            standby.allowsVotes = true
+            try cluster.insist("the sites switch", placed.wait) { [self] in
+                state.isStandby(plan.mainNodes[0])
+            } order: { [self] in
+                admin.switchSites()
+            }
+            count(.switched)
+        }
+        faults.varyPaces()
+        if hasFaults {
+            driver.begin()
+            faults.strikeRepeatedly()
+        }
+        try pause(upTo: 1_000)
+        if mayReplace, randomness.chance(0.2) { admin.replaceStandbyNode() }
+        try pause(upTo: 1_500)
+        try last()
+        placed.watch.trace("the faults end")
+        admin.isPaused = true
+        faults.end()
+        driver.end()
+        for host in cluster.hosts where !host.disk.hasCrashed { host.disk.faults.crashAt = nil }
+        totals.add(driver.allTotals)
+    }
+
+    /// Keeps the data groups' logs from the standby until one is truncated, and lets that group return first.
+    private func outrunLog() throws {
+        admin.isPaused = true
+        try placed.wait("the moves end") { state.moves.isEmpty && state.unsettledShards.isEmpty }
+        try standby.awaitCatchingUp()
+        let ends = standby.history.newest
+        func deafen(_ groups: [GroupID], for duration: Duration) {
+            for id in plan.standbyNodes {
+                for group in groups { placed.deafen(id, to: group, for: duration) }
+            }
+        }
+        var truncated: GroupID? {
+            state.dataGroups.first {
+                cluster.leader(of: $0)?.node?.hostedReplica(of: $0)?.firstIndex ?? 0 > ends[$0, default: 0] + 5
+            }
+        }
+        deafen(state.dataGroups, for: .seconds(5))
+        try placed.run(for: .seconds(4), inStepsOf: .milliseconds(50)) { truncated != nil }
+        deafen(state.dataGroups, for: .milliseconds(700))
+        if let truncated { deafen([truncated], for: .zero) }
+        try pause(upTo: 1_000)
+    }
+
+    private func weatherStorm() throws {
+        try disturb(hasFaults: true, switches: plan.switchesSites, mayReplace: true) {}
+        bank.pauseMaxMilliseconds *= 4
+        try standby.awaitCatchingUp()
+        bank.pauseMaxMilliseconds /= 4
+        count(.caughtUp)
+    }
+
+    private func loseSite() throws -> [NodeID] {
+        var lost: [NodeID] = []
+        let mayReplace = plan.hasFaultsUntilLoss && state.standbyNodes.count > 1
+        try disturb(
+            hasFaults: plan.hasFaultsUntilLoss,
+            switches: plan.switchesSites && !plan.hasStorm,
+            mayReplace: mayReplace
+        ) {
+            // Moves and splits are short, so most losses are aimed at one.
+            if randomness.chance(0.5) { admin.moveShard() }
+            if randomness.chance(0.5) { admin.splitShard() }
+            try pause(upTo: randomness.chance(0.5) ? 40 : 200)
+            lost = chooseVictims()
+            placed.watch.trace("nodes \(lost) are lost")
+            cluster.network.reportsOtherClusters = true
+            if plan.isCutOff { cluster.network.sever(lost) } else { kill(lost) }
+        }
+        admin.abandonReplacing()
+        bank.pauseMaxMilliseconds = 300
+        count(plan.loss == .mainSite ? .mainSiteLost : .majorityLost)
+        count(.cutOff, if: plan.isCutOff)
+        totals.sites[.groupAdded] = placed.watch.counts[.groupAdded]
+        totals.sites[.groupRemoved] = placed.watch.counts[.groupRemoved]
+        (totals.moves, totals.splits) = (
+            placed.watch.counts[.shardMoved] ?? 0, state.shardMap?.ranges.splits.count ?? 0
+        )
+        return lost
+    }
+
+    private func chooseVictims() -> [NodeID] {
+        let main = state.nodes.keys.filter { !state.isStandby($0) }.sorted()
+        guard plan.loss == .majority, let group = randomness.pick(state.groups.keys.sorted()) else { return main }
+        let voters = state.voterNodes(of: group).filter(main.contains)
+        let spared = voters.count > 2 ? randomness.pick(voters) : nil
+        return spared == nil ? main : voters.filter { $0 != spared }
+    }
+
+    private func kill(_ ids: [NodeID]) {
+        for id in ids {
+            placed.crash(id)
+            cluster.host(id).isWanted = false
+        }
+    }
+
+    // MARK: The recovery
+
+    private func recover(from lost: [NodeID]) throws -> ([NodeID], RecoveryOperator.Promise?) {
+        let survivors = cluster.hosts.filter { $0.isWanted && !lost.contains($0.id) }.map(\.id)
+        let recovery = RecoveryOperator(placed, standby, survivors: survivors) { [unowned self] in bringBack(lost) }
+        let members = try recovery.run(lostNodesReturn: plan.oldNodesReturn == .duringRecovery)
+        placed.watch.trace("nodes \(members) serve")
+        totals.sites.merge(recovery.counts, uniquingKeysWith: +)
+        standby.end()
+        guard let promise = recovery.promise else { return (members, nil) }
+        count(
+            !promise.isFromStandby ? .fromVoters : promise.keepsTransactionsWhole ? .fromConsistent : .fromInconsistent
+        )
+        count(.duringRound, if: standby.history.hasOpenRound(at: promise.kept))
+        if let kept = standby.history.controller.value(at: promise.kept[.controller] ?? 0) {
+            count(.duringMove, if: !kept.moves.isEmpty || !kept.unsettledShards.isEmpty)
+            count(.duringSplit, if: kept.plannedSplit != nil)
+        }
+        let old = lost.filter { !members.contains($0) }
+        guard plan.oldNodesReturn != .never, promise.preview.startsNewCluster, !old.isEmpty else {
+            return (members, promise)
+        }
+        bringBack(old)
+        let haveStopped = try placed.run(for: .seconds(5), inStepsOf: .milliseconds(20)) {
+            old.allSatisfy { cluster.host($0).node?.standingAlarms.contains { $0.alarm == .superseded } == true }
+        }
+        try SiteInvariant.superseded.require(haveStopped, placed.watch.summary)
+        for id in old {
+            try SiteInvariant.superseded.require((try? placed.put("ghost", "", at: id)) == nil, "node \(id) writes")
+        }
+        count(.oldSiteReturned)
+        return (members, promise)
+    }
+
+    private func bringBack(_ ids: [NodeID]) {
+        cluster.network.sever([])
+        for id in ids { placed.start(id) }
+    }
+
+    /// Waits until the cluster takes writes, and has a standby again if it should have one.
+    private func resume(with known: [NodeID]) throws {
+        for host in cluster.hosts where !host.disk.hasCrashed { host.disk.faults.crashAt = nil }
+        let newest = try placed.waitFor("group 0 has a leader", seconds: 20) {
+            known.lazy.compactMap { self.cluster.host($0).node }.first { $0.reigns.first?.group == .controller }
+        }
+        let isMember = { (id: NodeID) in newest.controllerState.nodes[id]?.isLeaving == false }
+        let members = cluster.hosts.filter { isMember($0.id) }.map(\.id)
+        let others = cluster.hosts.map(\.id).filter { !members.contains($0) }
+        kill(others)
+        cluster.network.sever([])
+        totals.addCounts(of: cluster, placed.watch.invariants)
+        placed.watch.startAnew(from: newest)
+        (bank.members, bank.pauseMaxMilliseconds) = (members, 60)
+        for id in members where !cluster.host(id).isWanted { try readmit(id) }
+        let goal = bank.acknowledgedTransfers + 3
+        try placed.wait("the recovered cluster takes transfers", seconds: 30) { bank.acknowledgedTransfers >= goal }
+        bank.isStopped = true
+        if !state.standbyNodes.isEmpty { return try standby.awaitCatchingUp() }
+        let zones = Set(members.map { cluster.settings[$0]?.zone })
+        let hosts = others.filter { !zones.contains(cluster.settings[$0]?.zone) }.prefix(2)
+        guard plan.rebuildsStandby, !hosts.isEmpty else { return }
+        try placed.wait("the lost members are removed") { hosts.allSatisfy { state.nodes[$0] == nil } }
+        for id in hosts { placed.wipe(id) }
+        try addStandby(Array(hosts))
+        count(.newStandby)
+    }
+
+    /// Brings back a member that the recovery has not given up.
+    private func readmit(_ id: NodeID) throws {
+        if !cluster.host(id).disk.exists(plan.options.dataDirectory), let old = state.nodes[id]?.incarnation {
+            let change = MemberChange.replace(id, by: id, peerAddress: ScriptedCluster.address(id))
+            try cluster.insist("node \(id) is replaced", placed.wait) { [self] in
+                state.nodes[id]?.incarnation != old
+            } order: { [self] in
+                cluster.leader(of: .controller)?.node?.change(change) { _ in }
+            }
+        }
+        placed.start(id)
+    }
+
+    private func audit(_ promise: RecoveryOperator.Promise?) throws {
+        try placed.waitForRest()
+        try cluster.requireUnlocked(placed.wait)
+        let request = ScanRequest(limit: 10_000)
+        let page = try placed.ask(placed.leader(of: .controller)) { $0.scan(request, completion: $1) }.get()
+        for event in try SiteAudit(bank: bank, history: standby.history, promise: promise).check(page.rows, state) {
+            count(event)
+        }
+        try placed.checkReplicas()
+    }
+}

@@ -1,0 +1,31 @@
+import KVTestSupport
+import Testing
+
+@testable import KVClusterSimulation
+
+@Suite("The loss of a site in simulation")
+struct SiteSimulationTests {
+    /// The options of `scripts/simulate --sites`.
+    private static var options: SimulationOptions {
+        var options = SimulationOptions()
+        options.hasSites = true
+        return options
+    }
+
+    /// The recorded seeds also serve as the quick set's runs without a bug.
+    @Test func `each planted bug breaks its invariant in a seed that passes without the bug`() throws {
+        try RecordedBug.checkAll(in: "site-bugs.txt", Self.options)
+    }
+
+    @Test(.thorough) func `new seeds often lose the main site during a round, a move or a split`() throws {
+        let common: [SiteCount] = [.fromConsistent, .duringRound, .duringMove, .droppedCommitted, .interrupted]
+        try Seeds.run(Seeds.new(20), Self.options) { totals in
+            common.allSatisfy { 8 * totals.sites[$0, default: 0] >= totals.runs }
+                && [.duringSplit, .fromInconsistent, .fromVoters].allSatisfy { totals.sites[$0, default: 0] > 0 }
+        }
+    }
+
+    @Test(.thorough) func `a seed repeats its run exactly`() throws {
+        #expect(try Simulation.run(seed: 6, Self.options).table == Simulation.run(seed: 6, Self.options).table)
+    }
+}
