@@ -169,7 +169,8 @@ struct ClusterRebuild {
         let id = state.placement == nil ? layout.survivors[layout.voter] : nil
         let fresh = ReplicaID(layout.firstNewReplica + UInt64(layout.groups.count))
         layout.groups[group] = RecoveredLayout.Survivor(id ?? fresh, on: layout.voter)
-        let wasEmpty = state.shardMap?.shards(of: group).isEmpty == true
+        // The lost entries of group 0 may have given the group a shard.
+        let wasEmpty = state.shardMap?.shards(of: group).isEmpty == true && groups[0].losesNothing
         groups.append(.init(group, survivor: nil, lastIndex: 0, lastTimeMs: 0, losesNothing: wasEmpty))
     }
 
