@@ -83,7 +83,8 @@ struct ClusterRecoverCommand: AsyncParsableCommand {
         guard (isOrder && (acceptInconsistent || !isInconsistent)) || dryRun else {
             let flags = "--accept-data-loss" + (isInconsistent ? " --accept-inconsistent" : "")
             let next = "kvctl cluster recover \(flags) --plan \(preview.plan ?? "")"
-            let failure = CtlFailure.badRequest("nothing was changed; to recover, run '\(next)'")
+            let risk = isInconsistent ? " although half of a transaction may remain" : ""
+            let failure = CtlFailure.badRequest("nothing was changed; to recover\(risk), run '\(next)'")
             if printsTable { throw failure }
             return try present(preview, failure: failure, text: "")
         }

@@ -66,8 +66,9 @@ struct RecoveryRun {
                             + " if you can, and run the command again"
                     )
                 }
+                let body = RecoveryBody(plan: report.plan, acceptInconsistent: accepted.standbyInconsistency != nil)
                 do {
-                    report = try await askOnce(AdminRequest(\.recovery.accept, body: RecoveryBody(plan: report.plan)))
+                    report = try await askOnce(AdminRequest(\.recovery.accept, body: body))
                 } catch let error as ClientError where Self.isPassing(error) || Self.isConflict(error) {
                     // The next preview shows whether the request took effect, or what has changed.
                     try await pause(after: error)

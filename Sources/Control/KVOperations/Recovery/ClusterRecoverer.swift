@@ -40,10 +40,17 @@ package final class ClusterRecoverer: @unchecked Sendable {
     package func peerDisconnected(_ node: NodeID) { disconnectedAt[node] = core.clock.monotonicNanoseconds }
 
     /// Shows the preview or the progress, and starts the recovery if the preview has the plan `accepted`.
-    package func recover(accepting accepted: String?, completion: @escaping Completion) {
+    package func recover(accepting accepted: String?, needsConsistency: Bool = false, completion: @escaping Completion)
+    {
         assess(completion) { [self] verdict, survivors in
             guard let accepted, let action = verdict.action else { return completion(.success(verdict.report)) }
             guard accepted == verdict.report.plan else { return completion(.failure(Self.outdated(accepted))) }
+            if needsConsistency, let reason = verdict.report.standbyInconsistency {
+                let text =
+                    "nothing was changed, because the standby may hold half of a transaction (\(reason)): to recover"
+                    + " anyway, also send 'acceptInconsistent': true"
+                return completion(.failure(ServiceError(.badRequest, text)))
+            }
             exclusively(completion) { [self] completion in
                 switch action {
                 case .propose(let commands): propose(commands, verdict.report, completion)
@@ -280,7 +287,9 @@ extension ClusterRecoverer {
                 guard let plan = body.plan else {
                     throw ServiceError(.badRequest, "'plan' is required: take it from GET /admin/v1/recovery")
                 }
-                let report = try await awaitResult { self.recover(accepting: plan, completion: $0) }
+                let report = try await awaitResult {
+                    self.recover(accepting: plan, needsConsistency: body.acceptInconsistent != true, completion: $0)
+                }
                 if report.stage == .blocked { throw ServiceError(.conflict, report.detail) }
                 if report.groups.isEmpty { call.noteDryRun() }
                 return report

@@ -15,6 +15,10 @@ package struct RecoveryOperations: Sendable {
 package struct RecoveryBody: AdminBody {
     /// The `plan` of a preview, whose losses the caller accepts.
     package var plan: String?
+    /// Must be true if that preview has a `standbyInconsistency`.
+    package var acceptInconsistent: Bool?
 
-    package init(plan: String?) { self.plan = plan }
+    package init(plan: String?, acceptInconsistent: Bool) {
+        (self.plan, self.acceptInconsistent) = (plan, acceptInconsistent ? true : nil)
+    }
 }

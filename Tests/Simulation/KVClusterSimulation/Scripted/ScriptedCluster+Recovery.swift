@@ -28,12 +28,19 @@ extension ScriptedCluster {
     /// Makes one call of `kvctl cluster recover`, and follows it to the coordinator.
     ///
     /// - Throws: `ServiceError`, also if the node stops before it has answered.
-    package func callRecovery(at id: NodeID, accepting plan: String? = nil) throws -> ClusterRecovery {
-        do {
-            return try callRecoverer(at: id) { $0.recover(accepting: plan, completion: $1) }
-        } catch let error as ServiceError {
+    package func callRecovery(
+        at id: NodeID,
+        accepting plan: String? = nil,
+        needsConsistency: Bool = false
+    ) throws -> ClusterRecovery {
+        func call(_ id: NodeID) throws -> ClusterRecovery {
+            try callRecoverer(at: id) {
+                $0.recover(accepting: plan, needsConsistency: needsConsistency, completion: $1)
+            }
+        }
+        do { return try call(id) } catch let error as ServiceError {
             guard let coordinator = error.leader else { throw error }
-            return try callRecoverer(at: coordinator) { $0.recover(accepting: plan, completion: $1) }
+            return try call(coordinator)
         }
     }
 
