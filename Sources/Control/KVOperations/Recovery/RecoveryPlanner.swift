@@ -59,9 +59,9 @@ struct RecoveryPlanner {
 
     private var fenced: [NodeID] { survivors.nodes(where: \.record.isFenced) }
 
-    /// Whether the standby has applied further entries since the survey, which is then no state of a single moment.
+    /// Whether the standby has applied further entries since the survey, which is then not a state of a single moment.
     private var isStandbyApplying: Bool {
-        guard let standby, standby.isFinal else { return false }
+        guard let standby, standby.isFinal else { return standby?.isApplying == true }
         return (standby.groups + standby.spares).contains { settled in
             let surveyed = survivors.replicas(of: settled.group).first { $0.id == settled.id }
             return surveyed?.survey.standbyIndex.map { $0 != settled.appliedIndex } == true

@@ -26,6 +26,8 @@ package struct SettledStandby: Sendable, Equatable {
     package var inconsistency: String?
     /// False if replicas were still receiving or applying entries; the indexes are then already outdated.
     package var isFinal = false
+    /// Whether the replicas are working through entries that they have stored, so that a later cut will be final.
+    package var isApplying = false
 
     package struct Point: Sendable, Equatable {
         package var milliseconds: UInt64
@@ -55,6 +57,8 @@ struct Settling {
     static let busyRoundsMax = 10
     /// After this many equal rounds without rest, a replica is stuck or the nodes do not hear each other.
     static let stuckRoundsMax = 100
+    /// After this many rounds in which stored entries were applied, the caller should report that and ask again.
+    static let applyingRoundsMax = 40
 
     /// The nodes to ask in the next round.
     private(set) var nodes: [NodeID]
@@ -62,6 +66,7 @@ struct Settling {
     private var former: [SettledStandby.Replica]?
     private var busyRounds = 0
     private var stuckRounds = 0
+    private var applyingRounds = 0
 
     init(_ nodes: [NodeID]) { self.nodes = nodes.ordered() }
 
@@ -73,14 +78,22 @@ struct Settling {
         let replicas = all.flatMap(\.replicas)
         guard let before = exchange(&former, with: replicas) else { return nil }
         stuckRounds = before == replicas ? stuckRounds + 1 : 0
-        if before.map(\.commitIndex) != replicas.map(\.commitIndex) { busyRounds += 1 }
+        if before.map(\.commitIndex) != replicas.map(\.commitIndex) {
+            busyRounds += 1
+        } else if before != replicas {
+            applyingRounds += 1
+        }
         let isHeard = all.allSatisfy { sender in
             sender.announced.allSatisfy { group, index in all.allSatisfy { $0.heard[group] ?? 0 >= index } }
         }
         let isFinal = before == replicas && isHeard && all.allSatisfy(\.isAtRest)
-        guard isFinal || busyRounds >= Self.busyRoundsMax || stuckRounds >= Self.stuckRoundsMax else { return nil }
+        guard isFinal || isApplying || busyRounds >= Self.busyRoundsMax || stuckRounds >= Self.stuckRoundsMax else {
+            return nil
+        }
         return result(answers, replicas, isFinal: isFinal)
     }
+
+    private var isApplying: Bool { applyingRounds >= Self.applyingRoundsMax }
 
     private func result(
         _ answers: [NodeID: CutAnswer],
@@ -92,7 +105,7 @@ struct Settling {
             best[replica.group] = replica
         }
         let groups = best[.controller].flatMap { answers[$0.node]?.groups } ?? [.controller]
-        var result = SettledStandby(silentNodes: silent.ordered(), isFinal: isFinal)
+        var result = SettledStandby(silentNodes: silent.ordered(), isFinal: isFinal, isApplying: isApplying)
         result.groups = groups.compactMap { best[$0] }
         result.spares = replicas.filter { best[$0.group] != $0 || !groups.contains($0.group) }
         result.missingGroups = groups.filter { best[$0] == nil }

@@ -230,6 +230,12 @@ extension ShardOrder {
         #expect(scene.report.stage == .waiting)
     }
 
+    @Test func `a standby with a backlog is awaited, and not called inconsistent`() throws {
+        var scene = try Scene.ofStandby()
+        scene.standby = SettledStandby(inconsistency: "node 1 cannot finish applying its entries", isApplying: true)
+        #expect(scene.report.stage == .waiting && scene.report.standbyInconsistency == nil)
+    }
+
     @Test func `a voter's log keeps the standby's recovery point, but not its whole transactions`() throws {
         var scene = try Scene.ofStandby()
         scene.surveys[0].replicas[GroupID(2)]?.standbyIndex = nil

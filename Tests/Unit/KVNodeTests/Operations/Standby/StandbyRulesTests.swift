@@ -258,6 +258,14 @@ struct StandbyRulesTests {
         #expect(cut.silentNodes == [five] && cut.missingGroups == [two] && cut.point == nil && cut.inconsistency != nil)
     }
 
+    @Test func `settling reports a long backlog instead of waiting for its end`() {
+        var settling = Settling([four])
+        let results = (0...LogIndex(Settling.applyingRoundsMax)).compactMap { round in
+            settling.take([four: answer(four, [zero: 5, one: round, two: 5], commit: 1_000_000)])
+        }
+        #expect(results.map(\.isApplying) == [true] && results.first?.isFinal == false)
+    }
+
     @Test func `settling ends while the main site keeps writing, and while a replica is stuck`() {
         for isStuck in [false, true] {
             var settling = Settling([four])
