@@ -56,6 +56,8 @@ package struct ClusterRecovery: Sendable, Equatable, Codable {
     package var survivors: [String] = []
     /// The members that the recovery removes.
     package var lostNodes: [String] = []
+    /// The lost nodes that were connected less than a minute ago.
+    package var recentlyLost: [String] = []
     /// The zones without a survivor.
     package var lostZones: [String] = []
     /// The nodes that an unfinished recovery keeps out of the old cluster.
@@ -69,7 +71,7 @@ package struct ClusterRecovery: Sendable, Equatable, Codable {
     private enum CodingKeys: String, LenientKey {
         case stageName = "stage"
         case detail, cluster, plan, startsNewCluster, groups, withoutMajority, survivors, lostNodes, lostZones, fenced,
-            recoveryPointMs, standbyInconsistency, warnings
+            recentlyLost, recoveryPointMs, standbyInconsistency, warnings
     }
 
     package init(_ stage: Stage, _ detail: String, in cluster: ClusterID) {

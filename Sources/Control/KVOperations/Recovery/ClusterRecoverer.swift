@@ -20,6 +20,8 @@ package final class ClusterRecoverer: @unchecked Sendable {
     private static let absenceNanosecondsMin: UInt64 = 2_000_000_000
     /// The same for a node that takes part in a recovery, and that may be opening much data.
     private static let restartNanosecondsMax: UInt64 = 30_000_000_000
+    /// For this long, the preview points out that a lost node may still be restarting.
+    private static let recentNanosecondsMax: UInt64 = 60_000_000_000
 
     private let core: NodeCore
     private let surveyor: Surveyor
@@ -143,13 +145,15 @@ package final class ClusterRecoverer: @unchecked Sendable {
                 let state = try result.get()
                 var planner = RecoveryPlanner(cluster: core.identity.cluster, state: state, survivors: survivors)
                 (planner.mayReturn, planner.standby) = (recentlyAbsent(of: state, survivors), standby)
+                let now = core.clock.monotonicNanoseconds
+                planner.recentlyLost = Set(disconnectedAt.filter { now < $0.value + Self.recentNanosecondsMax }.keys)
                 next(planner.verdict, survivors)
             } catch { completion(.failure(Self.failure(of: core.settings.node, to: "plan", error))) }
         }
     }
 
     private func recentlyAbsent(of state: ControllerState, _ survivors: Survivors) -> Set<NodeID> {
-        let (expected, now) = (Set(survivors.surveys.flatMap(\.record.survivors)), core.clock.monotonicNanoseconds)
+        let (expected, now) = (survivors.expectedNodes, core.clock.monotonicNanoseconds)
         return Set(state.nodes.keys).filter { node in
             let patience = expected.contains(node) ? Self.restartNanosecondsMax : Self.absenceNanosecondsMin
             return core.cluster.isConnected(node) || now < (disconnectedAt[node] ?? startedAt) + patience

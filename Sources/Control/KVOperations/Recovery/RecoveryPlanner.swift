@@ -27,6 +27,8 @@ struct RecoveryPlanner {
     let survivors: Survivors
     /// The nodes that have been absent too briefly to count as lost.
     var mayReturn: Set<NodeID> = []
+    /// The nodes that count as lost, but that may still be restarting.
+    var recentlyLost: Set<NodeID> = []
     /// Nil if no standby replica survives, or if group 0 has a leader.
     var standby: SettledStandby?
 
@@ -39,7 +41,10 @@ struct RecoveryPlanner {
         if lacking.isEmpty, survivors.unaccountedNodes.isEmpty { return verdictWithMajorities }
         let awaited = mayReturn.subtracting(survivors.nodes).intersection(state.nodes.keys).ordered()
         guard awaited.isEmpty else {
-            return stop(.waiting, "waiting for \(listText("node", awaited)), which may only be restarting")
+            // During a recovery, naming the nodes that were given up would suggest that they must return.
+            let expected = awaited.filter(survivors.expectedNodes.contains)
+            let names = listText("node", expected.isEmpty ? awaited : expected)
+            return stop(.waiting, "waiting for \(names), which may only be restarting")
         }
         for survey in survivors.surveys {
             let others = survey.connected.filter { !survivors.nodes.contains($0) }
@@ -186,6 +191,7 @@ struct RecoveryPlanner {
         report.withoutMajority = groupsWithoutMajority.map(\.description)
         report.survivors = staying.map(\.description)
         report.lostNodes = lostNodes(besides: staying).map(\.description)
+        report.recentlyLost = lostNodes(besides: staying).filter(recentlyLost.contains).map(\.description)
         report.lostZones = zones.subtracting([""]).ordered()
         report.fenced = fenced.map(\.description)
         return report

@@ -34,6 +34,9 @@ struct Survivors {
     /// The replica of group 0 on the node that coordinates.
     var coordinator: LocatedReplica? { controllerLeader ?? newestController }
 
+    /// The nodes that take part in a running recovery, whether they answer or not.
+    var expectedNodes: Set<NodeID> { Set(surveys.flatMap(\.record.survivors)) }
+
     /// The plan that was stored last.
     var latestPlan: RecoveryPlan? { surveys.compactMap(\.record.plan).max { $0.ballot < $1.ballot } }
 

@@ -16,6 +16,8 @@ private struct Scene {
     var state = ControllerState()
     var surveys: [NodeSurvey] = []
     var standby: SettledStandby?
+    var mayReturn: Set<NodeID> = []
+    var recentlyLost: Set<NodeID> = []
 
     init(survivors: [UInt64] = [1]) throws {
         let nodes = (1...3).map { NodeID($0) }
@@ -98,7 +100,14 @@ private struct Scene {
     var report: ClusterRecovery { verdict.report }
 
     private var verdict: RecoveryPlanner.Verdict {
-        RecoveryPlanner(cluster: Self.cluster, state: state, survivors: Survivors(surveys), standby: standby).verdict
+        RecoveryPlanner(
+            cluster: Self.cluster,
+            state: state,
+            survivors: Survivors(surveys),
+            mayReturn: mayReturn,
+            recentlyLost: recentlyLost,
+            standby: standby
+        ).verdict
     }
 
     /// The plan, and the state that its encoded commands lead to.
@@ -137,6 +146,22 @@ extension ShardOrder {
         var scene = try Scene()
         scene.surveys[0].connected = [NodeID(2)]
         #expect(scene.report.stage == .blocked && scene.report.detail.contains("reaches node 2"))
+    }
+
+    @Test func `a recent loss is pointed out, without changing the plan`() throws {
+        var scene = try Scene()
+        let later = scene.report
+        scene.recentlyLost = [node, NodeID(3)]
+        #expect(scene.report.recentlyLost == ["3"] && scene.report.plan == later.plan)
+        #expect(scene.report.losesNoMore(than: later) && later.losesNoMore(than: scene.report))
+    }
+
+    @Test func `a running recovery names only the survivors that it waits for`() throws {
+        var scene = try Scene()
+        scene.mayReturn = [NodeID(2), NodeID(3)]
+        #expect(scene.report.detail.hasPrefix("waiting for nodes 2, 3,"))
+        scene.surveys[0].record.survivors = [node, NodeID(3)]
+        #expect(scene.report.detail.hasPrefix("waiting for node 3,"))
     }
 
     @Test func `a damaged replica is refused, with the nodes to start`() throws {
