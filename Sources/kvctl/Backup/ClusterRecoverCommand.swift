@@ -68,7 +68,7 @@ struct ClusterRecoverCommand: AsyncParsableCommand {
 
     /// Shows a preview, and throws unless the operator has accepted it or only wants to see it.
     private func check(_ preview: ClusterRecovery, isOrder: Bool, _ run: RecoveryRun) throws {
-        if printsTable { write(preview.previewText) }
+        if printsTable { write(preview.previewText()) }
         let alive = preview.lostNodes.filter(run.answeringNodes.contains)
         guard alive.isEmpty else {
             throw conflict(

@@ -1,5 +1,6 @@
 import KVBackup
 import KVClient
+import KVPosix
 
 /// Names nodes, as in "node 1" and "nodes 2-5".
 func nodesText(_ ids: [String]) -> String {
@@ -8,6 +9,9 @@ func nodesText(_ ids: [String]) -> String {
 }
 
 extension ClusterRecovery {
+    /// A longer table would push the lost nodes and the recovery point off the screen.
+    private static let listedGroupsMax = 16
+
     /// Names the lost nodes, and the zones without a survivor.
     private var lossText: String {
         guard !lostZones.isEmpty else { return nodesText(lostNodes) }
@@ -15,15 +19,20 @@ extension ClusterRecovery {
     }
 
     /// Lists what the operator is asked to accept.
-    var previewText: String {
+    func previewText(nowMs: UInt64 = PosixClock().wallMilliseconds) -> String {
         var lines = ["plan \(plan ?? ""): \(detail)", "continues with: \(nodesText(survivors))"]
         if !lostNodes.isEmpty { lines.append("gives up:       \(lossText)") }
         let (whole, lossy) = (groups.filter(\.losesNothing).map(\.id), groups.filter { !$0.losesNothing })
         if !whole.isEmpty { lines.append("loses nothing:  \(Self.groupsText(whole))") }
-        if let recoveryPointMs { lines.append("has every write from before \(backupTimeText(recoveryPointMs))") }
+        if let recoveryPointMs {
+            let age = Self.ageText(of: recoveryPointMs, nowMs: nowMs)
+            lines.append("has every write from before \(backupTimeText(recoveryPointMs)) (\(age))")
+        } else if standbyInconsistency != nil {
+            lines.append("the standby has NO RECOVERY POINT, so it may lack writes of any age")
+        }
         if let standbyInconsistency { lines.append("the standby is NOT CONSISTENT: \(standbyInconsistency)") }
         if !lossy.isEmpty {
-            let rows = lossy.map { group in
+            let rows = lossy.prefix(Self.listedGroupsMax).map { group in
                 let time = group.lastTimeMs > 0 ? backupTimeText(group.lastTimeMs) : "-"
                 return [group.id, group.survivor.map { "node \($0)" } ?? "none", String(group.lastIndex), time]
             }
@@ -33,13 +42,27 @@ extension ClusterRecovery {
                 right: ["GROUP", "LAST INDEX"]
             )
             lines.append("\nThese groups lose any writes after their survivor's last one:\n" + table.dropLast())
+            if lossy.count > rows.count { lines.append("and \(lossy.count - rows.count) more, which '-o json' lists") }
         }
-        return (lines + [""] + warnings.map { "warning: \($0)" }).joined(separator: "\n") + "\n"
+        let recent =
+            "\(nodesText(recentlyLost)) left less than a minute ago, and may only be restarting. Waiting loses nothing."
+        let cautions = (recentlyLost.isEmpty ? [] : ["N" + recent.dropFirst()]) + warnings
+        return (lines + [""] + cautions.map { "warning: \($0)" }).joined(separator: "\n") + "\n"
+    }
+
+    /// In an emergency, a time in UTC can hide that the standby is hours behind.
+    private static func ageText(of timeMs: UInt64, nowMs: UInt64) -> String {
+        guard timeMs <= nowMs else { return "in the future: the standby's clock or this host's is wrong" }
+        let seconds = (nowMs - timeMs) / 1_000
+        if seconds < 120 { return "\(seconds) s ago" }
+        return (seconds < 3_600 ? "" : "\(seconds / 3_600) h ") + "\(seconds / 60 % 60) min ago"
     }
 
     var successText: String {
         var text = "recovered: cluster \(cluster) accepts writes; 'kvctl placement status' shows the repair\n"
         if !lostNodes.isEmpty {
+            text +=
+                "Point clients and kvctl at \(nodesText(survivors)), because a request can time out at the lost hosts.\n"
             text += "A lost host can return with an empty data directory, 'kvctl member add' and --join.\n"
         }
         return text

@@ -13,6 +13,7 @@ struct RecoveryRun {
     /// The nodes that answered at the start; the first is asked next.
     private var endpoints: [Endpoint]
     private var lastNews = ""
+    private var isFinishing = false
 
     init(_ client: KVClient, limit: Duration) async throws {
         let answers = await client.status(within: .seconds(2))
@@ -49,6 +50,7 @@ struct RecoveryRun {
     ///
     /// `accepted` is nil if somebody else has started the recovery.
     mutating func finish(accepting accepted: ClusterRecovery?) async throws -> ClusterRecovery {
+        isFinishing = true
         var hasBegun = accepted == nil
         var next = accepted
         while true {
@@ -60,7 +62,7 @@ struct RecoveryRun {
             }
             if report.stage == .preview {
                 guard let accepted, report.losesNoMore(than: accepted) else {
-                    if printsTable { write("\n" + report.previewText) }
+                    if printsTable { write("\n" + report.previewText()) }
                     throw CtlFailure.partial(
                         "the recovery has stopped, because it would now lose more than was accepted. Start the missing nodes"
                             + " if you can, and run the command again"
@@ -120,7 +122,11 @@ struct RecoveryRun {
     /// Prints the reason for waiting if it has changed, and throws if the time is over.
     private mutating func pause(_ news: String) async throws {
         guard ContinuousClock.now < deadline else {
-            throw CtlFailure.unfinished("the recovery has not ended (\(news)); run the command again to continue it")
+            throw CtlFailure.unfinished(
+                isFinishing
+                    ? "the recovery has not ended (\(news)); run the command again to continue it"
+                    : "the nodes gave no definite answer (\(news)), and this command started no recovery; run it again"
+            )
         }
         if printsTable, news != lastNews { write(news + "\n", to: .standardError) }
         lastNews = news
