@@ -62,6 +62,16 @@ enum HostProcess {
         )
     }
 
+    /// Renames a process that `runAgain` had to start as `exe`, so that `ps` and `pgrep` find it.
+    static func restoreName() {
+        let descriptor = open("/proc/self/comm", O_RDWR | O_CLOEXEC)
+        guard descriptor >= 0 else { return }
+        defer { close(descriptor) }
+        var name = [UInt8](repeating: 0, count: 16)
+        let count = read(descriptor, &name, 16)
+        if name.prefix(max(0, count)).elementsEqual("exe\n".utf8) { _ = write(descriptor, "kvnode", 6) }
+    }
+
     /// The number of processors that the process may use.
     static let processors = ProcessLimits.current.processors(online: sysconf(Int32(_SC_NPROCESSORS_ONLN)))
 

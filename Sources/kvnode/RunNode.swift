@@ -28,6 +28,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     // During startup, signals exit immediately. Without a handler, PID 1 in a container would ignore them.
     for number in [SIGTERM, SIGINT] { signal(number) { _exit(128 + $0) } }
     HostProcess.prepare()
+    HostProcess.restoreName()
     if let limit = configuration.memoryLimitBytes { MemoryKeeper.fitAllocator(toLimit: limit) }
     // These settings also apply to the loggers of libraries.
     let format = configuration.logging.format
@@ -142,7 +143,10 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     relay.serve { administration.answerRelayed($0, from: $1, on: server, completion: $2) }
     let signals = [Task { await stopAtSignal(stopper) }, Task { [log] in await renewAtSignal(security, log) }]
     defer { for waiting in signals { waiting.cancel() } }
-    try await running.run()
+    do { try await running.run() } catch  where stopper.restarts {
+        // The recovered state is durable, and no supervisor may be there to start the node again.
+        log.warning("the node did not stop cleanly, and restarts anyway", metadata: ["error": "\(error)"])
+    }
     log.info("stopped")
     if stopper.restarts { try HostProcess.runAgain() }
 }

@@ -175,7 +175,7 @@ package final class Leadership: @unchecked Sendable {
                     isHandedOver($0) || $0.successor(where: core.cluster.isConnected) == nil
                 }
             } then: { [self] in
-                if !core.lifecycle.isRemoved, core.cluster.members.count > 1,
+                if !core.lifecycle.isRemoved, !core.lifecycle.isRecovering, core.cluster.members.count > 1,
                     let reason = quorumCheck.quorumLoss(without: core.settings.node, isRemoval: false, silent: [])
                 {
                     core.log.warning(
