@@ -46,10 +46,38 @@ struct BackupReaderTests {
         script.put(11, epoch: 4, in: 2)
         try script.save()
         let log = SavedLog(script.folder, try script.folder.logIndex()?.files ?? [])
-        #expect(try FlushSearch(of: DatabaseSet(.first), near: time, in: log).limits == [1: 12])
+        #expect(try FlushSearch(of: DatabaseSet(.first), near: time, in: log).limits(choosing: .first) == [1: 12])
         #expect(try keys(at: .beforeFlush(time, DatabaseSet(.first))) == SavedBackup.keys(through: 10).union(["k12"]))
         let error = #expect(throws: BackupError.self) { try keys(at: .beforeFlush(time + 3_000, .all)) }
         #expect(error?.description.contains("no flush") == true)
+    }
+
+    @Test func `two flushes within milliseconds need a choice, which holds in every group`() throws {
+        script.put(12, epoch: 1, in: 1)
+        let time = script.put(11, epoch: 4, in: 2).time
+        // The nearest flush is the first one in group 1, and the second one in group 2.
+        flush(.all, shard: 0, at: time + 4)
+        flush(.all, shard: 1, at: time + 1)
+        script.append(SavedBackup.entry(14, epoch: Epoch(1)).payload, in: 1, at: time + 5)
+        flush(.all, shard: 0, at: time + 7)
+        flush(.all, shard: 1, at: time + 4)
+        try script.save()
+        let error = #expect(throws: BackupError.self) { try keys(at: .beforeFlush(time + 4, .all)) }
+        #expect(error?.description.contains("--which-flush") == true)
+        #expect(try keys(at: .beforeFlush(time + 4, .all, .first)) == SavedBackup.keys(through: 12))
+        #expect(try keys(at: .beforeFlush(time + 4, .all, .last)) == ["k14"])
+    }
+
+    @Test func `a FLUSHALL is not confused with a nearer FLUSHDB, or with a FLUSHALL a second later`() throws {
+        script.put(12, epoch: 1, in: 1)
+        let time = script.put(11, epoch: 4, in: 2).time
+        for shard: UInt32 in 0...1 {
+            flush(.all, shard: shard, at: time + 1)
+            flush(DatabaseSet(try #require(Database(3))), shard: shard, at: time + 3)
+            flush(.all, shard: shard, at: time + 1_000)
+        }
+        try script.save()
+        #expect(try keys(at: .beforeFlush(time + 3, .all)) == SavedBackup.keys(through: 12))
     }
 
     @Test func `shards are followed through moves and splits with one group's portion at a time`() throws {

@@ -34,7 +34,7 @@ struct UndoTests {
 
     @Test(arguments: [
         "", "--at 1m --before-flush time:1", "--before-flush 1m", "--at 1m --database 16", "--at 1m --into-database 1",
-        "--at 1m --prefix a --key a",
+        "--at 1m --prefix a --key a", "--at 1m --which-flush first",
     ])
     func `contradicting options are refused`(line: String) {
         #expect(throws: (any Error).self) {

@@ -19,7 +19,7 @@ package struct BackupReader {
         case backup
         case time(UInt64)
         /// Just before the flush of one of the databases that a node received at this time.
-        case beforeFlush(UInt64, DatabaseSet)
+        case beforeFlush(UInt64, DatabaseSet, FlushSearch.Choice? = nil)
     }
 
     /// Receives the number of log entries that are applied, and of all entries in this pass over the log.
@@ -47,8 +47,14 @@ package struct BackupReader {
         switch moment {
         case .backup: point = try RestorePoint(supply.outline, manifest, at: nil)
         case .time(let timeMs): point = try RestorePoint(supply.outline, manifest, at: .time(timeMs))
-        case .beforeFlush(let timeMs, let databases):
-            point = try RestorePoint(supply.outline, manifest, at: .time(timeMs), beforeFlushOf: databases)
+        case .beforeFlush(let timeMs, let databases, let choice):
+            point = try RestorePoint(
+                supply.outline,
+                manifest,
+                at: .time(timeMs),
+                beforeFlushOf: databases,
+                choosing: choice
+            )
         }
     }
 

@@ -34,6 +34,7 @@ struct RestorePoint {
         _ manifest: BackupManifest,
         at end: WALReplay.ReplayEnd?,
         beforeFlushOf databases: DatabaseSet? = nil,
+        choosing choice: FlushSearch.Choice? = nil,
         bugs: PlantedBugs = []
     ) throws(BackupError) {
         try backup.checkTail(of: manifest)
@@ -64,7 +65,9 @@ struct RestorePoint {
             case .index(let index): (reach.obstacle(toIndex: index), .indexes([manifest.groups[0].group: index]))
             }
         if let obstacle { throw BackupError(.usage, obstacle) }
-        if let databases, case .time(let timeMs) = end { bound = try boundBeforeFlush(of: databases, at: timeMs) }
+        if let databases, case .time(let timeMs) = end {
+            bound = try boundBeforeFlush(of: databases, at: timeMs, choice)
+        }
         extend(to: try ConsistentCut(of: log, manifest, routes, within: bound, bugs: bugs))
         let replayed = indexes.filter { $0.value > earliest[$0.key]?.index ?? 0 }
         history = StateHistory(record?.states ?? [], until: try timeMs(of: end, manifest), replayed: replayed)
@@ -72,9 +75,18 @@ struct RestorePoint {
 
     private func boundBeforeFlush(
         of databases: DatabaseSet,
-        at timeMs: UInt64
+        at timeMs: UInt64,
+        _ choice: FlushSearch.Choice?
     ) throws(BackupError) -> ConsistentCut.Bound {
-        let (limits, time) = (try FlushSearch(of: databases, near: timeMs, in: log).limits, backupTimeText(timeMs))
+        let (search, time) = (try FlushSearch(of: databases, near: timeMs, in: log), backupTimeText(timeMs))
+        let limits = search.limits(choosing: choice ?? .first)
+        guard choice != nil || limits == search.limits(choosing: .last) else {
+            throw BackupError(
+                .usage,
+                "the saved log has several flushes close to \(time). To copy the keys from before all of them, add"
+                    + " '--which-flush first'; for the keys from just before the last one, add '--which-flush last'"
+            )
+        }
         guard !limits.isEmpty else {
             throw BackupError(
                 .usage,

@@ -1,4 +1,5 @@
 import ArgumentParser
+import KVBackup
 import KVBase
 import KVRestore
 
@@ -36,6 +37,8 @@ struct UndoCommand: AsyncParsableCommand {
         transform: UndoTime.init(parsing:)
     )
     var beforeFlush: UndoTime?
+    @Option(help: ArgumentHelp("Choose among flushes that are too close together to tell apart.", valueName: "which"))
+    var whichFlush: FlushSearch.Choice?
     @Option(help: ArgumentHelp("Copy only from this database. Default: all.", valueName: "number")) var database: Int?
     @Option(help: "Copy only the keys with this prefix.") var prefix: String?
     @Option(help: "Copy only this key. May be repeated.") var key: [String] = []
@@ -69,6 +72,9 @@ struct UndoCommand: AsyncParsableCommand {
         guard beforeFlush?.isAbsolute != false else {
             throw ValidationError("--before-flush takes the flush's exact time, such as 2026-03-01T12:00:00.123Z")
         }
+        guard whichFlush == nil || beforeFlush != nil else {
+            throw ValidationError("--which-flush needs --before-flush")
+        }
         guard [database, intoDatabase].allSatisfy({ Database($0 ?? 0) != nil }) else {
             throw ValidationError("--database and --into-database take a number from 0 to 15")
         }
@@ -87,6 +93,7 @@ struct UndoCommand: AsyncParsableCommand {
         let request = UndoRequest(
             time: at ?? beforeFlush ?? .end,
             isBeforeFlush: beforeFlush != nil,
+            whichFlush: whichFlush,
             selection: KeySelection(names, in: database.flatMap { Database($0) }.map { DatabaseSet($0) } ?? .all),
             target: intoDatabase.flatMap { Database($0) },
             replaces: replace,
@@ -100,10 +107,13 @@ struct UndoCommand: AsyncParsableCommand {
     }
 }
 
+extension FlushSearch.Choice: ExpressibleByArgument {}
+
 /// What an undo copies, and how.
 struct UndoRequest: Sendable {
     var time: UndoTime
     var isBeforeFlush = false
+    var whichFlush: FlushSearch.Choice?
     var selection = KeySelection()
     /// Nil keeps each key in its database.
     var target: Database?
@@ -120,7 +130,8 @@ struct UndoRequest: Sendable {
             case .exactly(let keys): ["keys"] + keys.map { KeyFormat.hex.show($0) }.ordered()
             }
         return [
-            source, time.identity, isBeforeFlush ? "flush" : "time", "\(selection.databases.rawValue)",
+            source, time.identity, isBeforeFlush ? whichFlush?.rawValue ?? "flush" : "time",
+            "\(selection.databases.rawValue)",
             "\(target?.number ?? -1)", replaces ? "replace" : "keep", keyFormat.rawValue,
         ] + names
     }

@@ -94,7 +94,9 @@ final class UndoRun {
             target
         )
         let moment: BackupReader.Moment =
-            timeMs.map { request.isBeforeFlush ? .beforeFlush($0, request.selection.databases) : .time($0) } ?? .backup
+            timeMs.map {
+                request.isBeforeFlush ? .beforeFlush($0, request.selection.databases, request.whichFlush) : .time($0)
+            } ?? .backup
         let reader = try BackupReader(.system, from: supply, at: moment, scratch: scratch)
         (outcome.timeMs, outcome.warnings) = (timeMs ?? reader.manifest.timeMs, reader.warnings)
         outcome.hasEtcd = reader.hasEtcd
