@@ -68,7 +68,7 @@ struct ClusterRecoverCommand: AsyncParsableCommand {
 
     /// Shows a preview, and throws unless the operator has accepted it or only wants to see it.
     private func check(_ preview: ClusterRecovery, isOrder: Bool, _ run: RecoveryRun) throws {
-        if printsTable { write(preview.previewText) }
+        if printsTable { write(preview.previewText()) }
         let alive = preview.lostNodes.filter(run.answeringNodes.contains)
         guard alive.isEmpty else {
             throw conflict(
@@ -83,7 +83,8 @@ struct ClusterRecoverCommand: AsyncParsableCommand {
         guard (isOrder && (acceptInconsistent || !isInconsistent)) || dryRun else {
             let flags = "--accept-data-loss" + (isInconsistent ? " --accept-inconsistent" : "")
             let next = "kvctl cluster recover \(flags) --plan \(preview.plan ?? "")"
-            let failure = CtlFailure.badRequest("nothing was changed; to recover, run '\(next)'")
+            let risk = isInconsistent ? " although half of a transaction may remain" : ""
+            let failure = CtlFailure.badRequest("nothing was changed; to recover\(risk), run '\(next)'")
             if printsTable { throw failure }
             return try present(preview, failure: failure, text: "")
         }

@@ -20,6 +20,8 @@ package final class ClusterRecoverer: @unchecked Sendable {
     private static let absenceNanosecondsMin: UInt64 = 2_000_000_000
     /// The same for a node that takes part in a recovery, and that may be opening much data.
     private static let restartNanosecondsMax: UInt64 = 30_000_000_000
+    /// For this long, the preview points out that a lost node may still be restarting.
+    private static let recentNanosecondsMax: UInt64 = 60_000_000_000
 
     private let core: NodeCore
     private let surveyor: Surveyor
@@ -40,10 +42,17 @@ package final class ClusterRecoverer: @unchecked Sendable {
     package func peerDisconnected(_ node: NodeID) { disconnectedAt[node] = core.clock.monotonicNanoseconds }
 
     /// Shows the preview or the progress, and starts the recovery if the preview has the plan `accepted`.
-    package func recover(accepting accepted: String?, completion: @escaping Completion) {
+    package func recover(accepting accepted: String?, needsConsistency: Bool = false, completion: @escaping Completion)
+    {
         assess(completion) { [self] verdict, survivors in
             guard let accepted, let action = verdict.action else { return completion(.success(verdict.report)) }
             guard accepted == verdict.report.plan else { return completion(.failure(Self.outdated(accepted))) }
+            if needsConsistency, let reason = verdict.report.standbyInconsistency {
+                let text =
+                    "nothing was changed, because the standby may hold half of a transaction (\(reason)): to recover"
+                    + " anyway, also send 'acceptInconsistent': true"
+                return completion(.failure(ServiceError(.badRequest, text)))
+            }
             exclusively(completion) { [self] completion in
                 switch action {
                 case .propose(let commands): propose(commands, verdict.report, completion)
@@ -136,13 +145,15 @@ package final class ClusterRecoverer: @unchecked Sendable {
                 let state = try result.get()
                 var planner = RecoveryPlanner(cluster: core.identity.cluster, state: state, survivors: survivors)
                 (planner.mayReturn, planner.standby) = (recentlyAbsent(of: state, survivors), standby)
+                let now = core.clock.monotonicNanoseconds
+                planner.recentlyLost = Set(disconnectedAt.filter { now < $0.value + Self.recentNanosecondsMax }.keys)
                 next(planner.verdict, survivors)
             } catch { completion(.failure(Self.failure(of: core.settings.node, to: "plan", error))) }
         }
     }
 
     private func recentlyAbsent(of state: ControllerState, _ survivors: Survivors) -> Set<NodeID> {
-        let (expected, now) = (Set(survivors.surveys.flatMap(\.record.survivors)), core.clock.monotonicNanoseconds)
+        let (expected, now) = (survivors.expectedNodes, core.clock.monotonicNanoseconds)
         return Set(state.nodes.keys).filter { node in
             let patience = expected.contains(node) ? Self.restartNanosecondsMax : Self.absenceNanosecondsMin
             return core.cluster.isConnected(node) || now < (disconnectedAt[node] ?? startedAt) + patience
@@ -284,7 +295,9 @@ extension ClusterRecoverer {
                 guard let plan = body.plan else {
                     throw ServiceError(.badRequest, "'plan' is required: take it from GET /admin/v1/recovery")
                 }
-                let report = try await awaitResult { self.recover(accepting: plan, completion: $0) }
+                let report = try await awaitResult {
+                    self.recover(accepting: plan, needsConsistency: body.acceptInconsistent != true, completion: $0)
+                }
                 if report.stage == .blocked { throw ServiceError(.conflict, report.detail) }
                 if report.groups.isEmpty { call.noteDryRun() }
                 return report
