@@ -17,7 +17,10 @@ struct CodingTests {
     @Test func `every stored property has a coding key, unless only the server uses it`() throws {
         let reports: [(any Encodable, serverOnly: Set<String>)] = try [
             (
-                decode(NodeStatus.self, #"{"removed":true,"locations":[{}],"evictionRulesSinceMs":1,"standby":{}}"#),
+                decode(
+                    NodeStatus.self,
+                    #"{"removed":true,"locations":[{}],"evictionRulesSinceMs":1,"standby":{},"standbyNodes":["4"]}"#
+                ),
                 ["slotRanges", "addresses"]
             ),
             (decode(NodeStatus.Storage.self), ["dataBytes", "expiredKeys", "evictedKeys"]),
