@@ -67,7 +67,9 @@ struct HostJoinCommand: AsyncParsableCommand {
         let zones = try Self.standbyZones(of: nodes, among: known)
         let body = StandbyBody(zones: zones, cancel: false, dryRun: false)
         let plan = try await client.perform(AdminRequest(\.zones.standby, body: body))
-        if printsTable { write(plan.notes.map { "note: \($0)\n" }.joined()) }
+        // This command adds the hosts itself, so the advice to add them would only confuse.
+        let notes = plan.notes.filter { !$0.contains("'kvctl member add'") }
+        if printsTable { write(notes.map { "note: \($0)\n" }.joined()) }
     }
 
     /// The zones of the nodes; refuses a zone of the main site, whose other nodes would lose their votes.
