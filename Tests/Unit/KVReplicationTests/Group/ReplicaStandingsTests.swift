@@ -34,6 +34,20 @@ struct ReplicaStandingsTests {
         #expect([voter, answering, frozen].filter { standings.isSilent($0, at: 4 * Self.second) } == [frozen])
     }
 
+    @Test(arguments: [false, true], [false, true])
+    func `a new leader does not wait for a standby replica that was silent before`(isStandby: Bool, wasSilent: Bool) {
+        let silent = Shortfall(replica: ReplicaID(3), entries: 0, isSilent: true)
+        var standings = ReplicaStandings(silenceNanoseconds: Self.second)
+        standings.take(notes: wasSilent ? [1, 3, 3, 0, 2] : [1, 0])
+        // A candidate resets its standings too.
+        standings.reset()
+        standings.beginReign(at: Self.second, lastIndex: 5)
+        standings.heard(from: ReplicaID(2), at: Self.second)
+        let all = [progress(2, match: 5), progress(3, match: 5)]
+        standings.judge(all, own: ReplicaID(1), commit: 5, now: Self.second) { _ in isStandby }
+        #expect(standings.shortfalls == (isStandby && wasSilent ? [silent] : nil))
+    }
+
     /// Simulates a leader that commits 100 entries a second.
     ///
     /// Both followers respond. Replica 2 keeps up, and `match` gives replica 3's index at each second.

@@ -11,6 +11,11 @@ extension GroupReplica {
         return standings.shortfalls
     }
 
+    /// The replicas that do not respond to the leader; a new leader relies on its predecessor until it knows better.
+    package var silentReplicas: [ReplicaID] {
+        (shortfalls ?? (isLeader ? standings.formerShortfalls : [])).filter(\.isSilent).map(\.replica)
+    }
+
     /// The reason why this replica could not take over leadership, as reported by the leader; nil if there is none.
     package var ownShortfall: ReplicaStandings.Shortfall? {
         guard stopReason == nil, core.role != .leader else { return nil }
@@ -25,7 +30,8 @@ extension GroupReplica {
     /// As leader: re-evaluates which replicas could take over.
     func judgeStandings() {
         let progress = core.peek { $0.progress }
-        standings.judge(progress, own: replica, commit: core.log.commit, now: host.clock.monotonicNanoseconds)
+        let (now, standby) = (host.clock.monotonicNanoseconds, StandbyPeers(of: self))
+        standings.judge(progress, own: replica, commit: core.log.commit, now: now) { standby.contains($0) }
     }
 
     /// Forgets which replicas were ready to take over leadership; called when the leader or the term changes.

@@ -45,13 +45,19 @@ package struct ReplicaStandings: Sendable {
     private(set) var heardAt: [ReplicaID: UInt64] = [:]
     /// When the group's last sleep ended.
     private var excusedAt: UInt64 = 0
+    /// The shortfalls that the previous leader last reported.
+    private(set) var formerShortfalls: [Shortfall] = []
     /// The time without a response after which a replica counts as silent.
     private let silenceNanoseconds: UInt64
 
     package init(silenceNanoseconds: UInt64) { self.silenceNanoseconds = silenceNanoseconds }
 
-    /// Forgets everything about the other replicas; called when the leader or the term changes.
-    package mutating func reset() { self = ReplicaStandings(silenceNanoseconds: silenceNanoseconds) }
+    /// Forgets the standings of the other replicas; called when the leader or the term changes.
+    package mutating func reset() {
+        let former = shortfalls ?? formerShortfalls
+        self = ReplicaStandings(silenceNanoseconds: silenceNanoseconds)
+        formerShortfalls = former
+    }
 
     // MARK: At the leader
 
@@ -85,7 +91,13 @@ package struct ReplicaStandings: Sendable {
     }
 
     /// Updates the standing of every other replica from its replication progress; `own` is the id of this replica.
-    package mutating func judge(_ progress: [ReplicaProgress], own: ReplicaID, commit: LogIndex, now: UInt64) {
+    package mutating func judge(
+        _ progress: [ReplicaProgress],
+        own: ReplicaID,
+        commit: LogIndex,
+        now: UInt64,
+        isStandby: (ReplicaID) -> Bool = { _ in false }
+    ) {
         guard let began = samples.first?.at else { return }
         note(commit, now)
         let settled = samples.last { $0.at + Self.closeNanoseconds <= now } ?? samples[0]
@@ -104,8 +116,12 @@ package struct ReplicaStandings: Sendable {
             let isSilent = isSilent(other.replica, at: now)
             guard isSilent || !close.contains(other.replica) else { continue }
             // A new leader may not have heard from this replica yet, so do not publish the result during a short grace
-            // period.
-            if !needsSnapshot, shortfalls == nil, now < began + Self.closeNanoseconds { isKnown = false }
+            // period. Transfers wait for the result, so a standby replica that was unfit already gets no such period.
+            if !needsSnapshot, shortfalls == nil, now < began + Self.closeNanoseconds,
+                !isStandby(other.replica) || !formerShortfalls.contains(where: { $0.replica == other.replica })
+            {
+                isKnown = false
+            }
             found.append(
                 Shortfall(
                     replica: other.replica,
