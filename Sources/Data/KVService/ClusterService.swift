@@ -55,8 +55,4 @@ extension ClusterService {
         try await withCheckedContinuation { next in call(service, on: node, question) { next.resume(returning: $0) } }
             .get()
     }
-
-    package func callAll(_ service: String, _ question: [UInt8]) async -> [NodeID: Result<[UInt8], ServiceError>] {
-        await withCheckedContinuation { next in callAll(service, question) { next.resume(returning: $0) } }
-    }
 }

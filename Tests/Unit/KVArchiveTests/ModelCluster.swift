@@ -15,6 +15,7 @@ final class ModelCluster: Clock {
         var nowMs: UInt64 = 1_800_000_000_000
         var (leader, term): (UInt64, UInt64) = (1, 1)
         var down: Set<UInt64> = []
+        var standbyNodes: [String] = []
         var logs: [UInt32: [Entry]] = [1: [], 2: []]
         /// The last index that every replica of a group has deleted.
         var truncated: [UInt32: UInt64] = [:]
@@ -126,6 +127,7 @@ final class ModelNode: BackupService, ClusterService {
         status.locations = [1, 2].map {
             .init(id: GroupID($0), leader: NodeID(leader), term: 1, nodes: nodes, voterCount: 3)
         }
+        status.standbyNodes = model.state.withLock { $0.standbyNodes }
         status.evictionRulesSinceMs = model.state.withLock { $0.rulesSinceMs }
         return status
     }

@@ -85,6 +85,15 @@ struct ScheduleTests {
         #expect(try rig.record.schedule.destination == "/backups")
     }
 
+    @Test func `a standby node prevents a schedule by a refusal, but not by silence`() async throws {
+        let rig = Rig(other: MemoryStore())
+        rig.model.state.withLock { $0.standbyNodes = ["3"] }
+        #expect(await refusal(rig).hasSuffix("which needs the destination after a switch of sites"))
+        rig.model.state.withLock { $0.handlers[3] = { _, _, reply in reply(.failure(ServiceError(.timeout, "late"))) } }
+        try await rig.schedule()
+        #expect(try rig.record.schedule.destination == "/backups")
+    }
+
     @Test func `a destination that refuses deletions is refused`() async {
         let rig = Rig()
         rig.store.inject { $0.kind == .delete ? .fail(.refused) : nil }

@@ -72,17 +72,36 @@ struct ScheduleEditor {
     }
 
     /// A node that is down is skipped, because each job checks the destination again.
+    ///
+    /// The standby is asked too, because it uploads after a switch of sites. Only its explicit refusal counts.
     private func probe(_ claim: Claim) async throws {
-        let answers = await host.cluster.callAll(
-            ArchiveFormat.serviceName,
-            try ArchiveJob.probe(claim: claim).encoded()
-        )
-        let down = Set(await host.status().peers.filter { !$0.isConnected }.map(\.id))
-        for (node, answer) in answers.ordered(by: { $0.key < $1.key }) where !down.contains(node.description) {
-            guard case .failure(let error) = answer else { continue }
+        let (question, before) = (try ArchiveJob.probe(claim: claim).encoded(), await host.status())
+        let nodes = Set([before.node] + before.peers.map(\.id)).map { NodeID(reported: $0) }
+        let failures = await withTaskGroup(of: (NodeID, ServiceError?).self) { [cluster = host.cluster] tasks in
+            for node in nodes {
+                tasks.addTask {
+                    do throws(ServiceError) {
+                        _ = try await cluster.call(ArchiveFormat.serviceName, on: node, question)
+                        return (node, nil)
+                    } catch { return (node, error) }
+                }
+            }
+            var failures: [NodeID: ServiceError] = [:]
+            for await (node, error) in tasks { failures[node] = error }
+            return failures
+        }
+        let status = await host.status()
+        let down = Set(status.peers.filter { !$0.isConnected }.map(\.id))
+        for (node, error) in failures.ordered(by: { $0.key < $1.key }) where !down.contains(node.description) {
             // A node of this release reports every failed probe with one of these codes.
-            let hint = [.conflict, .diskFull].contains(error.code) ? "" : ". If it runs an older release, upgrade it"
-            throw Self.refusal(by: node.description, error.message + hint)
+            let isRefusal = [.conflict, .diskFull].contains(error.code)
+            if !status.standbyNodes.contains(node.description) {
+                let hint = isRefusal ? "" : ". If it runs an older release, upgrade it"
+                throw Self.refusal(by: node.description, error.message + hint)
+            } else if isRefusal {
+                let hint = ". The node is in the standby, which needs the destination after a switch of sites"
+                throw Self.refusal(by: node.description, error.message + hint)
+            }
         }
     }
 
