@@ -241,6 +241,8 @@ public struct NodeStatus: Sendable, Equatable, Codable {
     public var peers: [Peer]
     /// The ids of the members that are in a standby zone and hold no voter, which may include this node.
     public var standbyNodes: [String] = []
+    /// Those of `standbyNodes` that do not answer the main site; empty if this node is in the standby.
+    public var silentStandbyNodes: [String] = []
     /// The storage statistics.
     public var storage: Storage
     /// The node's disks; empty if it does not report them.
@@ -261,6 +263,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         case softwareVersion = "version"
         case isReady = "ready"
         case isRemoved = "removed"
+        case silentStandbyNodes
         case alarms, groups, locations, peers, standbyNodes, standby, storage, disks, snapshots, evictionRulesSinceMs
     }
 
@@ -298,6 +301,7 @@ extension NodeStatus: CustomResponse {
     func adjust(_ fields: inout ResponseFields) {
         if !isRemoved { fields.omit("removed") }
         if standbyNodes.isEmpty { fields.omit("standbyNodes") }
+        if silentStandbyNodes.isEmpty { fields.omit("silentStandbyNodes") }
         if locations.isEmpty { fields.omit("locations") }
         if evictionRulesSinceMs == nil { fields.omit("evictionRulesSinceMs") }
         if standby == nil { fields.omit("standby") }

@@ -19,7 +19,8 @@ struct CodingTests {
             (
                 decode(
                     NodeStatus.self,
-                    #"{"removed":true,"locations":[{}],"evictionRulesSinceMs":1,"standby":{},"standbyNodes":["4"]}"#
+                    #"{"removed":true,"locations":[{}],"evictionRulesSinceMs":1,"standby":{},"#
+                        + #""standbyNodes":["4"],"silentStandbyNodes":["4"]}"#
                 ),
                 ["slotRanges", "addresses"]
             ),

@@ -41,24 +41,36 @@ package final class ClusterServices: ClusterService, @unchecked Sendable {
 
     package func call(_ service: String, on node: NodeID, _ question: [UInt8], completion: @escaping Completion) {
         let payload = [UInt8](fields: service, question)
-        core.home.perform { [self] in core.calls.call(node, .service, payload, completion: completion) }
+        core.home.perform { [self] in
+            guard !core.cluster.mayDepend(on: node), core.cluster.silentStandbyNodes.contains(node) else {
+                return core.calls.call(node, .service, payload, completion: completion)
+            }
+            let text = "node \(node) of the standby does not answer; check it and the network between the sites"
+            core.home.execute { completion(.failure(ServiceError(.unavailable, text))) }
+        }
     }
 
     package func callAll(_ service: String, _ question: [UInt8], completion: @escaping @Sendable (Answers) -> Void) {
         core.home.perform { [self] in
             let nodes = core.cluster.membersAndSelf
-            for node in nodes where !core.cluster.mayDepend(on: node) { call(service, on: node, question) { _ in } }
+            call(service, on: nodes.filter { !core.cluster.mayDepend(on: $0) }, question, patience: nil) { _ in }
             call(service, on: nodes.filter(core.cluster.mayDepend), question, patience: nil, completion)
         }
     }
 
-    /// Like `callAll`, but also waits for the standby, omits the nodes that are late, and needs the home scheduler.
+    /// Like `callAll`, but omits the nodes that are late, and must be called on the home scheduler.
+    ///
+    /// It waits for the standby too, except for the nodes that are known to be silent.
     package func callAll(
         _ service: String,
         _ question: [UInt8],
         patienceNanoseconds patience: UInt64,
         completion: @escaping @Sendable (Answers) -> Void
-    ) { call(service, on: core.cluster.membersAndSelf, question, patience: patience, completion) }
+    ) {
+        let silent = core.cluster.silentStandbyNodes
+        let nodes = core.cluster.membersAndSelf.filter { !silent.contains($0) }
+        call(service, on: nodes, question, patience: patience, completion)
+    }
 
     private func call(
         _ service: String,

@@ -68,6 +68,17 @@ package final class ClusterView: @unchecked Sendable {
     /// Whether this node may wait for another node, or send its clients there.
     package func mayDepend(on node: NodeID) -> Bool { sites.lets(settings.node, dependOn: node) }
 
+    /// The standby nodes that do not answer group 0's leader; empty if this node is in the standby or knows no leader.
+    ///
+    /// A frozen node keeps its connections. Group 0 notices it, because that group is on every node and never sleeps.
+    package var silentStandbyNodes: Set<NodeID> {
+        guard !sites.standby.isEmpty, sites.isMain(settings.node), let control = groups[.controller] else { return [] }
+        let silent = control.silentReplicas
+        // A node that was replaced under its own id has a silent replica next to its new one.
+        let answering = control.replicaNodes.filter { !silent.contains($0.key) }.values
+        return sites.standby.intersection(silent.compactMap(control.node(of:))).subtracting(answering)
+    }
+
     /// Whether a request can be sent to a node now.
     package func isConnected(_ node: NodeID) -> Bool { connected[node] != nil }
 

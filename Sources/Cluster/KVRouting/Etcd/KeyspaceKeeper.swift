@@ -98,7 +98,8 @@ final class KeyspaceKeeper: @unchecked Sendable {
 
     private func findCollectable(upTo compacted: Int64, _ keepers: KeyspaceKeepers) {
         let members = link.router.core.cluster.members.keys.ordered()
-        let reachable = members.filter(link.router.core.cluster.isReachable)
+        let silent = link.router.core.cluster.silentStandbyNodes
+        let reachable = members.filter { link.router.core.cluster.isReachable($0) && !silent.contains($0) }
         for node in reachable where hold.startAsking(node) {
             keepers.askToRelease(compacted, on: node, link) { [weak self] in self?.hold.finishAsking(node, released: $0)
             }

@@ -47,6 +47,7 @@ package final class StatusReporter: @unchecked Sendable {
         )
         status.isRemoved = core.lifecycle.isRemoved
         status.standbyNodes = core.cluster.sites.standby.ordered().map(\.description)
+        status.silentStandbyNodes = core.cluster.silentStandbyNodes.ordered().map(\.description)
         status.disks = core.health.disks
         status.snapshots = outgoingSnapshots
         status.standby = standby.status

@@ -58,8 +58,14 @@ package final class Overview: @unchecked Sendable {
 
     private func askForSummaries(_ peers: [NodeID]) {
         guard !peers.isEmpty else { return }
-        core.calls.callAll(peers, .summary, [NodeSummary.version], timeoutNanoseconds: Self.summaryTimeoutNanoseconds) {
-            [self] answers in
+        func ask(_ nodes: [NodeID], then: @escaping @Sendable (PeerAnswers) -> Void) {
+            let timeout = Self.summaryTimeoutNanoseconds
+            core.calls.callAll(nodes, .summary, [NodeSummary.version], timeoutNanoseconds: timeout, completion: then)
+        }
+        // A node may be silent only in group 0, and its summary would then say why. So it is asked, but not awaited.
+        let silent = core.cluster.silentStandbyNodes
+        ask(peers.filter(silent.contains)) { [self] in summaries.note($0) }
+        ask(peers.filter { !silent.contains($0) }) { [self] answers in
             for waiter in summaries.end(with: answers) { waiter() }
         }
     }

@@ -47,6 +47,14 @@ struct SummaryRounds {
 
     /// Records the peers' answers, and returns the waiting callers.
     mutating func end(with answers: PeerAnswers) -> [Waiter] {
+        note(answers)
+        isAsking = false
+        defer { waiters = [] }
+        return waiters
+    }
+
+    /// Records answers without ending the round.
+    mutating func note(_ answers: PeerAnswers) {
         for (peer, answer) in answers {
             if case .failure(let error) = answer, error.code == .timeout {
                 known[peer]?.isSilent = true
@@ -56,9 +64,6 @@ struct SummaryRounds {
                 known[peer]?.isSilent = false
             }
         }
-        isAsking = false
-        defer { waiters = [] }
-        return waiters
     }
 
     /// Forgets the nodes that have left the cluster.

@@ -62,7 +62,8 @@ package final class Reports: @unchecked Sendable {
         let asked = Set(core.controller.state.nodes.keys).union([core.settings.node]).ordered()
         guard rounds.begin() else { return }
         let optional = core.cluster.sites.standby.filter { !core.cluster.mayDepend(on: $0) }
-        let unawaited = standbyReports.known(among: optional, now: core.clock.monotonicNanoseconds)
+        let known = standbyReports.known(among: optional, now: core.clock.monotonicNanoseconds)
+        let unawaited = core.cluster.silentStandbyNodes.union(known).ordered()
         for node in unawaited where standbyReports.beginAsking(node) { askInBackground(node) }
         let awaited = asked.filter { !unawaited.contains($0) }
         core.calls.callAll(awaited, .report, [NodeReport.version], timeoutNanoseconds: Self.reportTimeoutNanoseconds) {

@@ -1,3 +1,4 @@
+import KVAdminModel
 import KVBase
 import KVController
 import KVNode
@@ -135,6 +136,39 @@ struct AbsentStandbyTests {
             follower.appliedIndex == voters[0].commitIndex && (voters + [follower]).allSatisfy(\.isAsleep)
         }
         try placed.checkReplicas()
+    }
+
+    @Test func `diagnostics and new leaders do not wait for a frozen standby`() throws {
+        let placed = try makeCluster()
+        cause(.frozen, in: placed)
+        try placed.run(for: .seconds(3))
+        func overview() throws -> [ClusterOverview.Member] {
+            try placed.ask(main[1]) { $0.overview(knownLayout: nil, completion: $1) }.members
+        }
+        let diagnostics = try time(in: placed) {
+            _ = try overview()
+            let hot = try placed.ask(main[2]) { $0.control.keyUsage.hotKeys(HotQuery(), completion: $1) }.get()
+            #expect(hot.missingNodes.map(\.node) == ["4", "5"])
+        }
+        #expect(diagnostics < .milliseconds(100))
+        #expect(try placed.ask(main[0]) { $0.status(completion: $1) }.silentStandbyNodes == ["4", "5"])
+        try placed.run(for: .seconds(1))
+        #expect(try overview().map(\.contact) == [.up, .up, .up, .silent, .silent])
+
+        let first = try #require(main.firstIndex(of: placed.leader(of: .controller)))
+        let transfers = try time(in: placed) {
+            for step in 0..<2 {
+                let (old, new) = (main[(first + step) % 3], main[(first + step + 1) % 3])
+                _ = try placed.ask(old) { $0.transferLeadership(of: .controller, to: new, completion: $1) }.get()
+            }
+            _ = try placed.order { $0.zones(completion: $1) }
+        }
+        #expect(transfers < .milliseconds(700))
+
+        end(.frozen, in: placed)
+        try placed.run(for: .seconds(2))
+        #expect(try overview().allSatisfy { $0.contact == .up })
+        #expect(try placed.ask(main[0]) { $0.status(completion: $1) }.silentStandbyNodes.isEmpty)
     }
 
     @Test func `a standby that missed the log gets a snapshot at its own rate`() throws {
