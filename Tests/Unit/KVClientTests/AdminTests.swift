@@ -128,6 +128,22 @@ struct AdminTests {
         try await second.stop()
     }
 
+    @Test(arguments: [false, true])
+    func `a standby node that is known to be silent does not use up the timeout`(isEndpoint: Bool) async throws {
+        let frozen = try await FakeHTTPServer.start { _ in nil }
+        let peer = #"{"id":"2","connected":true,"addresses":{"http":"\#(frozen.endpoint)"}}"#
+        let text = #"{"node":"1","peers":[\#(peer)],"standbyNodes":["2"],"silentStandbyNodes":["2"]}"#
+        let main = try await FakeHTTPServer.start { $0 == "/status" ? (200, text) : (404, "{}") }
+        let client = Self.client([main.endpoint] + (isEndpoint ? [frozen.endpoint] : []))
+        let answers = await client.status()
+        #expect(answers.map(\.endpoint) == [main.endpoint, frozen.endpoint])
+        let error = #expect(throws: ClientError.self) { try answers.last?.result.get() }
+        #expect(error?.description.contains("does not answer the other nodes") == true)
+        await client.shutdown()
+        try await main.stop()
+        try await frozen.stop()
+    }
+
     @Test func `reads that need not be linearizable and listings go over HTTP`() async throws {
         let server = try await FakeHTTPServer.start { path in
             switch path {

@@ -46,17 +46,19 @@ extension KVClient {
     /// Queries the status of all nodes in parallel; results are in the order of the HTTP endpoints.
     ///
     /// Each request waits at most `limit`, which defaults to the request timeout. Members that are not among the
-    /// endpoints are queried too, and come last.
+    /// endpoints are queried too, and come last. Without a `limit`, a standby node that does not answer the main site
+    /// gets only one second more than the other nodes.
     public func status(within limit: Duration? = nil) async -> [NodeAnswer<NodeStatus>] {
         await status(within: limit, findsStandby: true)
     }
 
     /// Unless `findsStandby` is set, the standby nodes that only the main site names are not queried.
     private func status(within limit: Duration?, findsStandby: Bool) async -> [NodeAnswer<NodeStatus>] {
-        var answers = await ask(.status, within: limit)
+        var answers = await status(of: configuration.httpEndpoints, within: limit, knowing: [])
         var known = Set(answers.compactMap { try? $0.result.get().node })
         var further: [Endpoint] = []
-        for status in answers.compactMap({ try? $0.result.get() }) where !status.isRemoved {
+        let statuses = answers.compactMap { try? $0.result.get() }
+        for status in statuses where !status.isRemoved {
             for peer in findsStandby ? status.peers : status.advertisedPeers {
                 guard let endpoint = peer.addresses["http"].flatMap({ Endpoint($0) }), !known.contains(peer.id) else {
                     continue
@@ -66,8 +68,24 @@ extension KVClient {
                 if !configuration.httpEndpoints.contains(endpoint) { further.append(endpoint) }
             }
         }
-        if !further.isEmpty { answers += await ask(.status, of: further, within: limit) }
+        if !further.isEmpty { answers += await status(of: further, within: limit, knowing: statuses) }
         return answers
+    }
+
+    private func status(
+        of endpoints: [Endpoint],
+        within limit: Duration?,
+        knowing earlier: [NodeStatus]
+    ) async -> [NodeAnswer<NodeStatus>] {
+        await gather(from: endpoints) { endpoint throws(ClientError) in
+            try await self.ask(.status, at: endpoint, within: limit)
+        } silent: { statuses in
+            guard limit == nil else { return [] }
+            let peers = (earlier + statuses).flatMap { status in
+                status.peers.filter { status.silentStandbyNodes.contains($0.id) }
+            }
+            return Set(peers.compactMap { $0.addresses["http"].flatMap { Endpoint($0) } })
+        }
     }
 
     /// Queries all nodes in parallel for the key count and content hash of their shards.

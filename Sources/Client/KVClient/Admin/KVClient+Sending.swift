@@ -178,11 +178,16 @@ extension KVClient {
     }
 
     /// Runs `call` for all endpoints in parallel, and returns the answers in their order.
+    ///
+    /// `silent` lists the endpoints that are not expected to answer, given the answers so far. If only such endpoints
+    /// remain, they get one more second.
     func gather<Value>(
         from endpoints: [Endpoint],
-        _ call: @escaping @Sendable (Endpoint) async throws(ClientError) -> Value
+        _ call: @escaping @Sendable (Endpoint) async throws(ClientError) -> Value,
+        silent: ([Value]) -> Set<Endpoint> = { _ in [] }
     ) async -> [NodeAnswer<Value>] {
-        await withTaskGroup(of: (Int, NodeAnswer<Value>).self) { group in
+        let start = ContinuousClock.now
+        return await withTaskGroup(of: (index: Int, answer: NodeAnswer<Value>)?.self) { group in
             for (index, endpoint) in endpoints.enumerated() {
                 group.addTask {
                     let start = ContinuousClock.now
@@ -195,9 +200,25 @@ extension KVClient {
                     return (index, NodeAnswer(endpoint: endpoint, result: result, elapsed: .now - start))
                 }
             }
-            var answers: [(Int, NodeAnswer<Value>)] = []
-            for await answer in group { answers.append(answer) }
-            return answers.sorted { $0.0 < $1.0 }.map(\.1)
+            var answers: [Int: NodeAnswer<Value>] = [:]
+            var isTimed = false
+            while answers.count < endpoints.count {
+                let missing = endpoints.indices.filter { answers[$0] == nil }.map { endpoints[$0] }
+                if !isTimed, silent(answers.values.compactMap { try? $0.result.get() }).isSuperset(of: missing) {
+                    isTimed = true
+                    group.addTask {
+                        try? await Task.sleep(for: .seconds(1))
+                        return nil
+                    }
+                }
+                guard case let next?? = await group.next() else { break }
+                answers[next.index] = next.answer
+            }
+            group.cancelAll()
+            return endpoints.enumerated().map { index, endpoint in
+                let late = ClientError.timedOut("\(endpoint), which does not answer the other nodes either")
+                return answers[index] ?? NodeAnswer(endpoint: endpoint, result: .failure(late), elapsed: .now - start)
+            }
         }
     }
 
