@@ -62,7 +62,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         return nodes
     }
 
-    private typealias Replica = (state: NodeStatus.Group, endpoint: Endpoint)
+    private typealias Replica = (state: NodeStatus.Group, endpoint: Endpoint, isStandby: Bool)
     private typealias Failure = (group: UInt32, hasShards: Bool, error: any Error)
 
     /// Saves the log of every group; if one group fails, the other groups are still saved.
@@ -118,8 +118,9 @@ struct SnapshotLogCommand: AsyncParsableCommand {
     private func replicasByGroup(_ nodes: Nodes) -> [UInt32: [Replica]] {
         var groups: [UInt32: [Replica]] = [:]
         for (status, endpoint) in nodes {
+            let isStandby = status.standbyNodes.contains(status.node)
             for state in status.groups {
-                if let id = UInt32(state.id), id != 0 { groups[id, default: []].append((state, endpoint)) }
+                if let id = UInt32(state.id), id != 0 { groups[id, default: []].append((state, endpoint, isStandby)) }
             }
         }
         return groups
@@ -156,7 +157,9 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         _ client: KVClient,
         startedMs: UInt64
     ) async throws -> LogFetch {
-        var endpoints = replicas.ordered { $0.state.appliedIndex > $1.state.appliedIndex }.map(\.endpoint)
+        // The standby is often asked later, so it can seem to be ahead. It is far away, and therefore comes last.
+        let newest = replicas.ordered { $0.state.appliedIndex > $1.state.appliedIndex }
+        var endpoints = (newest.filter { !$0.isStandby } + newest.filter(\.isStandby)).map(\.endpoint)
         let (term, applied) = (replicas.map(\.state.term).max() ?? 0, replicas.map(\.state.appliedIndex).max() ?? 0)
         var fetch = try LogFetch(group, term: term, applied: applied, into: folder, startedMs: startedMs)
         if let from = fetch.from, from > 0, let piece = try await overlap(group, at: from, endpoints, client) {
