@@ -70,7 +70,9 @@ extension ControllerState {
     /// The consequences of a change of the zones' roles that the steps do not show.
     fileprivate func notesOnRoles(since before: ControllerState) -> [String] {
         var notes: [String] = []
-        if before.placement == nil { notes.append("This turns placement on, which cannot be undone.") }
+        if before.placement == nil, let placement {
+            notes.append("This turns placement on with \(placement.replicas) replicas. It cannot be turned off again.")
+        }
         if featureLevel > before.featureLevel {
             notes.append("This raises the feature level, so earlier releases can no longer open the data.")
         }

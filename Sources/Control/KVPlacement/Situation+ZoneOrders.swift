@@ -18,7 +18,7 @@ extension Situation {
         } else if state.featureLevel < FeatureLevel.zoneRoles {
             commands.append(.levelRaised(UInt32(FeatureLevel.zoneRoles)))
         }
-        if state.placement == nil { commands.append(try commandToTurnPlacementOn()) }
+        if state.placement == nil { commands.append(try commandToTurnPlacementOn(for: roles)) }
         // With a standby, the driver has recorded the zones already, or group 0 has refused them.
         for (id, node) in state.nodes.ordered(by: { $0.key < $1.key }) where zone(of: id) != node.zone {
             commands.append(.zoneSet(id, zone(of: id)))
@@ -77,17 +77,19 @@ extension Situation {
         throw ServiceError(.notFound, "no node is in zone \(unknown); \(known)")
     }
 
-    /// Turns placement on only if no group loses a replica by that.
-    private func commandToTurnPlacementOn() throws(ServiceError) -> ControllerCommand {
-        let replicas = PlacementPolicy.replicasRange.lowerBound
-        guard state.voters.count <= replicas else {
+    /// Turns placement on only if every voter of the main site keeps all its replicas.
+    private func commandToTurnPlacementOn(for roles: ZoneRoles) throws(ServiceError) -> ControllerCommand {
+        let (count, range) = (
+            state.voters.count { !roles.standby.contains(zone(of: $0)) }, PlacementPolicy.replicasRange
+        )
+        guard count <= range.upperBound else {
             throw ServiceError(
                 .conflict,
                 "the roles of zones need placement, which is off: choose the number of replicas with"
                     + " 'kvctl placement on --replicas 3' or '--replicas 5' first"
             )
         }
-        return .placementOn(replicas: replicas)
+        return .placementOn(replicas: max(count, range.lowerBound))
     }
 
     private func refusalOfSwitch(to main: Set<String>, acceptsFewer: Bool) -> String? {

@@ -45,7 +45,7 @@ private struct ZoneStandby: AsyncParsableCommand {
         discussion: """
             Run this command first, and then 'kvctl member add' for each host in these zones. If the zones have \
             members already, their voters move to the main site. Every node needs a node.zone. The command raises \
-            the feature level, and turns placement on if the cluster has at most three voters. Neither can be undone.
+            the feature level, and turns placement on if the main site has at most five voters. Neither can be undone.
             """
     )
     @OptionGroup var order: OrderOptions
@@ -74,7 +74,7 @@ private struct ZonePrefer: AsyncParsableCommand {
         discussion: """
             The zones replace any earlier preference. Each group keeps a voter in one of them if it can, so they \
             need room for a copy of the data. The command raises the feature level, and turns placement on if the \
-            cluster has at most three voters. Neither can be undone.
+            cluster has at most five voters. Neither can be undone.
             """
     )
     @OptionGroup var order: OrderOptions

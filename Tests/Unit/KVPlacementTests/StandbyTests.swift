@@ -205,7 +205,13 @@ extension ModelCluster {
         var cluster = try ModelCluster("abc", replicas: nil)
         try cluster.order(.zones(.standby(["s"])))
         #expect(cluster.state.placement?.replicas == 3 && cluster.state.featureLevel == 13)
-        cluster = try ModelCluster("abca", replicas: nil)
+        for (zones, layout) in [("abcss", "abc+s"), ("abcdes", "abcde+s")] {
+            cluster = try ModelCluster(zones, shards: 2, replicas: nil)
+            try cluster.order(.zones(.standby(["s"])))
+            cluster.settle()
+            #expect(cluster.layouts == [layout] && cluster.sentBytes == 0)
+        }
+        cluster = try ModelCluster("abcabc", replicas: nil)
         #expect(cluster.refusal(of: .zones(.standby(["s"]))).contains("kvctl placement on"))
     }
 
