@@ -1,10 +1,11 @@
 import KVAdminModel
 import KVBase
 import KVController
-import KVPlacement
 import KVRequests
 import KVService
 import Testing
+
+@testable import KVPlacement
 
 extension ModelCluster {
     /// A cluster at rest, with 12 groups and a standby in zone s.
@@ -88,6 +89,40 @@ extension ModelCluster {
         cluster.apply(.nodeRemoved(NodeID(5)))
         cluster.settle(rounds: 100)
         #expect(cluster.replicaCounts.suffix(2) == [0, 12])
+    }
+
+    @Test func `a node that is being removed keeps its standby replicas through a short outage`() throws {
+        var cluster = try ModelCluster.withStandby()
+        cluster.apply(.nodeRemoved(NodeID(4)))
+        (cluster.down, cluster.steps) = ([NodeID(4), NodeID(5)], [])
+        for _ in 0..<20 { cluster.round() }
+        #expect(cluster.steps.isEmpty)
+        cluster.settle()
+        #expect(cluster.state.nodes[NodeID(4)] == nil)
+    }
+
+    @Test func `new groups keep matching a model for which the standby has no room`() throws {
+        var cluster = try ModelCluster("abc", shards: 16)
+        try cluster.order(.zones(.standby(["s"])))
+        cluster.add("s")
+        cluster[4].capacityBytes = 10 * gibibyte
+        cluster.add("abc")
+        for _ in 0..<60 {
+            cluster.round()
+            for step in cluster.last.steps where step.goal == .standby {
+                #expect(cluster.state.shardMap?.shards(of: step.group).isEmpty == false)
+            }
+        }
+        #expect(cluster.state.dataGroups.count > 1)
+    }
+
+    @Test func `moved groups get their cooldown while the standby has unfinished work`() throws {
+        var cluster = try ModelCluster.withStandby()
+        cluster.down = [NodeID(4)]
+        cluster.add("a")
+        for _ in 0..<100 { cluster.round() }
+        #expect(!cluster.status.isAtRest && cluster.replicaCounts == [6, 12, 12, 6, 6, 6])
+        #expect(cluster.driver.memory.restingSince.count == 6)
     }
 
     @Test func `while the whole standby is away, its replicas stay and the main site keeps changing`() throws {

@@ -47,11 +47,19 @@ extension PlacementRound {
 
     // MARK: One replica for each group
 
-    /// A node that is down has nothing to offer, so its removal does not wait for the new replicas.
+    /// A dead node has nothing to offer, so its removal does not wait for the new replicas.
+    ///
+    /// A restart or a short break in the link does not count, because the node's replicas may be the only ones.
     private mutating func dropFromRemovedDeadNodes() {
+        let patience = min(Self.arrivalPatienceNanoseconds, situation.settings.repairAfterNanoseconds)
         for (index, group) in groups.enumerated() {
             for host in group.standbys where !hosts[host].isUp && state.nodes[hosts[host].id]?.isLeaving == true {
-                dropStandby(index, from: host, "node \(hosts[host].id) is being removed")
+                let node = hosts[host].id
+                if let age = failureAge(.controller, on: host), age >= patience {
+                    dropStandby(index, from: host, "node \(node) is being removed")
+                } else {
+                    wait(.standby, "node \(node) loses its replicas once it has been down for \(Words.time(patience))")
+                }
             }
         }
     }
@@ -116,6 +124,8 @@ extension PlacementRound {
 
     private mutating func rebuildStandby(_ index: Int, _ links: [ShardReassignment]) {
         let (group, fill) = (groups[index], Layout.urgentFillMax)
+        // A group that was added for a division must keep matching its model. Otherwise the driver would add another.
+        guard division != .underWay || !group.shards.isEmpty else { return }
         let reason = group.standbys.last.flatMap { defect(of: group.id, on: $0) } ?? "the group has none"
         // Groups that exchange shards, or may do so soon, belong on one node. The standby can then link the tables.
         var partners = links.filter { $0.source == group.id || $0.target == group.id }

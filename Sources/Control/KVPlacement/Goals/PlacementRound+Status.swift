@@ -23,7 +23,11 @@ extension PlacementRound {
         let changing = Set(steps.map(\.group))
         memory.causes = memory.causes.filter { changing.contains($0.key) }
         if state.plannedSplit == nil { memory.splitCause = nil }
-        if status.isAtRest { memory.cameToRest(now: situation.now) }
+        // The standby's work may last for hours, and must not keep the voters' cooldown from starting.
+        let isOnlyStandbyBusy =
+            knowsAll && pendingGoals.isSubset(of: [.standby]) && steps.allSatisfy { $0.goal == .standby }
+            && !state.zoneRoles.standby.isEmpty
+        if status.isAtRest || isOnlyStandbyBusy { memory.cameToRest(now: situation.now) }
         findMissingReplicas()
         findMissingMajorities()
         findCrowdedZones()
