@@ -174,6 +174,8 @@ struct AbsentStandbyTests {
     @Test func `a standby that missed the log gets a snapshot at its own rate`() throws {
         let placed = try makeCluster { $0.group.standbyBytesPerSecond = 4_000 }
         let holder = try #require(placed.state.standbyReplicas(of: GroupID(1)).first).placement.node
+        // After the snapshots for the new nodes, the leaders keep their log for half a minute.
+        try placed.run(for: .seconds(31))
         placed.crash(holder)
         _ = try medianOfWrites(200, in: placed)
         try placed.run(for: .seconds(3))
