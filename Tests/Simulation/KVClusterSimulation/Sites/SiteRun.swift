@@ -270,12 +270,13 @@ final class SiteRun {
     /// Brings back a member that the recovery has not given up.
     private func readmit(_ id: NodeID) throws {
         if !cluster.host(id).disk.exists(plan.options.dataDirectory), let old = state.nodes[id]?.incarnation {
+            // One order at a time: a forced replacement that arrives late would remove the new incarnation too.
             let change = MemberChange.replace(id, by: id, peerAddress: ScriptedCluster.address(id))
-            try cluster.insist("node \(id) is replaced", placed.wait) { [self] in
-                state.nodes[id]?.incarnation != old
-            } order: { [self] in
-                cluster.leader(of: .controller)?.node?.change(change) { _ in }
+            for _ in 0..<100 where state.nodes[id]?.incarnation == old {
+                _ = try? placed.order { $0.change(change, completion: $1) }
+                try placed.run(for: .milliseconds(100))
             }
+            try placed.wait("node \(id) is replaced") { state.nodes[id]?.incarnation != old }
         }
         placed.start(id)
     }
