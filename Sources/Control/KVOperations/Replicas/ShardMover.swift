@@ -160,7 +160,9 @@ package final class ShardMover: @unchecked Sendable {
         let isSettled = core.controller.state.isSettled(shard, epoch)
         let pending: ShardSource = isSettled ? .late : .awaited
         guard let former = core.groups[group] else {
-            return isSettled && isElsewhere(group) ? .gone("group \(group) has no replica on this node") : pending
+            // A standby settles a move only after this adoption, and would stand still meanwhile.
+            let isDue = isSettled || core.host.standbyNodes.contains(core.settings.node)
+            return isDue && isElsewhere(group) ? .gone("group \(group) has no replica on this node") : pending
         }
         guard let tablet = former.tablet(of: shard) else { return pending }
         if core.settings.plantedBugs.contains(.skipsMoveCheck), !tablet.isReleased { return .ready(tablet) }

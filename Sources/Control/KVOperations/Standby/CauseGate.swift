@@ -20,6 +20,10 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         /// A prefix that ends before this index must be read anew from the replica's state.
         var changedAt: LogIndex
         var wait: Wait?
+        /// The replica's commit index when it was last observed.
+        var commitIndex: LogIndex = 0
+        /// The entries through this index do not wait, because an earlier wait was given up.
+        var excusedEnd: LogIndex = 0
 
         init(_ group: GroupReplica) {
             (replica, replayEnd) = (group.replica, group.heldIndex)
@@ -96,9 +100,8 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         }
         (track.examined, track.wait) = (entry.index, nil)
         // A replayed entry must not wait again, because its first wait may have been given up.
-        guard !causes.all.isEmpty, entry.index > max(track.replayEnd, store.record.point?.indexes[group] ?? 0) else {
-            return
-        }
+        let unchecked = max(track.replayEnd, track.excusedEnd, store.record.point?.indexes[group] ?? 0)
+        guard !causes.all.isEmpty, entry.index > unchecked else { return }
         track.wait = Wait(index: entry.index, since: clock.monotonicNanoseconds, causes: causes.all)
     }
 
@@ -122,6 +125,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     /// Notes what a replica has applied, and has its commit index synced; returns whether there is more to announce.
     func observe(_ group: GroupReplica) -> Bool {
         let (track, applied) = (track(group), group.appliedIndex)
+        track.commitIndex = group.commitIndex
         if track.wait?.index ?? .max <= applied { track.wait = nil }
         if applied > track.prefix.newest.index, group.stopReason == nil, !group.isQuarantined,
             let prefix = prefix(of: group, track)
@@ -217,8 +221,9 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
             guard store.record.doubt != nil, store.ledger.doubtedSince == doubtedSince else { return }
             if excusesSource {
                 excused.insert(source)
-            } else if tracks[group]?.wait?.index == index {
-                tracks[group]?.wait = nil
+            } else if let track = tracks[group], track.wait?.index == index {
+                // The whole backlog may have lost its causes, and giving up entry by entry would never catch up.
+                (track.wait, track.excusedEnd) = (nil, track.commitIndex)
                 store.ledger.renewDoubt(at: clock.monotonicNanoseconds)
             }
             turnEnd.ask()
