@@ -59,7 +59,11 @@ struct RecoveryPlanner {
             return verdict
         }
         guard !isStandbyApplying else { return stop(.waiting, "waiting for the standby to apply its last entries") }
-        do { return preview(try ClusterRebuild(state, survivors)) } catch { return stop(.blocked, error.message) }
+        do { return preview(try ClusterRebuild(state, survivors)) } catch {
+            let mayUseStandby = standby.map { $0.inconsistency == nil } == true
+            let advice = ". The standby is consistent, so you can also stop the main site's nodes, and use it alone"
+            return stop(.blocked, error.message + (mayUseStandby ? advice : ""))
+        }
     }
 
     private var fenced: [NodeID] { survivors.nodes(where: \.record.isFenced) }
@@ -160,7 +164,6 @@ struct RecoveryPlanner {
         var isConsistent = false
         if let standby {
             let isCovered = standby.groups.allSatisfy { rebuild.kept[$0.group]?.index ?? .max >= $0.appliedIndex }
-            if isCovered { report.recoveryPointMs = standby.point?.milliseconds }
             if rebuild.kept.values.allSatisfy({ $0.survivor.standbyIndex != nil }) {
                 report.standbyInconsistency = standby.inconsistency ?? (isCovered ? nil : "a node has not joined fully")
                 isConsistent = report.standbyInconsistency == nil
@@ -169,6 +172,10 @@ struct RecoveryPlanner {
                     "Nodes of the main site survive, and their newer writes are kept. To keep only whole transactions"
                         + " instead, stop those nodes, and recover from the standby alone."
                 )
+            }
+            // A replica that is ahead of the others may have dropped the newest copy of a moving shard.
+            if isConsistent || (isCovered && rebuild.layout.owners.isEmpty) {
+                report.recoveryPointMs = standby.point?.milliseconds
             }
         }
         return Verdict(report: completed(report, isConsistent: isConsistent), action: .rebuild(rebuild))
@@ -203,7 +210,8 @@ struct RecoveryPlanner {
         let losses = report.groups.filter { !$0.losesNothing }
         if !isConsistent, report.groups.count > 2, losses.contains(where: { $0.id != GroupID.controller.description }) {
             report.warnings.append(
-                "A transaction across groups may remain in part, also on the keys of healthy groups."
+                "A transaction across groups may remain in part, also on the keys of healthy groups. A shard that has"
+                    + " just moved may lose the writes that its new group has made."
             )
         }
         if report.startsNewCluster {

@@ -61,6 +61,12 @@ struct SiteAudit {
             )
         }
         guard let position = history.receipts[receipt] else { return }
+        // The preview has warned of this: the group has passed the shard on, and the next group lacks it.
+        if promise?.preview.warnings.contains(where: { $0.contains("just moved") }) == true,
+            history.hasPassedOnShard(since: position, within: kept)
+        {
+            return
+        }
         try SiteInvariant.preview.require(!position.isWithin(kept), "\(receipt.key) is at \(position), within \(kept)")
     }
 }

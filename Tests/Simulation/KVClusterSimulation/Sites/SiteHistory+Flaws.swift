@@ -23,6 +23,15 @@ extension SiteHistory {
         return nil
     }
 
+    /// Whether a group has released a shard by the cut that it served at an earlier position.
+    func hasPassedOnShard(since position: Position, within cut: Cut) -> Bool {
+        let timeline = tablets[position.group]
+        let last = timeline?.value(at: cut[position.group] ?? 0) ?? [:]
+        return (timeline?.value(at: position.index) ?? [:]).contains { shard, holding in
+            !holding.isFrozen && last[shard]?.isReleased != false
+        }
+    }
+
     /// Whether a round holds a lock at the cut that it has used, or will use, for writes.
     func hasOpenRound(at given: Cut) -> Bool {
         let cut = completed(given)

@@ -25,6 +25,11 @@ struct SiteSimulationTests {
         }
     }
 
+    /// A lost group that the map calls empty; a snapshot that drops a moving shard; one that skips shard 0's decisions.
+    @Test(.thorough) func `the seeds that have shown real bugs pass`() throws {
+        _ = try Seeds.run([241, 494, 855], Self.options)
+    }
+
     @Test(.thorough) func `a seed repeats its run exactly`() throws {
         #expect(try Simulation.run(seed: 6, Self.options).table == Simulation.run(seed: 6, Self.options).table)
     }
