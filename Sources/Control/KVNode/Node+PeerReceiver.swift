@@ -11,7 +11,7 @@ extension Node: PeerReceiver {
         control.clockKeeper.compareClocks()
         core.log.info("peer connected", metadata: ["peer": "\(hello.node)"])
         control.membership.formIfComplete()
-        control.membership.introduceVoters(to: hello.node)
+        control.membership.introduceMembers(to: hello.node)
         core.leaders.announceLeaders(to: hello.node)
         requests.messageRelay.updateMessageLink(to: hello.node)
         requests.router.retryWaiting()

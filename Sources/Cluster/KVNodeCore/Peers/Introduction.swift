@@ -1,20 +1,20 @@
 package import KVBase
 package import KVController
 
-/// The list of group 0's voters that one member sends to another; it also lists the standby's nodes.
+/// The list of group 0's voters and of the standby's nodes, which one member sends to another.
 ///
 /// A node that was offline may know none of the current voters. It would refuse them as unknown nodes, and never catch
 /// up. Likewise, a standby node may learn of another standby node only from entries that wait for that node's progress.
 /// See docs/formats/peer-call.md.
 package struct Introduction: Equatable {
-    package struct Voter: Equatable {
+    package struct Member: Equatable {
         package let incarnation: Incarnation
         package let address: String
     }
 
     /// The sender's applied index in group 0's log.
     package private(set) var viewIndex: LogIndex = 0
-    package private(set) var voters: [NodeID: Voter] = [:]
+    package private(set) var members: [NodeID: Member] = [:]
 
     init() {}
 
@@ -26,7 +26,7 @@ package struct Introduction: Equatable {
             guard let node = state.nodes[placement.node], let incarnation = node.incarnation,
                 let address = node.addresses["peer"]
             else { continue }
-            voters[placement.node] = Voter(incarnation: incarnation, address: address)
+            members[placement.node] = Member(incarnation: incarnation, address: address)
         }
     }
 
@@ -35,11 +35,11 @@ package struct Introduction: Equatable {
             var read = Introduction()
             read.viewIndex = try reader.readVarint()
             while !reader.isAtEnd {
-                guard read.voters.count < ControllerFormat.nodesMax else {
-                    throw .invalid(offset: reader.offset, what: "more than \(ControllerFormat.nodesMax) voters")
+                guard read.members.count < ControllerFormat.nodesMax else {
+                    throw .invalid(offset: reader.offset, what: "more than \(ControllerFormat.nodesMax) members")
                 }
                 let (node, incarnation) = (NodeID(try reader.readVarint()), Incarnation(try reader.readVarint()))
-                read.voters[node] = Voter(incarnation: incarnation, address: try reader.readText())
+                read.members[node] = Member(incarnation: incarnation, address: try reader.readText())
             }
             return read
         }
@@ -47,8 +47,8 @@ package struct Introduction: Equatable {
 
     package var encoded: [UInt8] {
         var bytes = [UInt8](fields: viewIndex)
-        for (node, voter) in voters.ordered(by: { $0.key < $1.key }) {
-            bytes.append(fields: node, voter.incarnation.rawValue, voter.address)
+        for (node, member) in members.ordered(by: { $0.key < $1.key }) {
+            bytes.append(fields: node, member.incarnation.rawValue, member.address)
         }
         return bytes
     }

@@ -62,7 +62,7 @@ package final class Handshakes: @unchecked Sendable {
             controller: core.controller.state,
             isMember: core.cluster.members[hello.node] != nil,
             isConnected: core.cluster.isConnected(hello.node),
-            introduced: membership.introducedVoters[hello.node]?.incarnation,
+            introduced: membership.introducedMembers[hello.node]?.incarnation,
             plantedBugs: core.settings.plantedBugs
         )
         return core.peers.answer(hello, .decide(hello, facts), as: core.identity, now: core.clock.monotonicNanoseconds)

@@ -25,7 +25,7 @@ package final class Membership: @unchecked Sendable {
 
     // MARK: Connections
 
-    /// Keeps connections to the members and to the voters listed in an `Introduction`, and closes all others.
+    /// Keeps connections to the members and to the nodes listed in an `Introduction`, and closes all others.
     package func syncPeers() {
         let state = core.controller.state
         guard let transport = core.outbox.transport, state.cluster != nil, !core.lifecycle.isRemoved,
@@ -39,7 +39,7 @@ package final class Membership: @unchecked Sendable {
         if core.identity.isJoined, !core.identityStore.identity.isFormed, !core.lifecycle.participation.isForming {
             noteJoined()
         }
-        let introduced = introducedVoters
+        let introduced = introducedMembers
         for (id, node) in state.nodes.ordered(by: { $0.key < $1.key })
         where id != core.settings.node && introduced[id] == nil {
             // The connected incarnation is not the one that group 0 records, so force a new handshake.
@@ -53,7 +53,7 @@ package final class Membership: @unchecked Sendable {
         for peer in transport.peers where state.nodes[peer] == nil && introduced[peer] == nil {
             transport.removePeer(peer)
         }
-        introduceVoters()
+        introduceMembers()
     }
 
     /// Records that the join is complete: the node has group 0's state, and no longer needs --join to find its peers.
@@ -127,31 +127,31 @@ package final class Membership: @unchecked Sendable {
 
     // MARK: Introductions
 
-    /// The voters of group 0 as reported by a more up-to-date peer; empty once this node has caught up.
-    var introducedVoters: [NodeID: Introduction.Voter] {
+    /// Group 0's voters and the standby, as reported by a more up-to-date peer; empty once this node has caught up.
+    var introducedMembers: [NodeID: Introduction.Member] {
         core.peers.receivedIntroduction.viewIndex > core.controller.appliedIndex
-            ? core.peers.receivedIntroduction.voters : [:]
+            ? core.peers.receivedIntroduction.members : [:]
     }
 
-    /// Sends the list of group 0's voters to a newly connected `peer`, or to all peers if the list has changed.
-    package func introduceVoters(to peer: NodeID? = nil) {
+    /// Sends an `Introduction` to a newly connected `peer`, or to all peers if its list has changed.
+    package func introduceMembers(to peer: NodeID? = nil) {
         guard core.cluster.isPlaced else { return }
         let introduction = Introduction(core.controller.state, viewIndex: core.controller.appliedIndex)
-        let isNews = introduction.voters != core.peers.sentIntroduction.voters
+        let isNews = introduction.members != core.peers.sentIntroduction.members
         core.peers.sentIntroduction = introduction
         for node in core.cluster.connected.keys.ordered() where isNews || node == peer {
             core.calls.tell(node, .introduction, introduction.encoded)
         }
     }
 
-    /// Connects to the voters listed in `introduction`, unless this node's own information is at least as new.
+    /// Connects to the nodes listed in `introduction`, unless this node's own information is at least as new.
     package func meet(_ introduction: Introduction) {
         guard introduction.viewIndex > max(core.controller.appliedIndex, core.peers.receivedIntroduction.viewIndex),
             !core.lifecycle.isStopping, !core.lifecycle.participation.isExcluded
         else { return }
         core.peers.receivedIntroduction = introduction
-        for (id, voter) in introduction.voters.ordered(by: { $0.key < $1.key }) where id != core.settings.node {
-            core.outbox.transport?.setPeer(id, address: voter.address)
+        for (id, member) in introduction.members.ordered(by: { $0.key < $1.key }) where id != core.settings.node {
+            core.outbox.transport?.setPeer(id, address: member.address)
         }
     }
 

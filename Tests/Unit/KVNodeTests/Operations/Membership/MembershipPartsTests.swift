@@ -48,11 +48,11 @@ struct MembershipPartsTests {
     @Test func `an introduction names a demoted voter until the demotion is confirmed`() throws {
         let demoting = try ControllerState.fiveNodes().applying([.voteChanged(NodeID(2), isVoter: false)])
         let introduction = Introduction(demoting, viewIndex: 7)
-        #expect(introduction.voters[NodeID(2)] == .init(incarnation: Incarnation(2), address: "n2:1"))
+        #expect(introduction.members[NodeID(2)] == .init(incarnation: Incarnation(2), address: "n2:1"))
         #expect(try Introduction(decoding: introduction.encoded) == introduction)
         let done = demoting.applying([
             .replicasConfirmed(ready: [.init(.controller, ReplicaID(2))], gone: [], reversals: 1)
         ])
-        #expect(Introduction(done, viewIndex: 8).voters.keys.map(\.rawValue).sorted() == [1, 3, 4, 5])
+        #expect(Introduction(done, viewIndex: 8).members.keys.map(\.rawValue).sorted() == [1, 3, 4, 5])
     }
 }
