@@ -224,5 +224,8 @@ struct ArchiveDownload: Sendable {
 
 extension ArchiveName {
     /// The node that stored a `LogObject`; nil for any other object.
+    ///
+    /// Swift 6.3's optimizer crashes if it inlines this into `fetchLog`.
+    @inline(never)
     fileprivate var shipper: UInt64? { if case .log(let node) = content { node } else { nil } }
 }
