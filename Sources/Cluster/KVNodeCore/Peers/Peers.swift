@@ -35,6 +35,7 @@ package final class Peers {
         connected[hello.node] = hello
         seenLevels[hello.node] = hello.featureLevel
         refusals[hello.node] = nil
+        related.forget(hello)
     }
 
     /// Marks a node as disconnected, and returns whether it was connected before.

@@ -32,6 +32,11 @@ package struct RelatedClusters {
         return 0
     }
 
+    /// Forgets a host that has entered this cluster, as a survivor of the recovery or as a new member.
+    mutating func forget(_ member: PeerHello) {
+        sightings.removeAll { $0.hello.node == member.node && $0.hello.addresses["peer"] == member.addresses["peer"] }
+    }
+
     /// The texts of the alarm `cluster_diverged`.
     package func alarmTexts(now: UInt64) -> [String] {
         recent(now: now).map { sighting in

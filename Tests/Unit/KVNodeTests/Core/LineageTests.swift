@@ -91,6 +91,13 @@ struct LineageTests {
         #expect(secondsUntilSuperseded(incarnation: 99, wasRunning: false) == nil)
     }
 
+    @Test func `a related node is forgotten once it has entered this cluster`() {
+        var related = RelatedClusters()
+        _ = related.note(hello(in: old), .predecessor, now: 0)
+        related.forget(hello(in: old.successor(random: 2)))
+        #expect(related.alarmTexts(now: second).isEmpty)
+    }
+
     @Test func `related nodes are remembered for half a minute, and only 64 of them`() {
         var related = RelatedClusters()
         for number in 0..<UInt64(100) {
