@@ -63,7 +63,7 @@ extension ClusterRecovery {
         if !lostNodes.isEmpty {
             text +=
                 "Point clients and kvctl at \(nodesText(survivors)), because a request can time out at the lost hosts.\n"
-            text += "A lost host can return with an empty data directory, 'kvctl member add' and --join.\n"
+            text += "A lost host can return without its data: see 'kvctl host reset', or use 'kvctl member add'.\n"
         }
         return text
     }

@@ -22,7 +22,7 @@ struct RecoveryRun {
             throw answers.compactMap(\.failure).first { if case .httpStatus = $0 { true } else { false } }
                 ?? ClientError.cannotConnect("no member answers")
         }
-        let current = running.filter { $0.value?.alarms.contains { $0.hasPrefix("superseded:") } == false }
+        let current = running.filter { $0.value?.isSuperseded == false }
         (self.client, deadline) = (client, .now + limit)
         endpoints = (current.isEmpty ? running : current).map(\.endpoint)
         answeringNodes = current.compactMap(\.value?.node)

@@ -30,7 +30,7 @@ struct MemberProgress: Equatable {
 
     private static func describe(_ member: ClusterMembers.Member, _ snapshots: [NodeStatus.Snapshot]) -> String {
         switch member.state {
-        case "awaited": return "waiting for node \(member.id): start it with --join"
+        case "awaited": return "waiting for node \(member.id): start it with --join and an empty data directory"
         case "catching_up":
             if !member.isReachable {
                 return

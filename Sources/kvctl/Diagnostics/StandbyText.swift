@@ -1,11 +1,20 @@
 import FoundationEssentials
 import KVClient
 
+extension NodeStatus {
+    /// Whether a recovered cluster has replaced this node's cluster.
+    var isSuperseded: Bool { alarms.contains { $0.hasPrefix("superseded:") } }
+}
+
+/// The members' best knowledge of the standby; a node that is cut off from it knows only an old recovery point.
+func newestStandby(in statuses: [NodeStatus]) -> NodeStatus.Standby? {
+    statuses.filter { !$0.isRemoved && !$0.isSuperseded }.compactMap(\.standby)
+        .min { $0.lagMs ?? .max < $1.lagMs ?? .max }
+}
+
 /// The standby's line in `kvctl status`; empty if the cluster has no standby.
 func standbyText(_ statuses: [NodeStatus]) -> String {
-    // A node that is cut off from the standby knows only an old recovery point.
-    let known = statuses.filter { !$0.isRemoved }.compactMap(\.standby)
-    guard let standby = known.min(by: { $0.lagMs ?? .max < $1.lagMs ?? .max }) else { return "" }
+    guard let standby = newestStandby(in: statuses) else { return "" }
     var point = "no recovery point yet"
     if let time = standby.recoveryPointMs, let lag = standby.lagMs {
         let moment = Date(timeIntervalSince1970: Double(time / 1_000)).ISO8601Format()

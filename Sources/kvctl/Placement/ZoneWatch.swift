@@ -19,6 +19,14 @@ struct ZoneWatch {
         (try? await client.perform(AdminRequest(\.zones.list))).map(verdict) == .reached
     }
 
+    /// Why the standby could not take over yet, although it has all its replicas.
+    private func inconsistency(_ client: KVClient) async -> String? {
+        guard goals.contains("standby"), let standby = newestStandby(in: await client.status().compactMap(\.value)),
+            !standby.isConsistent
+        else { return nil }
+        return "the standby is not consistent yet: \(standby.inconsistencyReason)"
+    }
+
     /// Waits until no work remains, and shows the progress on standard error; returns false if none remained at first.
     /// - Throws: `CtlFailure` if the time is up or the work is blocked.
     func wait(_ subject: String, _ client: KVClient, within limit: Duration) async throws -> Bool {
@@ -26,8 +34,11 @@ struct ZoneWatch {
         var (toldAt, lastUnblocked) = (ContinuousClock.now - .seconds(1), ContinuousClock.now)
         try await awaitChange(every: .milliseconds(200), until: .now + limit) {
             guard let zones = try? await client.perform(AdminRequest(\.zones.list)) else { return false }
+            var work = zones.remaining.first { goals.contains($0.goal) }?.text
             switch verdict(zones) {
-            case .reached: return true
+            case .reached:
+                work = await inconsistency(client)
+                if work == nil { return true }
             case .pending: lastUnblocked = .now
             case .blocked(let reason):
                 if .now - lastUnblocked > PlacementWatch.blockedPatience {
@@ -35,9 +46,7 @@ struct ZoneWatch {
                 }
             }
             hasWaited = true
-            if let text = zones.remaining.first(where: { goals.contains($0.goal) })?.text, text != told,
-                .now >= toldAt + .seconds(1)
-            {
+            if let text = work, text != told, .now >= toldAt + .seconds(1) {
                 if printsTable { write("\(subject): \(text)\n", to: .standardError) }
                 (told, toldAt) = (text, .now)
             }
