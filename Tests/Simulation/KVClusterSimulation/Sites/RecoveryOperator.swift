@@ -84,9 +84,19 @@ final class RecoveryOperator {
             placed.watch.trace("the lost nodes are needed")
             (counts[.refused], areLostNodesBack) = (1, true)
             bringBack()
+        case .blocked where report.detail.contains("stop the nodes that you want to give up"): stopEmptyHosts()
         case .blocked, .waiting, .electing, .underWay, .cancelled: break
         }
         return nil
+    }
+
+    /// Stops a replacement that has no data yet, and that the other survivors may not know.
+    private func stopEmptyHosts() {
+        for host in survivors.map(placed.cluster.host)
+        where host.node?.hostedReplica(of: .controller)?.appliedIndex == 0 {
+            placed.crash(host.id)
+            host.isWanted = false
+        }
     }
 
     private func accept(_ preview: ClusterRecovery) throws {
