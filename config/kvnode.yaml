@@ -261,6 +261,9 @@ peer:
   # The rate limit for sending snapshots, per peer.
   # Takes a size from 64KiB to 64GiB. Environment: KVNODE_PEER_BULK_BYTES_PER_SECOND. Live.
   bulk_bytes_per_second: 32MiB
+  # The rate limit that this node's snapshots to standby zones share. They get an eighth of it during a repair.
+  # Takes a size from 64KiB to 64GiB. Environment: KVNODE_PEER_STANDBY_BYTES_PER_SECOND. Live.
+  standby_bytes_per_second: 32MiB
 
 # TLS certificates. Renewed files are loaded without a restart. 'kvctl init' generates a set.
 tls:
