@@ -82,7 +82,7 @@ def errors(node):
     node.Put(kv.PutRequest(key=b"word", value=b"x"), timeout=SECONDS)
     refused("Increment of what is no number", lambda: node.Increment(kv.IncrementRequest(key=b"word"), timeout=SECONDS))
     refused("a message over the limit", lambda: node.Put(kv.PutRequest(key=b"k", value=b"v" * (8 << 20)), timeout=SECONDS))
-    refused("a deadline that has passed", lambda: node.Get(kv.GetRequest(key=b"n"), timeout=0))
+    refused("a deadline that has passed", lambda: node.Get(kv.GetRequest(key=b"n"), timeout=-1))
 
 
 def batches(node):
