@@ -190,7 +190,8 @@ extension Node {
     private func flushOutbox() {
         calls.resendWaits()
         requests.memory?.forwarded.resend(through: outbox)
-        outbox.flush { [self] node, message in
+        let standby = core.host.standbyNodes
+        outbox.flush(standby: standby, now: standby.isEmpty ? 0 : core.clock.monotonicNanoseconds) { node, message in
             switch message {
             case .requests(let forwarded): requests.router.takeBack(forwarded)
             case .replies(let replies): requests.memory?.forwarded.keep(replies, for: node)
