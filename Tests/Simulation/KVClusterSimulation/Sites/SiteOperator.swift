@@ -20,6 +20,8 @@ final class SiteOperator: @unchecked Sendable {
     private let randomness: SeededRandomness
     /// The standby node that has lost its disk, until group 0 awaits its new incarnation.
     private var wiped: (id: NodeID, incarnation: Incarnation?)?
+    /// The process that has yet to answer an order to replace that node.
+    private weak var asked: Node?
 
     init(_ placed: ScriptedCluster) { (self.placed, randomness) = (placed, placed.world.randomness.split()) }
 
@@ -109,11 +111,13 @@ final class SiteOperator: @unchecked Sendable {
     func abandonReplacing() { wiped = nil }
 
     private func continueReplacing() {
-        guard let (id, old) = wiped else { return }
+        // One order at a time: a forced replacement that arrives late would remove the new incarnation too.
+        guard let (id, old) = wiped, !placed.cluster.live.contains(where: { $0.node === asked }) else { return }
         guard state.nodes[id]?.incarnation == old else {
             wiped = nil
             return placed.start(id)
         }
-        leader?.change(.replace(id, by: id, peerAddress: ScriptedCluster.address(id))) { _ in }
+        asked = leader
+        asked?.change(.replace(id, by: id, peerAddress: ScriptedCluster.address(id))) { [self] _ in asked = nil }
     }
 }
