@@ -12,6 +12,7 @@ struct EtcdMetrics: Sendable {
         (self.registry, calls) = (registry, CallMetrics(registry, transport: "etcd"))
         // A counter that starts at zero lets an alert see the first failure.
         for outcome in ["sent", "failed"] { registry.counter(.etcdSnapshotsTotal, outcome).add(0) }
+        registry.counter(.etcdSnapshotBytesTotal).add(0)
     }
 
     func countSnapshot(isWhole: Bool) { registry.counter(.etcdSnapshotsTotal, isWhole ? "sent" : "failed").add() }
