@@ -76,6 +76,7 @@ final class RecoveryOperator {
         case .blocked where !report.fenced.isEmpty && report.withoutMajority.isEmpty:
             _ = try placed.cancelRecovery(at: survivors[0])
             counts[.cancelled] = 1
+        case .blocked where report.detail.contains("use it alone"): stop { !placed.state.isStandby($0.id) }
         case .blocked where !areLostNodesBack && report.detail.contains("backup"):
             try SiteInvariant.ends.require(
                 standby.consistentNodes?.allSatisfy(survivors.contains) != true,
@@ -84,16 +85,17 @@ final class RecoveryOperator {
             placed.watch.trace("the lost nodes are needed")
             (counts[.refused], areLostNodesBack) = (1, true)
             bringBack()
-        case .blocked where report.detail.contains("stop the nodes that you want to give up"): stopEmptyHosts()
+        case .blocked where report.detail.contains("stop the nodes that you want to give up"):
+            // The other survivors may not know a replacement that has no data yet.
+            stop { $0.node?.hostedReplica(of: .controller)?.appliedIndex == 0 }
         case .blocked, .waiting, .electing, .underWay, .cancelled: break
         }
         return nil
     }
 
-    /// Stops a replacement that has no data yet, and that the other survivors may not know.
-    private func stopEmptyHosts() {
-        for host in survivors.map(placed.cluster.host)
-        where host.node?.hostedReplica(of: .controller)?.appliedIndex == 0 {
+    /// Gives up some survivors, as a refusal advises.
+    private func stop(where isGivenUp: (SimulatedCluster.Host) -> Bool) {
+        for host in survivors.map(placed.cluster.host) where host.node != nil && isGivenUp(host) {
             placed.crash(host.id)
             host.isWanted = false
         }
