@@ -157,7 +157,8 @@ struct RecoveryPointTests {
         cluster.deafen(stage.coordinator.node, to: stage.coordinator.group, for: .seconds(600))
         try stage.transact()
         let replica = try #require(try cluster.node(stage.participant.node).hostedReplica(of: stage.participant.group))
-        cluster.tell(stage.participant.node) { _ in replica.quarantine("a test") }
+        // The simulator reports a quarantine as a bug, unless its reason is a missed move.
+        cluster.tell(stage.participant.node) { _ in replica.quarantine("a shard is not available on this node") }
         try cluster.wait("a snapshot is installed") { replica.rebuilds == 1 }
         stage.restartStandby()
         try cluster.run(for: .seconds(3))
