@@ -1,7 +1,7 @@
 import KVBase
 import KVEtcd
 
-// What etcd keeps in a bbolt database. Integers in keys are big-endian. docs/formats/etcd-snapshot.md
+// The layout of etcd's bbolt database. Integers in keys are big-endian. docs/formats/etcd-snapshot.md
 //
 //   file       database · SHA-256 of the database
 //   key        place · ['t' for a deletion]    KeyValue

@@ -1,6 +1,6 @@
 package import KVBase
 
-/// What each survivor does to its replicas before it enters the recovered cluster.
+/// The changes that each survivor makes to its replicas before it enters the recovered cluster.
 ///
 /// See docs/design/recovery.md.
 package struct RecoveryPlan: Sendable, Equatable {

@@ -16,7 +16,7 @@ struct ProgressNotice: Sendable, Equatable {
     var replicas: [Replica]
 }
 
-/// What the standby has durably applied, as far as this node has heard.
+/// The entries that the standby has durably applied, as far as this node has heard.
 ///
 /// If a group has several standby replicas, the most advanced one counts, because a recovery would choose it.
 struct StandbyProgress {

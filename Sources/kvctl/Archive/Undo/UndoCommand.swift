@@ -109,7 +109,7 @@ struct UndoCommand: AsyncParsableCommand {
 
 extension FlushSearch.Choice: ExpressibleByArgument {}
 
-/// What an undo copies, and how.
+/// The keys that an undo copies, and how it writes them.
 struct UndoRequest: Sendable {
     var time: UndoTime
     var isBeforeFlush = false

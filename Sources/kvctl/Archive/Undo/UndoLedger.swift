@@ -22,7 +22,7 @@ struct UndoLedger: Codable, Equatable, Sendable {
         var doubtfulCount = 0
     }
 
-    /// What to do about the ledger that a work folder has.
+    /// The decision about a ledger that the work folder already has.
     enum Succession: Equatable {
         case resume
         case replace

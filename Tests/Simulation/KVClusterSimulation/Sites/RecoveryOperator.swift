@@ -11,7 +11,7 @@ import KVSimulation
 ///
 /// If the survivors lack data, the operator brings the lost nodes back, as the refusal advises.
 final class RecoveryOperator {
-    /// What a preview says will be kept.
+    /// The data that a preview promises to keep.
     struct Promise {
         let preview: ClusterRecovery
         /// The committed entries that the preview keeps.

@@ -13,7 +13,7 @@ final class SiteFaults: @unchecked Sendable {
     private let randomness: SeededRandomness
     /// Counts the calls of `end`, each of which cancels all that was planned before it.
     private var period = 0
-    /// What ends the faults that are active.
+    /// The closures that end the active faults.
     private var repairs: [Int: () -> Void] = [:]
     private var faultCount = 0
 

@@ -5,7 +5,7 @@ import KVReplication
 import KVShard
 import KVStorage
 
-/// What each committed entry of the old cluster changed, as seen on the first replica that applied it.
+/// The changes of each committed entry of the old cluster, as seen on the first replica that applied it.
 ///
 /// It shares no code with the standby's table of causes. It records states, and `SiteHistory+Flaws` judges them.
 final class SiteHistory {
