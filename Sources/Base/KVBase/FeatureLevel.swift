@@ -25,4 +25,6 @@ package enum FeatureLevel {
     package static let colonsInUserNames: UInt8 = 13
     /// The feature level that introduces standby zones, and preferred zones for leaders.
     package static let zoneRoles: UInt8 = 13
+    /// The feature level that introduces strings in pages, and their uploads.
+    package static let longStrings: UInt8 = 13
 }

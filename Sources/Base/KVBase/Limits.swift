@@ -6,10 +6,14 @@ package enum Limits {
     package static let keyBytesMax = 64 * 1024
     /// The default limit on a key's length, in bytes.
     package static let keyBytesDefault = 4 * 1024
-    /// The longest value that any format holds, in bytes.
+    /// The longest element, and the longest string that is stored in one row, in bytes.
     package static let valueBytesMax = 16 * 1024 * 1024
-    /// The default limit on a value's length, in bytes.
+    /// The default limit on a message's length, in bytes.
     package static let valueBytesDefault = 4 * 1024 * 1024
+    /// The longest string in pages, in bytes; as in Redis, its bits have offsets below 2³².
+    package static let stringBytesMax = 512 << 20
+    /// The default limit on the stored bytes of a string.
+    package static let stringBytesDefault = 128 << 20
     /// The longest write batch, in bytes: the longest key and value, plus room for framing.
     package static let batchBytesMax = valueBytesMax + keyBytesMax + 4 * 1024
     /// The maximum size of a log entry in bytes; a peer message must be able to carry this much.

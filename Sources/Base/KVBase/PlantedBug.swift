@@ -271,4 +271,10 @@ package enum PlantedBug: UInt8, CaseIterable, Sendable {
     case consistentAfterSnapshot = 94
     /// A survivor follows the old leader again if it restarts during a recovery.
     case followsOldLeaderAgain = 95
+    /// The later parts of a long string are read from the newest state instead of a snapshot.
+    case readsStringWithoutSnapshot = 96
+    /// The write that takes over an upload's pages leaves their head with the upload's key.
+    case uploadKeepsHead = 97
+    /// A read of a long string that has lost its snapshot continues although the key has changed.
+    case resumesChangedString = 98
 }

@@ -27,6 +27,17 @@ package struct Slot: Hashable, Comparable, Sendable, RawRepresentable, CustomStr
         self = key.withUnsafeBytes { Slot(key: $0) }
     }
 
+    /// Returns a key of this slot that consists of `start` and two more bytes.
+    ///
+    /// - Precondition: `start` contains no `{`.
+    package func key(startingWith start: [UInt8]) -> [UInt8] {
+        // Two bytes are XORed into the checksum, which is then shifted 16 times. Undo those shifts.
+        var before = rawValue
+        for _ in 0..<16 { before = before & 1 != 0 ? (before ^ 0x1021) >> 1 | 0x8000 : before >> 1 }
+        let suffix = before ^ start.withUnsafeBytes(crc16)
+        return start + [UInt8(suffix >> 8), UInt8(suffix & 0xff)]
+    }
+
     @inlinable
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 

@@ -8,6 +8,8 @@ package struct CommandOutcome {
     package var changes = RowChanges()
     /// The rest of a listing that did not fit into this part of the reply.
     package var rest: Listing?
+    /// Whether the result is an `OpenedString`, whose bytes are all in `rest`.
+    package var isOpened = false
     /// How many bytes the command read.
     package var workBytes = 0
     package var allowanceUse = Allowance.Use.unused
@@ -48,11 +50,14 @@ package enum CollectionEngine {
         let run = CommandRun(.page, workspace(for: listing.key, rows, context))
         return try run.outcome {
             guard let row = try run.workspace.row(of: listing.key) else { throw DecodingError.inconsistent("no key") }
+            guard listing.columns != .bytes else {
+                return try StringReads(run).resume(listing, of: StoredString(listing.key, row, run.workspace))
+            }
             try run.emit(listing, of: StoredCollection(listing.key, row, run.workspace))
         }
     }
 
-    /// Renames a spread collection within its slot.
+    /// Renames a spread collection or a long string within its slot.
     ///
     /// If `keepsSource` is set, the collection is copied instead, and the destination may be in any slot.
     package static func move(
@@ -69,13 +74,17 @@ package enum CollectionEngine {
         let workspace = Workspace(rows, context, slot: nil, packedElementsMax: CollectionLimits.packedElementsMax)
         let run = CommandRun(.load, workspace)
         return try run.outcome {
-            let collection = try StoredCollection(source, row, run.workspace)
-            if keepsSource {
+            if keepsSource, row.kind.type == .string {
+                try StringEngine.copy(row, from: source, to: destination, workspace)
+            } else if keepsSource {
+                let collection = try StoredCollection(source, row, workspace)
                 let copy = run.replace(destination, collection.type)
                 copy.expiresAt = row.expiresAt
                 try collection.visitAll(copy.add)
             } else {
-                try run.workspace.set(collection.space.key(.head), to: Array(destination))
+                var space = PageSpace(workspace: workspace, of: source)
+                space.id = try row.bytes.withUnsafeBytes(CollectionFormat.id)
+                try run.workspace.set(space.key(.head), to: Array(destination))
                 run.workspace.set(destination, to: row)
                 run.workspace.set(source, to: nil)
             }
@@ -98,6 +107,9 @@ package enum CollectionEngine {
             context.recordsEvents = false
             let workspace = Workspace(rows, context, slot: nil, packedElementsMax: CollectionLimits.packedElementsMax)
             return try CommandRun(.load, workspace).outcome {
+                guard row.kind.type != .string else {
+                    return try StringEngine.copy(row, from: source, to: destination, workspace)
+                }
                 try StoredCollection(source, row, workspace).copyPages(of: row, to: destination)
             }
         }
@@ -111,8 +123,12 @@ package enum CollectionEngine {
     /// - Returns: the rows that the collection uses, apart from its key's row.
     package static func verify(_ row: KeyRow, of key: Bytes, on rows: any CollectionRows) throws -> Set<PageKey> {
         let recorder = RecordingRows(rows)
-        let collection = try StoredCollection(key, row, workspace(for: key, recorder, CommandContext(time: 0)))
-        try collection.verify()
+        let workspace = workspace(for: key, recorder, CommandContext(time: 0))
+        if row.kind.type == .string {
+            try StoredString(key, row, workspace).verify()
+        } else {
+            try StoredCollection(key, row, workspace).verify()
+        }
         return recorder.found
     }
 

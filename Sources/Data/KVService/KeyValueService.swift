@@ -75,6 +75,11 @@ package protocol KeyValueService: ChangeService {
     /// The limits that protocol servers enforce while they are still reading a request.
     var requestLimits: RequestLimits { get }
 
+    /// The service that stores the parts of a `ValueUpload` for a write to `key`.
+    ///
+    /// - Throws: if the client may not write to the key.
+    func uploadService(for key: UnsafeRawBufferPointer) throws(ServiceError) -> any KeyValueService
+
     /// The node's hub for pub/sub and client tracking.
     ///
     /// If it is nil, each listener creates its own hub.
@@ -134,6 +139,11 @@ extension KeyValueService {
     package var clusterService: (any ClusterService)? { nil }
     package var featureLevel: UInt8 { FeatureLevel.applications }
     package var shardLayout: ShardLayout { ShardLayout() }
+    /// The policy for a batch of this node's clients.
+    package var stringPolicy: StringPolicy { StringPolicy(requestLimits.strings, featureLevel: featureLevel) }
+
+    package func uploadService(for key: UnsafeRawBufferPointer) throws(ServiceError) -> any KeyValueService { self }
+
     package func dismiss(_ claim: ClaimStamp, because error: ServiceError) { withdraw(claim.client) }
 
     package func submit(_ turn: TurnBatch, from loop: any ConnectionLoop) {

@@ -457,6 +457,12 @@ package final class ClientSession: KeyValueService {
     /// The results name keys, so only administrators get them.
     package var usage: (any UsageService)? { isAdministrator ? service.usage : nil }
 
+    /// The parts have keys in the system database, so they are judged by the key that they are meant for.
+    package func uploadService(for key: UnsafeRawBufferPointer) throws(ServiceError) -> any KeyValueService {
+        guard mayWrite(key) else { throw isLocked ? Self.lockedError : Self.deniedError }
+        return try service.uploadService(for: key)
+    }
+
     package var requestLimits: RequestLimits { service.requestLimits }
     package var featureLevel: UInt8 { service.featureLevel }
     package var shardLayout: ShardLayout { service.shardLayout }

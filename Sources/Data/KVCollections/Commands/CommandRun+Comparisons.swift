@@ -11,7 +11,11 @@ extension CommandRun {
         let isRuledOut = has(row == nil ? "XX" : "NX")
         if let row, row.kind.type != .string, has("GET") || !isRuledOut { throw ServiceError.wrongType }
         let applies = try !isRuledOut && comparisonHolds(for: row)
-        if has("GET") { try reply(row?.bytes[...]) } else { reply(applies ? .ok : .null) }
+        if has("GET") {
+            try reply(row.map { try contents(ofString: key, $0)[...] })
+        } else {
+            reply(applies ? .ok : .null)
+        }
         guard applies else { return }
         guard expiresAt == 0 || expiresAt > workspace.context.time else {
             if row != nil { workspace.set(key, to: nil) }
@@ -44,12 +48,13 @@ extension CommandRun {
         }
         guard let row else { return comparison.isNegated }
         let operand = arguments[2]
-        guard comparison.usesDigest else { return row.bytes[...].equals(operand) != comparison.isNegated }
+        let bytes = try contents(ofString: arguments[0], row)
+        guard comparison.usesDigest else { return bytes[...].equals(operand) != comparison.isNegated }
         // As in Redis, only the length is checked. An operand with invalid digits simply never matches.
         guard operand.count == ValueDigest.digitCount else {
             throw ServiceError.refused("must be exactly \(ValueDigest.digitCount) hexadecimal characters")
         }
         let folded = operand.map { (UInt8(ascii: "A")...UInt8(ascii: "F")).contains($0) ? $0 | 0x20 : $0 }
-        return ValueDigest.text(of: row.bytes).equals(folded[...]) != comparison.isNegated
+        return ValueDigest.text(of: bytes).equals(folded[...]) != comparison.isNegated
     }
 }

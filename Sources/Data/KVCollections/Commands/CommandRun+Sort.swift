@@ -128,7 +128,7 @@ extension CommandRun {
         guard key.count <= Limits.keyBytesMax, Database(of: key) != .system, let row = try workspace.row(of: key) else {
             return nil
         }
-        guard let arrow else { return row.kind.type == .string ? row.bytes[...] : nil }
+        guard let arrow else { return row.kind.type == .string ? try contents(ofString: key, row)[...] : nil }
         guard row.kind.type == .hash else { return nil }
         return try StoredCollection(key, row, workspace).value(ofField: suffix[(arrow + 2)...])
     }

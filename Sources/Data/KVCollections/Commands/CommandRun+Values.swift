@@ -21,8 +21,13 @@ extension CommandRun {
             return reply(0)
         }
         guard type != .string else {
-            let bytes = (mode == .extend ? try string(key)?.bytes ?? [] : []) + values[values.startIndex]
-            try setString(key, to: bytes, expiresAt: expiresAt)
+            let extended = mode == .extend ? try openString(key) : nil
+            let string = extended ?? StoredString(key, workspace)
+            try values[values.startIndex].withUnsafeBytes { bytes in
+                if extended == nil { try string.fill(with: bytes) } else { try string.write(bytes, at: string.length) }
+            }
+            string.expiresAt = expiresAt
+            try string.save()
             return reply(1)
         }
         let collection = mode == .extend ? try editOrCreate(key, type) : replace(key, type)
@@ -71,9 +76,10 @@ extension CommandRun {
     }
 
     func setString(_ key: Bytes, to bytes: [UInt8], expiresAt: UInt64) throws {
-        guard bytes.count <= Limits.valueBytesMax else { throw ServiceError.stringTooLong }
-        try workspace.spend(bytes.count)
-        workspace.set(key, to: KeyRow(kind: .string, expiresAt: expiresAt, bytes: bytes))
+        let string = StoredString(key, workspace)
+        string.expiresAt = expiresAt
+        try bytes.withUnsafeBytes(string.fill)
+        try string.save()
     }
 
     func page() throws {
@@ -85,7 +91,9 @@ extension CommandRun {
         guard let row = try workspace.row(of: arguments[0]) else { return reply(.null) }
         guard row.kind.type != .string else {
             for token in [ResultToken.array(3), .integer(1), .integer(0), .array(1)] { reply(token) }
-            return try reply(row.bytes[...])
+            let string = try StoredString(arguments[0], row, workspace)
+            try StringReads(self).requireRoom(for: string.length)
+            return try StringReads(self).reply(0..<string.length, of: string)
         }
         let collection = try StoredCollection(arguments[0], row, workspace)
         let type = collection.type
@@ -128,7 +136,8 @@ extension CommandRun {
         guard let row = try workspace.row(of: arguments[0]) else { return reply(.null) }
         let name =
             switch (row.kind.type, row.kind.isSpread) {
-            case (.string, _): row.bytes.withUnsafeBytes(StoredValue.encodingName(ofString:))
+            case (.string, true): "raw"
+            case (.string, false): row.bytes.withUnsafeBytes(StoredValue.encodingName(ofString:))
             case (.stream, _): "stream"
             case (.list, true): "quicklist"
             case (.sortedSet, true): "skiplist"
@@ -146,7 +155,9 @@ extension CommandRun {
     func estimateSize() throws {
         guard let row = try workspace.row(of: arguments[0]) else { return reply(.null) }
         var size = arguments[0].count + row.bytes.count + 64
-        if row.kind.isSpread {
+        if row.kind.isPagedString {
+            size += try StringHeader(row).storedBytes
+        } else if row.kind.isSpread {
             let collection = try StoredCollection(arguments[0], row, workspace)
             let samples = try (0..<8).map { _ in try collection.draw(&draws) }
             let mean = samples.reduce(0) { $0 + $1.member.count + $1.value.count + 4 } / samples.count

@@ -15,6 +15,8 @@ final class CommandRun {
     var draws = Draws(seed: 0, 0)
     var result: [UInt8] = []
     var rest: Listing?
+    /// Whether `result` is an `OpenedString`.
+    var isOpened = false
     /// The keyspace events that the command has recorded with `notice(_:_:)`.
     var notices: [(event: KeyEvent, key: Bytes)] = []
     /// The stream that XADD has opened, which stays open for the rest of a series.
@@ -63,6 +65,7 @@ final class CommandRun {
             result: .success(result),
             changes: changes,
             rest: rest,
+            isOpened: isOpened,
             workBytes: workspace.workBytes,
             allowanceUse: workspace.allowance.use,
             hasFoundDamage: workspace.hasFoundDamage
@@ -101,11 +104,21 @@ final class CommandRun {
         return collection
     }
 
-    /// The row of a string; nil if the key is absent.
+    /// Opens a string, whose changes the caller must save; nil if the key is absent.
+    func openString(_ key: Bytes) throws -> StoredString? {
+        try workspace.row(of: key).map { try StoredString(key, $0, workspace) }
+    }
+
+    /// The row of a string, with all its bytes; nil if the key is absent.
     func string(_ key: Bytes) throws -> KeyRow? {
-        guard let row = try workspace.row(of: key) else { return nil }
-        guard row.kind.type == .string else { throw ServiceError.wrongType }
+        guard var row = try workspace.row(of: key) else { return nil }
+        (row.bytes, row.kind) = (try contents(ofString: key, row), .string)
         return row
+    }
+
+    /// All bytes of a string, whether or not it is in pages.
+    func contents(ofString key: Bytes, _ row: KeyRow) throws -> [UInt8] {
+        row.kind == .string ? row.bytes : try StoredString(key, row, workspace).contents()
     }
 
     // MARK: Arguments

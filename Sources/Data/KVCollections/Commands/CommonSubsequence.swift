@@ -20,8 +20,8 @@ private struct CommonSubsequence {
         for i in a.indices {
             var (diagonal, left): (UInt16, UInt16) = (0, 0)
             for j in b.indices {
-                let above = lengths[j]
-                if above > left { dropsFirst.setBit(i * b.count + j, to: true) }
+                let (above, cell) = (lengths[j], i * b.count + j)
+                if above > left { dropsFirst[cell / 8].setBit(cell, to: true) }
                 left = a[i] == b[j] ? diagonal + 1 : max(above, left)
                 (lengths[j], diagonal) = (left, above)
             }
@@ -29,7 +29,8 @@ private struct CommonSubsequence {
         var (i, j) = (a.count, b.count)
         while i > 0, j > 0 {
             guard a[i - 1] == b[j - 1] else {
-                if dropsFirst.bit((i - 1) * b.count + j - 1) { i -= 1 } else { j -= 1 }
+                let cell = (i - 1) * b.count + j - 1
+                if dropsFirst[cell / 8].bit(cell) { i -= 1 } else { j -= 1 }
                 continue
             }
             let continued = matches.last?.first == i && matches.last?.second == j ? matches.removeLast().length : 0
@@ -47,7 +48,7 @@ extension CommandRun {
             guard row.kind.type == .string else {
                 throw ServiceError.refused("The specified keys must contain string values")
             }
-            return row.bytes
+            return try contents(ofString: key, row)
         }
         var (wantsLength, wantsIndices, withLengths, lengthMin, index) = (false, false, false, 0, 2)
         while index < arguments.count {

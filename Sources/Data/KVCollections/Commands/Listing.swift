@@ -10,11 +10,13 @@ package struct Listing: Sendable {
         case scores
         /// The entries of a stream.
         case entries
+        /// The bytes of a string.
+        case bytes
     }
 
     let key: Bytes
     let columns: Columns
-    /// The remaining ranks of a list, a sorted set or a stream.
+    /// The remaining ranks of a list, a sorted set or a stream, or the remaining offsets of a string.
     var ranks = 0..<0
     var isReversed = false
     /// The scan cursor at which the listing of a hash or a set continues.

@@ -38,6 +38,12 @@ package enum CollectionFormat {
     /// The maximum number of bytes that one command may accumulate in memory.
     static let heldBytesMax = 256 << 20
 
+    /// Reads the id of a spread collection or a long string from the row of its key.
+    package static func id(ofSpread row: UnsafeRawBufferPointer) throws -> UInt64 {
+        var reader = CellReader(row)
+        return try reader.readWord()
+    }
+
     /// Reads a spread collection's id and element count from the row of its key.
     package static func summary(ofSpread row: UnsafeRawBufferPointer) throws -> (id: UInt64, count: Int) {
         var reader = CellReader(row)
@@ -61,12 +67,14 @@ package struct PageKey: Hashable, Comparable, Sendable {
     package enum Part: UInt8, Sendable {
         /// The row that stores the collection's key, so that the garbage collector can find the owner of the pages.
         case head = 0
-        /// A hash bucket of a `MemberTable`.
+        /// A hash bucket of a `MemberTable`, or a map of a long string's pages.
         ///
         /// A bucket covers a range of hash positions, and the start of that range is its page number.
         case bucket = 1
         /// A node of the tree, or a long value.
         case node = 2
+        /// A page of a long string.
+        case bytes = 3
     }
 
     package let slot: Slot

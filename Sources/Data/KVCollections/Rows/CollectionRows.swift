@@ -85,6 +85,8 @@ package struct CommandContext: Sendable {
     package var partBytes = Int.max
     package var allowance = Allowance()
     package var pageLimits = PageLimits()
+    /// The rules of the request; nil if it has none.
+    package var strings: StringRules?
     /// Whether the outcome includes keyspace events.
     package var recordsEvents = false
     /// Whether a command is refused as soon as it meets a damaged hash table.

@@ -25,6 +25,14 @@ extension ServiceError {
     static var stringTooLong: ServiceError {
         ServiceError(.tooLarge, "string exceeds maximum allowed size (proto-max-bulk-len)")
     }
+
+    static func stringTooLong(for rules: StringRules) -> ServiceError {
+        ServiceError(.tooLarge, "\(stringTooLong.message): limits.value_bytes allows \(rules.bytesMax) bytes")
+    }
+
+    static var uploadLost: ServiceError {
+        ServiceError(.conflict, "the long value was flushed or expired before it could be written; send it again")
+    }
 }
 
 extension DecodingError {

@@ -125,6 +125,10 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     case deleteIf = 153
     case delifeq = 154
     case digest = 155
+    /// GETRANGE; a long range is only opened, see `OpenedString`.
+    case getRange = 156
+    /// Stores a part of an `UploadedValue`; the arguments are `key offset bytes`.
+    case upload = 157
 
     // Commands that are not specific to one collection type.
     case sort = 160

@@ -241,6 +241,8 @@ extension CollectionCommand.Group {
             "Removes a key if it has the given value."),
         Row(.deleteIf, 4, .remove, [.quick, .shortReply, .revealsContent], reach: .string, level: level9, nil),
         Row(.setIf, -7, .write, [.quick, .revealsContent, .namesMoments], reach: .string, level: level9, nil),
+        Row(.getRange, 4, .read, .quick, reach: .string, level: FeatureLevel.longStrings, name: "getrange", nil),
+        Row(.upload, 4, .write, [.quick, .shortReply], level: FeatureLevel.longStrings, nil),
     ])
 
     package static let generic = Self(level: FeatureLevel.collections, [

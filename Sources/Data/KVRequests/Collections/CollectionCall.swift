@@ -9,7 +9,7 @@ package struct CollectionCall {
     private let encodedArguments: UnsafeRawBufferPointer
     package let key: UnsafeRawBufferPointer
 
-    /// Returns nil unless the command has one key, and the arguments certainly make a valid request.
+    /// Returns nil unless the command has one key, needs no `StringRules`, and the arguments certainly make a valid request.
     ///
     /// - Precondition: `encodedArguments` holds the `count` arguments after the command's name, each after its length.
     package init?(
@@ -20,7 +20,7 @@ package struct CollectionCall {
         packedElementsMax: Int
     ) {
         var reader = ByteReader(encodedArguments)
-        guard command.keyLayout == .first, command.accepts(argumentCount: count),
+        guard command.keyLayout == .first, !command.storesString, command.accepts(argumentCount: count),
             encodedArguments.count <= Limits.valueBytesMax,
             let key = try? reader.readLengthPrefixed(), key.count <= Limits.keyBytesMax
         else { return nil }
@@ -77,5 +77,6 @@ extension CollectionRequest {
 extension Request {
     fileprivate init(_ operation: Operation, _ slot: Slot, _ key: UnsafeRawBufferPointer, _ body: Body) {
         (self.operation, flags, self.slot, self.key, self.body) = (operation, [], slot, key, body)
+        strings = nil
     }
 }

@@ -38,6 +38,7 @@ extension RequestBatch {
         items[last].usesCollections = true
         if consistency != .linearizable { items[last].consistency = consistency }
         requireForLast(traits.level)
+        if strings != nil, command.storesString { addStringRules(for: command, count: count, argument) }
     }
 
     /// Adds a command on collections from owned arguments.
@@ -50,7 +51,10 @@ extension RequestBatch {
         packedElementsMax: Int = CollectionLimits.packedElementsMax
     ) {
         let ends = arguments.reduce(into: [0]) { $0.append($0[$0.count - 1] + $1.count) }
-        Array(arguments.joined()).withUnsafeBytes { bytes in
+        var joined: [UInt8] = []
+        joined.reserveCapacity(ends[arguments.count])
+        for argument in arguments { joined += argument }
+        joined.withUnsafeBytes { bytes in
             collection(
                 command,
                 count: arguments.count,

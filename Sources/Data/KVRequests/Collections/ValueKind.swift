@@ -31,7 +31,7 @@ package enum ValueType: UInt8, Sendable, CaseIterable {
 /// The fields in a key's row that describe how the value is encoded.
 package struct ValueKind: Equatable, Sendable {
     package var type: ValueType
-    /// Whether the elements of the collection are in rows of their own.
+    /// Whether the value is in pages, which are rows of their own.
     package var isSpread = false
     /// When the first field of a hash expires, in milliseconds since 1970; 0 if none does.
     package var firstFieldExpiry: UInt64 = 0
@@ -41,6 +41,8 @@ package struct ValueKind: Equatable, Sendable {
     package static var string: ValueKind { ValueKind(.string) }
 
     package init(_ type: ValueType) { self.type = type }
+
+    package var isPagedString: Bool { isSpread && type == .string }
 
     /// Whether all fields have expired at `time`, so that the key counts as absent.
     package func hasEnded(at time: UInt64) -> Bool { lastFieldExpiry != 0 && lastFieldExpiry <= time }

@@ -7,6 +7,8 @@ package struct WriteScale {
         case bytes(Int)
         /// A collection that is too large for its key's row; no element is longer than `elementBytes`.
         case spread(count: Int, elementBytes: Int)
+        /// A string in pages, of which `storedBytes` are not left out as zeros.
+        case paged(length: Int, storedBytes: Int)
         /// A guess at the size of a string, or of one element.
         case assumed(Int)
     }
@@ -70,13 +72,17 @@ package struct WriteScale {
         switch request.body {
         case .put, .delete: return request.flags.contains(.returnPrevious) ? weigh(stored(request.key)) : 0
         case .rename(_, let options):
-            let value = stored(request.key)
+            let value = options.contains(.keepsSource) ? stored(request.key).copied : stored(request.key).rewritten
             // COPY duplicates a collection's elements, so include them in the estimate. A rename across slots also
             // copies elements, but can be ignored because the leader executor runs only one such rename at a time.
             return max(weigh(value), options.contains(.keepsSource) ? Self.weigh(elements: .max, of: value) : 0)
         case .program: return Self.answerBytes
-        case .get, .expire, .append: return weigh(stored(request.key))
-        case .setRange(let offset, _): return weigh(stored(request.key), grownTo: Int(clamping: offset))
+        case .get: return weigh(stored(request.key))
+        case .expire where request.flags.contains(.returnPrevious): return weigh(stored(request.key))
+        case .expire, .append: return weigh(stored(request.key).rewritten) + (request.upload?.length ?? 0)
+        case .setRange(let offset, _):
+            let end = request.strings == nil ? Int(clamping: offset) : 0
+            return weigh(stored(request.key).rewritten, grownTo: end) + (request.upload?.length ?? 0)
         case .inSession(_, let inner), .once(_, _, let inner), .across(let inner), .claim(_, let inner),
             .coordinated(let inner):
             return add(inner, stored)
@@ -85,9 +91,9 @@ package struct WriteScale {
             while !reader.isAtEnd, let inner = try? reader.readLengthPrefixed() { weight += add(inner, stored) }
             return weight
         case .collection(let collection) where collection.command.changesBitmap:
-            return addBitmap(collection, request.key, stored)
+            return addBitmap(collection, of: request, stored)
         case .collection(let collection) where collection.command == .bitcount || collection.command == .bitpos:
-            return addBitmap(collection, request.key, stored)
+            return addBitmap(collection, of: request, stored)
         case .collection(let collection) where collection.command.reach == .string: return weigh(stored(request.key))
         case .collection(let collection) where collection.command.reach != .nothing:
             return Self.weighElements(of: collection, stored)
@@ -119,7 +125,7 @@ package struct WriteScale {
         // pessimistic.
         let (count, bytes, weightMax) =
             switch stored {
-            case .bytes: (0, 0, 0)
+            case .bytes, .paged: (0, 0, 0)
             case .spread(let count, let elementBytes): (min(wanted, count), elementBytes, Limits.atomicBytesMax)
             case .assumed(let guess): (wanted, guess, Limits.valueBytesMax)
             }
@@ -130,29 +136,16 @@ package struct WriteScale {
 
     private mutating func addBitmap(
         _ request: CollectionRequest,
-        _ key: UnsafeRawBufferPointer,
+        of outer: Request,
         _ stored: (UnsafeRawBufferPointer) -> Stored
     ) -> Int {
-        let arguments = request.arguments
-        if request.command == .bitop { return arguments.dropFirst(2).reduce(0) { $0 + weigh(stored($1)) } }
-        var end = request.command == .setbit ? Self.byte(at: arguments[1], width: 1) : 0
-        for index in arguments.indices.dropFirst().dropLast(2)
-        where isWord(arguments[index], "SET") || isWord(arguments[index], "INCRBY") {
-            let width = decimal(UnsafeRawBufferPointer(rebasing: arguments[index + 1].dropFirst())) ?? 0
-            end = max(end, Self.byte(at: arguments[index + 2], width: width))
-        }
+        let (key, arguments) = (outer.key, request.arguments)
+        if request.command == .bitop { return arguments.dropFirst(2).reduce(0) { $0 + weigh(stored($1).copied) } }
+        let end = outer.strings == nil ? request.command.bitmapEnd(count: arguments.count) { arguments[$0] } : 0
         let before = bitmaps.isEmpty ? 0 : bitmaps[Array(key)] ?? 0
-        let weight = weigh(stored(key), grownTo: end, counted: before)
+        let weight = weigh(stored(key).rewritten, grownTo: end, counted: before)
         if weight > 0 { bitmaps[Array(key)] = before + weight }
         return weight
-    }
-
-    /// Converts a bit offset argument to a byte offset; `#n` means `n * width` bits.
-    private static func byte(at text: UnsafeRawBufferPointer, width: Int64) -> Int {
-        let isScaled = text.first == UInt8(ascii: "#")
-        let number = decimal(UnsafeRawBufferPointer(rebasing: text.dropFirst(isScaled ? 1 : 0))) ?? 0
-        guard (0..<1 << 32).contains(number), (1...64).contains(width) else { return 0 }
-        return Int(isScaled ? number * width : number) / 8
     }
 
     private mutating func weigh(_ stored: Stored, grownTo end: Int = 0, counted: Int = 0) -> Int {
@@ -162,6 +155,18 @@ package struct WriteScale {
         certain = certain < Self.valueBytesMin ? 0 : max(0, certain - counted)
         certainBytes += certain
         if case .assumed(let guess) = stored { return max(certain, guess - counted) }
+        // The size is not counted as certain, because `limits.atomic_bytes` bounds such a command instead.
+        if case .paged(let length, _) = stored { return length < Self.valueBytesMin ? 0 : length }
         return certain
+    }
+}
+
+extension WriteScale.Stored {
+    /// What a write rewrites if it changes a part of the value; pages that it does not touch stay as they are.
+    fileprivate var rewritten: Self { if case .paged = self { .bytes(0) } else { self } }
+
+    /// What a copy of the value writes; absent pages stay absent.
+    fileprivate var copied: Self {
+        if case .paged(_, let bytes) = self { .paged(length: bytes, storedBytes: bytes) } else { self }
     }
 }

@@ -31,6 +31,11 @@ package struct Reply {
         ///
         /// If `integer` is not 0, the result is incomplete; fetch the rest with `readOn`.
         case result = 6
+        /// A read has selected many bytes of a string, and `value` is an `OpenedString`.
+        ///
+        /// `integer` is the handle of the first part. Only a `get` with `inParts` and the command `getRange` can get
+        /// this outcome, and only outside a transaction.
+        case opened = 7
     }
 
     package var outcome: Outcome

@@ -16,7 +16,7 @@ import KVBase
 /// | sweep       | always        | removes if expired, same version | nothing                   |
 /// | evict       | always        | removes if it still qualifies    | nothing                   |
 ///
-/// 1. If it has a condition, keeps the expiry, or returns the previous value.
+/// 1. If it has a condition, keeps the expiry, returns the previous value, or may store pages.
 /// 2. If it is not blind, has a condition, or returns the previous value.
 ///
 /// A new expiry that is not after the entry's time removes the key. A blind delete removes whatever is there.
@@ -67,7 +67,7 @@ package struct Decision {
             .clearDatabases, .rows, .history, .runParts, .allowance, .coordinated, .round, .etcd:
             false
         case .put(_, let condition, let expiry):
-            condition != .none || expiry == .keep || request.flags.contains(.returnPrevious)
+            condition != .none || expiry == .keep || !request.flags.isDisjoint(with: [.returnPrevious, .paged])
         case .delete(let condition):
             condition != .none || !request.flags.contains(.blind) || request.flags.contains(.returnPrevious)
         }
@@ -216,7 +216,7 @@ package struct Decision {
     }
 
     private init(adding amount: Int64, _ live: StoredValue?) {
-        guard let number = live.map({ decimal($0.bytes) }) ?? .some(0) else {
+        guard let number = live.map({ $0.kind.isSpread ? nil : decimal($0.bytes) }) ?? .some(0) else {
             self.init(failing: .notAnInteger)
             return
         }
@@ -237,7 +237,7 @@ package struct Decision {
             self.init(change: .setDecimal(amount, expiresAt: 0), outcome: .done)
             return
         }
-        guard let number = DecimalNumber(live.bytes) else {
+        guard !live.kind.isSpread, let number = DecimalNumber(live.bytes) else {
             self.init(failing: .notADecimal)
             return
         }

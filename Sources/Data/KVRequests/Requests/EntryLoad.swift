@@ -36,6 +36,11 @@ package struct EntryLoad {
         }
         switch request.body {
         case .get, .head, .check: return true
+        // An upload may have been lost.
+        case _ where request.flags.contains(.uploaded): return false
+        case .append where request.strings != nil, .setRange where request.strings != nil:
+            return !exchange(&shard.hasChangedCollection, with: true)
+                && addRow(bytes: shortRowBytesMax + (request.strings?.pageSize.editedInRowBytesMax ?? 0))
         case .put(let value, _, _):
             // A put always fits: shards check puts against a higher limit, which is larger than any entry.
             _ = addRow(bytes: shortRowBytesMax + value.count)

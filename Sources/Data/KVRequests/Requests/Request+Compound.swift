@@ -11,7 +11,6 @@ extension Request {
         _ origin: Origin
     ) throws(DecodingError) -> Body {
         switch operation {
-        case .setRange: return try readSetRange(&reader)
         case .addDecimal:
             let start = reader.offset
             let text = try reader.readLengthPrefixed()
@@ -98,11 +97,12 @@ extension Request {
         return GroupID(group)
     }
 
-    private static func readSetRange(_ reader: inout ByteReader) throws(DecodingError) -> Body {
+    @inline(never)
+    static func readSetRange(_ reader: inout ByteReader, endMax: Int) throws(DecodingError) -> Body {
         let start = reader.offset
         let offset = try reader.readVarint()
-        let bytes = try readValue(&reader)
-        guard offset <= UInt64(Limits.valueBytesMax), offset + UInt64(bytes.count) <= UInt64(Limits.valueBytesMax)
+        let bytes = try readValue(&reader, bytesMax: endMax)
+        guard offset <= UInt64(endMax), offset + UInt64(bytes.count) <= UInt64(endMax)
         else { throw .invalid(offset: start, what: "a range at \(offset) with \(bytes.count) bytes") }
         return .setRange(offset: offset, bytes)
     }

@@ -87,6 +87,8 @@ package struct Request {
     /// The stored key, including any database prefix; empty for a keyless operation.
     package let key: UnsafeRawBufferPointer
     package let body: Body
+    /// How the write may store its string; nil if the string stays in its key's row, unless it has pages already.
+    package let strings: StringRules?
 
     /// The key of an encoded request, which is not checked otherwise; nil if the header is incomplete.
     @inline(__always)
@@ -109,7 +111,14 @@ package struct Request {
         }
         self.operation = operation
         flags = RequestFlags(rawValue: try reader.readByte())
-        guard flags.isSubset(of: .known) else { throw .invalid(offset: 1, what: "flags \(flags.rawValue)") }
+        var valueBytesMax = Limits.valueBytesMax
+        if flags.isSubset(of: .plain) {
+            strings = nil
+        } else {
+            (strings, valueBytesMax) = (try Self.readStringRules(bytes, operation, flags), Limits.stringBytesMax)
+            reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes.dropLast(StringRules.byteCount)))
+            _ = try reader.readBytes(2)
+        }
         let slot: UInt16 = try reader.readLittleEndian()
         key = try reader.readLengthPrefixed()
         guard key.count <= Limits.keyBytesMax else {
@@ -127,7 +136,11 @@ package struct Request {
         case .put:
             let condition = try Self.readCondition(&reader)
             let expiry = try Self.readExpiry(&reader)
-            body = .put(value: try Self.readValue(&reader), condition: condition, expiry: expiry)
+            body = .put(
+                value: try Self.readValue(&reader, bytesMax: valueBytesMax),
+                condition: condition,
+                expiry: expiry
+            )
         case .delete: body = .delete(condition: try Self.readCondition(&reader))
         case .expire:
             let expiry = try Self.readExpiry(&reader)
@@ -137,7 +150,8 @@ package struct Request {
             }
             body = .expire(expiry, rule: rule)
         case .increment: body = .increment(try reader.readLittleEndian())
-        case .append: body = .append(try Self.readValue(&reader))
+        case .append: body = .append(try Self.readValue(&reader, bytesMax: valueBytesMax))
+        case .setRange: body = try Self.readSetRange(&reader, endMax: valueBytesMax)
         case .advanceTime: body = .advanceTime
         case .evict: body = .evict(version: try reader.readVarint(), needsExpiry: try reader.readByte() != 0)
         case .sweep: body = .sweep(version: try reader.readVarint())
@@ -151,13 +165,17 @@ package struct Request {
         default: body = try Self.readFurther(operation, &reader, self.slot, origin)
         }
         guard reader.isAtEnd else { throw .invalid(offset: reader.offset, what: "\(reader.remaining) bytes left over") }
+        if flags.contains(.uploaded) { try checkUpload() }
     }
 
-    static func readValue(_ reader: inout ByteReader) throws(DecodingError) -> UnsafeRawBufferPointer {
+    static func readValue(
+        _ reader: inout ByteReader,
+        bytesMax: Int = Limits.valueBytesMax
+    ) throws(DecodingError) -> UnsafeRawBufferPointer {
         let start = reader.offset
         let value = try reader.readLengthPrefixed()
-        guard value.count <= Limits.valueBytesMax else {
-            throw .invalid(offset: start, what: "a value of \(value.count) bytes, over \(Limits.valueBytesMax)")
+        guard value.count <= bytesMax else {
+            throw .invalid(offset: start, what: "a value of \(value.count) bytes, over \(bytesMax)")
         }
         return value
     }

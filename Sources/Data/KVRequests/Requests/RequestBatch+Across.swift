@@ -152,7 +152,10 @@ extension Request {
     }
 
     /// The lowest feature level at which every node can decode the request; 0 if all releases can.
-    package var featureLevel: UInt8 { max(bodyFeatureLevel, key.hasDatabasePrefix ? FeatureLevel.applications : 0) }
+    package var featureLevel: UInt8 {
+        strings != nil
+            ? FeatureLevel.longStrings : max(bodyFeatureLevel, key.hasDatabasePrefix ? FeatureLevel.applications : 0)
+    }
 
     private var bodyFeatureLevel: UInt8 {
         func level(_ bytes: UnsafeRawBufferPointer) -> UInt8 { (try? Request(bytes, from: .logged))?.featureLevel ?? 0 }

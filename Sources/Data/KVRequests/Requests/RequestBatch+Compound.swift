@@ -5,7 +5,7 @@ package import KVBase
 extension RequestBatch {
     /// Adds a write at an offset within a value; any gap is filled with zeros.
     ///
-    /// - Precondition: offset plus length is at most `Limits.valueBytesMax`. Otherwise, the request is refused.
+    /// - Precondition: offset plus length is within the limit of `strings`, or else of `Limits.valueBytesMax`.
     package mutating func setRange(
         _ key: UnsafeRawBufferPointer,
         at offset: UInt64,
@@ -16,6 +16,7 @@ extension RequestBatch {
             $0.append(varint: offset)
             $0.append(lengthPrefixed: bytes)
         }
+        addStringRules(forValue: bytes, at: Int(clamping: min(offset, 1 << 32)))
     }
 
     /// Adds an increment by a fractional amount; an absent key counts as 0.

@@ -72,6 +72,14 @@ package struct RequestBatch: Sendable {
 
     /// The value of `Item.redirects` for new items.
     package var redirects = false
+    /// Decides which new writes may store strings in pages; if it is nil, none may.
+    package var strings: StringPolicy? {
+        didSet {
+            plainPutBytesMax = strings.map { $0.uploadOwner == 0 ? $0.rules.pageSize.wholeInRowBytesMax : 0 } ?? .max
+        }
+    }
+    /// A put with a value up to this length needs no `StringRules`.
+    private var plainPutBytesMax = Int.max
 
     /// The requests' bytes, one after the other, in the form of RequestFormat.
     package private(set) var bytes: [UInt8] = []
@@ -89,8 +97,15 @@ package struct RequestBatch: Sendable {
     }
 
     /// Adds a request that reads a key's value, version and expiry.
-    package mutating func get(_ key: UnsafeRawBufferPointer, tag: UInt64, consistency: Consistency = .linearizable) {
-        begin(.get, [], key, tag, consistency)
+    ///
+    /// With `inParts`, the reply for a long string may have the outcome `opened`. That needs an active `strings` policy.
+    package mutating func get(
+        _ key: UnsafeRawBufferPointer,
+        tag: UInt64,
+        consistency: Consistency = .linearizable,
+        inParts: Bool = false
+    ) {
+        begin(.get, inParts && strings?.isActive == true ? .inParts : [], key, tag, consistency)
         end()
     }
 
@@ -114,6 +129,7 @@ package struct RequestBatch: Sendable {
         append(expiry)
         bytes.append(lengthPrefixed: value)
         end()
+        if value.count > plainPutBytesMax { addStringRules(forValue: value, at: 0) }
     }
 
     package mutating func delete(
@@ -157,6 +173,7 @@ package struct RequestBatch: Sendable {
         begin(.append, [], key, tag, .linearizable)
         bytes.append(lengthPrefixed: suffix)
         end()
+        addStringRules(forValue: suffix, at: 0)
     }
 
     /// Copies a request from another batch, with a new tag.
@@ -253,6 +270,14 @@ package struct RequestBatch: Sendable {
         guard level > items[items.count - 1].featureLevel else { return }
         items[items.count - 1].featureLevel = level
         featureLevel = max(featureLevel, level)
+    }
+
+    /// Ends the last request with the rules for strings.
+    mutating func addToLast(_ rules: StringRules, flags: RequestFlags) {
+        bytes[Int(items[items.count - 1].offset) + 1] |= flags.rawValue
+        rules.append(to: &bytes)
+        end()
+        requireForLast(FeatureLevel.longStrings)
     }
 
     package mutating func markAsCounted() {

@@ -3,7 +3,7 @@ package import KVBase
 // The encoding of a request (docs/formats/request.md). A protocol server encodes it once. It is proxied and logged
 // unchanged, and decoded when it is applied.
 //
-//   u8 operation · u8 flags · u16 slot · varint key length · key · fields of the operation
+//   u8 operation · u8 flags · u16 slot · varint key length · key · fields of the operation [· StringRules]
 //
 //   get, head    –
 //   put          condition · expiry · varint value length · value
@@ -180,8 +180,16 @@ package struct RequestFlags: OptionSet, Sendable {
     ///
     /// The flag shares its bit with `blind`, so older releases accept it. It has no effect in the log.
     package static let triedFirst = RequestFlags(rawValue: 2)
+    /// The request ends with `StringRules`, and may store its string in pages.
+    package static let paged = RequestFlags(rawValue: 8)
+    /// The request's value is an `UploadedValue`.
+    package static let uploaded = RequestFlags(rawValue: 16)
+    /// The reply to a get may have the outcome `opened`.
+    package static let inParts = RequestFlags(rawValue: 32)
+    /// The bits that do not change a request's layout.
+    static var plain: RequestFlags { RequestFlags(rawValue: 39) }
     /// All bits that this version knows; a request with any other bit is refused.
-    package static let known: RequestFlags = [.returnPrevious, .blind, .allOrNothing]
+    package static let known: RequestFlags = [.returnPrevious, .blind, .allOrNothing, .paged, .uploaded, .inParts]
 }
 
 package enum Condition: Equatable, Sendable {

@@ -6,31 +6,6 @@ import Synchronization
 /// It reads only on demand, so a slow client delays no one else. Call it from any thread, but ask for one page at a
 /// time.
 package final class ChangeFollower: Sendable {
-    /// The protocol server's clock and timer, in milliseconds.
-    package struct Timer: Sendable {
-        package var now: @Sendable () -> UInt64
-        package var after: @Sendable (_ delay: UInt64, _ body: @escaping @Sendable () -> Void) -> Void
-
-        package init(
-            now: @escaping @Sendable () -> UInt64,
-            after: @escaping @Sendable (_ delay: UInt64, _ body: @escaping @Sendable () -> Void) -> Void
-        ) {
-            (self.now, self.after) = (now, after)
-        }
-
-        /// The real-time timer, for protocol servers that run in Swift tasks; do not use it in simulated code.
-        package static let system = Timer(
-            now: { [start = ContinuousClock.now] in UInt64(start.duration(to: .now) / .milliseconds(1)) },
-            after: { delay, body in
-                Task {
-                    // Ignoring the error is safe, because nothing can cancel this task.
-                    try? await Task.sleep(for: .milliseconds(delay))
-                    body()
-                }
-            }
-        )
-    }
-
     /// How long a failing query is retried.
     ///
     /// After this time the error is reported, so that the client can try another node.
@@ -59,11 +34,11 @@ package final class ChangeFollower: Sendable {
     }
 
     private let service: any ChangeService
-    private let timer: Timer
+    private let timer: ServiceTimer
     private let state: Mutex<State>
 
     /// Creates a follower that starts at the query's position; the query's `waitMilliseconds` is ignored.
-    package init(_ service: any ChangeService, _ query: ChangeQuery, timer: Timer = .system) {
+    package init(_ service: any ChangeService, _ query: ChangeQuery, timer: ServiceTimer = .system) {
         self.service = service
         self.timer = timer
         state = Mutex(State(query: query))

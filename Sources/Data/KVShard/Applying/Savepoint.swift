@@ -74,7 +74,9 @@ struct Savepoint {
             switch request.body {
             case .collection(let collection): collection.forEachKey(first: request.key) { rows.append(known.saved($0)) }
             case .rename(let destination, _): rows += [known.saved(request.key), known.saved(destination)]
-            default: rows.append(known.saved(request.key))
+            default:
+                rows.append(known.saved(request.key))
+                if let upload = request.upload { rows.append(known.saved(upload.key)) }
             }
         }
         return .named(rows)

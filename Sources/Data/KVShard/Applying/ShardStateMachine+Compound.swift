@@ -28,7 +28,9 @@ extension ShardStateMachine {
         case .inSession(_, let bytes), .once(_, _, let bytes), .claim(_, let bytes):
             try noteKeys(of: try Request(bytes, from: .logged))
         case .clear, .openSession, .keepSession, .endSession, .sweepRecord, .settle, .clearDatabases, .history: break
-        default: note(request.key)
+        default:
+            note(request.key)
+            if let upload = request.upload { note(upload.key) }
         }
     }
 
@@ -120,12 +122,13 @@ extension ShardStateMachine {
         case .clearDatabases(let databases): return entry.clear(databases)
         case .get, .head:
             store.noteRead(of: request.key)
-            return read(request, try row(request.key))
+            return try read(request, try row(request.key))
         case .check(let condition):
             let row = try row(request.key)
             noteUse(of: request.key, row)
             return answer(to: condition.holds(for: row.condition(isLive: isLive(row))) ? .done : .conditionFailed, row)
-        default: return stage(request, Decision.readsRow(request) ? try row(request.key) : .absent, isTracked: true)
+        default:
+            return try stageWrite(request, Decision.readsRow(request) ? try row(request.key) : .absent, isTracked: true)
         }
     }
 
@@ -143,12 +146,13 @@ extension ShardStateMachine {
         return answer
     }
 
-    private func read(_ request: Request, _ row: KnownRow) -> StagedReply {
+    private func read(_ request: Request, _ row: KnownRow) throws(ApplyError) -> StagedReply {
         guard isLive(row) else { return StagedReply(outcome: .absent) }
         guard row.kind.type == .string || request.operation == .head else { return entry.failed(.wrongType) }
+        if row.kind.isSpread, request.operation == .get { return try readPages(of: request.key, row) }
         var answer = answer(to: .found, row)
         answer.type = row.kind.type
-        answer.integer = Int64(row.bytes.count)
+        answer.integer = Int64(try length(of: row))
         if request.operation == .get { answer.value = row.bytes }
         return answer
     }
@@ -171,7 +175,7 @@ extension ShardStateMachine {
         for (position, request) in requests.enumerated() {
             var answer = request.operation == .check ? StagedReply(outcome: .done) : try performOnKeys(request)
             if entry.collections.needsWorker { return answer }
-            let isFull = answer.fault >= 0 && entry.faults[answer.fault].code == .overloaded
+            let isFull = answer.fault >= 0 && Self.endsTransaction(entry.faults[answer.fault], of: request)
             if isFull || isAllOrNothing && (answer.outcome == .failed || answer.outcome == .conditionFailed) {
                 goBack(to: before)
                 answer.integer = Int64(position)
@@ -191,6 +195,14 @@ extension ShardStateMachine {
         answer.version = entry.mark.revision
         answer.value = entry.intoArena(encoded)
         return answer
+    }
+
+    /// Whether a request's failure undoes its whole transaction.
+    ///
+    /// A command on collections never does so for its own size, because it did not in earlier releases.
+    private static func endsTransaction(_ error: ServiceError, of request: Request) -> Bool {
+        if case .collection = request.body { return error.code == .overloaded }
+        return error.code == .overloaded || error.needsAllowance || (error.code == .conflict && request.upload != nil)
     }
 
     func encode(_ answer: StagedReply, tag: UInt64, to bytes: inout [UInt8]) {
@@ -390,7 +402,11 @@ extension ShardStateMachine {
         let isReady = try hasRows(for: request)
         guard let row, isReady else { return nil }
         var hash = ContentHash()
-        hash.add(bytes)
+        if let identity = Request.identity(of: bytes) {
+            identity.withUnsafeBytes { hash.add($0) }
+        } else {
+            hash.add(bytes)
+        }
         let asked = hash.value
         if let row {
             let time = entry.mark.loggedTime

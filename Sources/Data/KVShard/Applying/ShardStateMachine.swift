@@ -219,6 +219,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
                 } else {
                     entry.known.add(key, startingAs: .unreadHead)
                 }
+                if let upload = entry.requests[position].upload { entry.known.set(upload.key, to: .unread) }
             } else if entry.requests[position].operation.isCompound {
                 do {
                     try noteKeys(of: entry.requests[position])
@@ -287,7 +288,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         // If any row is missing, stage nothing. This pass then only finds out which other rows must be fetched.
         guard entry.missing.isEmpty else { return }
         let isTracked = readsRow || entry.known.position(of: request.key) != nil
-        var answer = stage(request, row, isTracked: isTracked)
+        var answer = try stageWrite(request, row, isTracked: isTracked)
         answer.ordinal = command.ordinal
         if wantsReply { entry.replies.append(answer) }
     }
@@ -327,22 +328,21 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             }
             let (key, operation) = (request.key, request.operation)
             if case .splice(let present, let bytes, let offset, let expiresAt) = decision.change {
-                splice(present, bytes, at: offset).withUnsafeBytes {
+                var value = Array(present)
+                value.overwrite(with: bytes, at: offset)
+                value.withUnsafeBytes {
                     rowCount = entry.put(key, .set($0, .empty, expiresAt: expiresAt), by: operation, &answer)
                 }
             } else {
                 rowCount = entry.put(key, decision.change, kind: kind, by: operation, &answer)
             }
         }
-        if entry.demand.contains(.changes), answer.changed {
-            entry.recordEvents(of: request, answer)
-        } else if answer.changed {
-            entry.noteIfExpired(request.key, row)
-        }
+        entry.reportEvents(of: request, row, answer)
         if isTracked, answer.changed {
             entry.track(request.key, rowCount, answer, kind: kind)
             // `addDecimal` replies with the new value.
             if request.operation == .addDecimal { answer.value = entry.known[request.key]?.bytes }
+            if !isOnWorker, entry.arena.count > CollectionStage.homeRowBytesMax { entry.collections.needsWorker = true }
         }
         return answer
     }

@@ -20,10 +20,16 @@ package struct EventDemand: OptionSet, Sendable {
 }
 
 extension StagedEntry {
-    /// Records the keyspace events for a single-key write.
+    /// Records the keyspace events for a single-key write that replaced `row`.
     ///
     /// Call it right after staging, while `known` still holds the old row.
-    mutating func recordEvents(of request: Request, _ answer: StagedReply) {
+    @inline(__always)
+    mutating func reportEvents(of request: Request, _ row: KnownRow, _ answer: StagedReply) {
+        guard answer.changed else { return }
+        if demand.contains(.changes) { recordEvents(of: request, answer) } else { noteIfExpired(request.key, row) }
+    }
+
+    private mutating func recordEvents(of request: Request, _ answer: StagedReply) {
         let key = request.key
         let before = known[key].flatMap { $0.state == .present || $0.state == .absent ? $0 : nil }
         let wasLive = before?.isLive(at: mark.loggedTime)

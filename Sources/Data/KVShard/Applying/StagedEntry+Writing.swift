@@ -16,20 +16,11 @@ extension StagedEntry {
     ) -> Int {
         withUnsafeTemporaryAllocation(byteCount: NewRow.scratchBytes, alignment: 1) { scratch in
             let row = NewRow(change, version: mark.revision + 1, kind: kind, scratch)
-            // A command that rewrites a long value can exceed the batch limit. That failure is deterministic, so all
-            // replicas agree on it. Puts get a higher limit that they can never reach, so an atomic MSET cannot partly
-            // fail.
-            let size = key.count + row.count + 24
-            let bytesMax = operation == .put ? Limits.stagedBytesMax : Limits.batchBytesMax
-            // Earlier commands may have used up the allowance, but a put must still fit.
-            guard
-                stagedBytes == 0 || stagedBytes + size <= bytesMax || allowance.admits(rowBytes: stagedBytes + size)
-                    || (operation == .put && allowance.isGranted)
-            else {
+            guard hasRoom(forRowOf: key.count + row.count, by: operation) else {
                 answer = failedAsFull()
                 return 0
             }
-            stagedBytes += size
+            stagedBytes += key.count + row.count + 24
             write(key, row, &answer)
             if operation == .evict { evictedCount += 1 }
             recordChange(
@@ -39,6 +30,19 @@ extension StagedEntry {
             )
             return row.count
         }
+    }
+
+    /// Whether the entry can take another row; `bytes` is the size of its key and its value.
+    ///
+    /// A command that rewrites a long value can exceed the batch limit. That failure is deterministic, so all replicas
+    /// agree on it. Puts get a higher limit that they can never reach, so an atomic MSET cannot partly fail.
+    @inline(__always)
+    mutating func hasRoom(forRowOf bytes: Int, by operation: Operation) -> Bool {
+        let total = stagedBytes + bytes + 24
+        let bytesMax = operation == .put ? Limits.stagedBytesMax : Limits.batchBytesMax
+        // Earlier commands may have used up the allowance, but a put must still fit.
+        return stagedBytes == 0 || total <= bytesMax || allowance.admits(rowBytes: total)
+            || (operation == .put && allowance.isGranted)
     }
 
     private mutating func write(_ key: UnsafeRawBufferPointer, _ row: NewRow, _ answer: inout StagedReply) {

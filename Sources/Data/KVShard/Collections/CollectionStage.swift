@@ -13,6 +13,8 @@ struct CollectionStage {
     /// It grows with `commandCount`, so that a long pipeline of cheap commands need not be rerun on a worker.
     static func homeWorkBytesMax(_ commandCount: Int) -> Int { min(12 << 20, 4 << 20 + commandCount * 8 << 10) }
 
+    /// How many bytes of strings an entry may read and rewrite on the home scheduler.
+    static let homeRowBytesMax = 12 << 20
     /// The largest page to cache.
     ///
     /// Larger pages hold a single long value, and would evict many small pages.
@@ -53,12 +55,12 @@ struct CollectionStage {
 }
 
 extension PageKey {
-    /// The page's key in the block cache; nil for head rows, which are not cached.
+    /// The page's key in the block cache; nil for heads and the pages of strings, which are not cached.
     ///
     /// A head row may be looked up after a range deletion, when a cached copy would be stale. Other pages are never
     /// read after deletion, because collection ids are not reused within a slot.
     func remembered(_ plantedBugs: PlantedBugs) -> RememberedKey? {
         let slot = plantedBugs.contains(.remembersWithoutSlot) ? 0 : UInt64(slot.rawValue)
-        return part == .head ? nil : RememberedKey(family: id, number: place | slot << 49)
+        return part == .head || part == .bytes ? nil : RememberedKey(family: id, number: place | slot << 49)
     }
 }

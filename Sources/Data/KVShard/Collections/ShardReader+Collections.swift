@@ -27,13 +27,7 @@ extension ShardReader {
         isInParts: Bool,
         _ body: (borrowing Reply) -> Void
     ) throws(ApplyError) -> (progress: Progress, rest: Listing?) {
-        var context = CommandContext(time: clocks.logged)
-        context.wallTime = max(clocks.wall, clocks.logged)
-        if memoryOnly { context.interruptionBytes = Self.homeWorkBytesMax }
-        context.heldBytesMax = heldBytesMax
-        context.allowance = allowance
-        context.stopsAtDamage = true
-        if isInParts { context.partBytes = Self.partBytes }
+        let context = commandContext(clocks, memoryOnly: memoryOnly, isInParts: isInParts)
         let rows = ReadRows(self, context, memoryOnly: memoryOnly)
         do {
             let outcome = try CollectionEngine.run(collection, in: request.slot, on: rows, context)
@@ -44,6 +38,18 @@ extension ShardReader {
         } catch {
             throw ApplyError(error, in: shard)
         }
+    }
+
+    @inline(__always)
+    func commandContext(_ clocks: (logged: UInt64, wall: UInt64), memoryOnly: Bool, isInParts: Bool) -> CommandContext {
+        var context = CommandContext(time: clocks.logged)
+        context.wallTime = max(clocks.wall, clocks.logged)
+        if memoryOnly { context.interruptionBytes = Self.homeWorkBytesMax }
+        context.heldBytesMax = heldBytesMax
+        context.allowance = allowance
+        context.stopsAtDamage = true
+        if isInParts { context.partBytes = Self.partBytes }
+        return context
     }
 
     /// Tries the `PackedRead` fast path.
@@ -69,7 +75,9 @@ extension ShardReader {
         var context = CommandContext(time: loggedTime)
         context.partBytes = Self.laterPartBytes
         context.stopsAtDamage = true
-        let rows = ReadRows(self, context, memoryOnly: false)
+        var reader = self
+        if plantedBugs.contains(.readsStringWithoutSnapshot) { reader.moment = nil }
+        let rows = ReadRows(reader, context, memoryOnly: false)
         let outcome = try CollectionEngine.resume(listing, on: rows, context)
         rows.answer(outcome, body)
         return outcome.rest
@@ -83,7 +91,7 @@ extension ShardReader {
                 let row = try StoredValue(bytes)
                 // Leave long values to a worker, because even copying them would stall the home scheduler.
                 if memoryOnly, row.bytes.count > Self.homeWorkBytesMax { throw Interruption.needsWorker }
-                return KeyRow(kind: row.kind, expiresAt: row.expiresAt, bytes: Array(row.bytes), version: row.version)
+                return KeyRow(row)
             }
         }
         guard presence != .needsDisk else { throw Interruption.needsWorker }
@@ -151,7 +159,15 @@ final class ReadRows<Store: RowStore>: CollectionRows {
         case .success(let result):
             let (version, expiresAt, type) = first ?? (0, 0, .string)
             result.withUnsafeBytes {
-                body(Reply(.result, version: version, expiresAt: expiresAt, value: $0, type: type))
+                body(
+                    Reply(
+                        outcome.isOpened ? .opened : .result,
+                        version: version,
+                        expiresAt: expiresAt,
+                        value: $0,
+                        type: type
+                    )
+                )
             }
         }
     }

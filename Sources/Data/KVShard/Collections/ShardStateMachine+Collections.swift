@@ -10,7 +10,9 @@ extension ShardStateMachine {
         if let answer = entry.editPacked(collection, request.key) { return answer }
         let revision = entry.mark.revision
         let answer = try stage(outcomeFor: request.key) {
-            try CollectionEngine.run(collection, in: request.slot, on: self, $0)
+            var context = $0
+            context.strings = request.strings
+            return try CollectionEngine.run(collection, in: request.slot, on: self, context)
         }
         if entry.mark.revision == revision || collection.command.keyLayout != .first, collection.command != .purge {
             collection.forEachKey(first: request.key) { key in
@@ -51,14 +53,7 @@ extension ShardStateMachine {
         outcomeFor key: UnsafeRawBufferPointer,
         _ run: (CommandContext) throws -> CommandOutcome
     ) throws(ApplyError) -> StagedReply {
-        guard let outcome = try unlessInterrupted({ try run(commandContext) }) else {
-            return StagedReply(outcome: .absent)
-        }
-        entry.collections.workBytes += outcome.workBytes
-        entry.allowance.use = max(entry.allowance.use, outcome.allowanceUse)
-        switch outcome.result {
-        case .failure(let refusal): return entry.failed(refusal)
-        case .success(let result):
+        try reply(running: run) { outcome, result in
             guard entry.stage(outcome.changes) else { return entry.failedAsFull() }
             var answer = StagedReply(outcome: .result)
             answer.value = entry.intoArena(result)
@@ -70,11 +65,30 @@ extension ShardStateMachine {
         }
     }
 
+    /// Runs a command of an engine; `stage` gets its outcome and result, unless it was interrupted or refused.
+    @inline(__always)
+    func reply(
+        running run: (CommandContext) throws -> CommandOutcome,
+        stage: (CommandOutcome, [UInt8]) -> StagedReply
+    ) throws(ApplyError) -> StagedReply {
+        guard let outcome = try unlessInterrupted({ try run(commandContext) }) else {
+            return StagedReply(outcome: .absent)
+        }
+        entry.collections.workBytes += outcome.workBytes
+        entry.allowance.use = max(entry.allowance.use, outcome.allowanceUse)
+        switch outcome.result {
+        case .failure(let refusal): return entry.failed(refusal)
+        case .success(let result): return stage(outcome, result)
+        }
+    }
+
     /// Brings the block cache up to date with the pages that were just committed.
     func rememberPages() {
         let pages = exchange(&entry.collections.pages, with: PageChanges())
         func prefetchHeader(_ address: UnsafeRawPointer, count _: Int) { prefetchMemory(address, count: 1) }
         pages.visit(prefetch: prefetchHeader) { key, page in
+            // Pages of strings say nothing about the size of elements, and are too large for this cache.
+            guard key.part != .bytes else { return }
             longPages.note(bytes: page?.count ?? 0, of: key)
             guard let name = key.remembered(plantedBugs) else { return }
             store.remember(page?.count ?? 0 <= CollectionStage.rememberedBytesMax ? page : nil, as: name)

@@ -16,7 +16,7 @@ struct KeyFacts: Sendable {
 
     init(_ key: UnsafeRawBufferPointer, _ row: StoredValue, rowBytes: Int) {
         (hash, version, expiresAt) = (AccessTable.hash(of: key), row.version, row.expiresAt)
-        collection = row.kind.isSpread ? try? CollectionFormat.summary(ofSpread: row.bytes).id : nil
+        collection = row.kind.isSpread ? try? CollectionFormat.id(ofSpread: row.bytes) : nil
         self.rowBytes = UInt64(key.count + rowBytes)
     }
 }

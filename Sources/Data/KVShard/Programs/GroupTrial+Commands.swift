@@ -28,7 +28,8 @@ extension GroupTrial: CollectionRows {
             case .collection(let collection):
                 var keys: [Bytes] = []
                 collection.forEachKey(first: request.key) { keys.append(Bytes($0)) }
-                let context = try context(for: keys)
+                var context = try context(for: keys)
+                context.strings = request.strings
                 let outcome = try CollectionEngine.run(collection, in: nil, on: self, context)
                 try store(outcome, context).withUnsafeBytes { body(Reply(.result, value: $0)) }
             default: body(.failed(Decision.Failure.isCompound.error))

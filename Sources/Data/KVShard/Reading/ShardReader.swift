@@ -75,18 +75,36 @@ package struct ShardReader<Store: RowStore>: Sendable {
     }
 
     /// Reads one key, checking its expiry against both the logged time and the leader's clock.
-    func look(
+    package func look(
         at key: UnsafeRawBufferPointer,
         wantsValue: Bool,
         _ clocks: (logged: UInt64, wall: UInt64),
         _ memoryOnly: Bool,
         _ body: (borrowing Reply) -> Void
     ) throws(ApplyError) -> Progress {
+        var paged: KeyRow?
+        let progress = try lookAtRow(of: key, wantsValue: wantsValue, clocks, memoryOnly, &paged, body)
+        guard let paged else { return progress }
+        return try readPages(of: key, paged, clocks, memoryOnly: memoryOnly, isInParts: false, body).progress
+    }
+
+    /// Like `look`, but if the value must be read from pages, it only sets `paged` to the key's row.
+    @inline(__always)
+    func lookAtRow(
+        of key: UnsafeRawBufferPointer,
+        wantsValue: Bool,
+        _ clocks: (logged: UInt64, wall: UInt64),
+        _ memoryOnly: Bool,
+        _ paged: inout KeyRow?,
+        _ body: (borrowing Reply) -> Void
+    ) throws(ApplyError) -> Progress {
         var progress = Progress.answered
         var damage: DecodingError?
         let presence = try withRow(key, memoryOnly) { row in
             do throws(DecodingError) {
-                if !(try StoredValue(row).answer(wantsValue: wantsValue, clocks, body)) { progress = .needsTime }
+                let stored = try StoredValue(row)
+                guard !stored.answer(wantsValue: wantsValue, clocks, body) else { return }
+                if stored.isExpired(at: clocks.wall) { progress = .needsTime } else { paged = KeyRow(stored) }
             } catch {
                 damage = error
             }
@@ -123,7 +141,11 @@ package struct ShardReader<Store: RowStore>: Sendable {
 }
 
 extension StoredValue {
-    /// Answers a `get` or a `head`; returns false if the key has expired only by the leader's clock.
+    /// The length of a string in pages; nil if its row is damaged.
+    @inline(never)
+    private var pagedLength: Int? { (try? StringHeader(bytes))?.length }
+
+    /// Answers a `get` or a `head`; returns false if the key has expired only by the leader's clock, or if pages must be read.
     @inline(__always)
     func answer(wantsValue: Bool, _ clocks: (logged: UInt64, wall: UInt64), _ body: (borrowing Reply) -> Void) -> Bool {
         if isExpired(at: clocks.logged) {
@@ -132,6 +154,9 @@ extension StoredValue {
             return false
         } else if wantsValue, kind.type != .string {
             body(.failed(.wrongType))
+        } else if kind.isPagedString {
+            guard !wantsValue, let length = pagedLength else { return false }
+            body(Reply(.found, version: version, expiresAt: expiresAt, integer: Int64(length)))
         } else {
             let (length, value) = (Int64(bytes.count), wantsValue ? bytes : nil)
             body(Reply(.found, version: version, expiresAt: expiresAt, integer: length, value: value, type: kind.type))

@@ -38,6 +38,17 @@ extension [UInt8] {
 }
 
 extension PinnedShard {
+    /// The bytes of a string; empty for a collection.
+    fileprivate func value(of key: UnsafeRawBufferPointer, _ stored: StoredValue) throws(ApplyError) -> [UInt8] {
+        guard stored.kind.isPagedString else { return stored.kind.type == .string ? Array(stored.bytes) : [] }
+        do {
+            let contents = try reader.contents(ofString: key, stored)
+            return try contents.read(0..<contents.length)
+        } catch {
+            throw ApplyError(error, in: shard)
+        }
+    }
+
     /// The row's expiry converted to wall-clock time; 0 if it never expires.
     func shownExpiry(of stored: StoredValue) -> UInt64 {
         stored.expiresAt == 0 ? 0 : max(stored.expiresAt, millisecondsAhead + 1) - millisecondsAhead
@@ -105,7 +116,7 @@ package enum ShardScan {
                     break
                 }
                 let key = [UInt8](userKey)
-                let value = request.keysOnly || stored.kind.type != .string ? [] : [UInt8](stored.bytes)
+                let value = request.keysOnly ? [] : try shards[position].value(of: userKey, stored)
                 let row = ScanPage.Row(
                     key: key,
                     value: value,

@@ -143,16 +143,6 @@ struct KnownRow {
     static let absent = KnownRow(.absent)
 }
 
-/// Returns a copy of the current value in which `bytes` is written at `offset`; any gap is filled with zeros.
-func splice(_ present: UnsafeRawBufferPointer, _ bytes: UnsafeRawBufferPointer, at offset: Int) -> [UInt8] {
-    var value = [UInt8](present)
-    if value.count < offset + bytes.count {
-        value.append(contentsOf: repeatElement(0, count: offset + bytes.count - value.count))
-    }
-    value.withUnsafeMutableBytes { UnsafeMutableRawBufferPointer(rebasing: $0[offset...]).copyMemory(from: bytes) }
-    return value
-}
-
 extension StoredValue {
     init(_ row: KnownRow, in arena: UnsafeRawBufferPointer) {
         self.init(

@@ -16,9 +16,9 @@ package import KVStorage
 //           0x04 · u64 revision                          the history of changes (HistoryFormat)
 //           0x05 · u16 slot · …                          an etcd keyspace (EtcdRowFormat)
 //   value   u8 flags · varint version [· varint expiry] [· u8 type] [· varint first · varint last field expiry] · bytes
-//   flags   1 the expiry is there · 2 the type is there, and the bytes are a collection ·
+//   flags   1 the expiry is there · 2 the type is there, and the bytes are a collection or a `StringHeader` ·
 //           4 the field expiries are there
-//   type    a ValueType other than string; plus 128 if the collection is spread
+//   type    a ValueType; plus 128 if the value is in pages, which a string with a type always is
 
 /// The constants and encoding of a tablet's rows.
 package enum TabletRows {
@@ -91,7 +91,7 @@ package enum TabletRows {
         put(expiresAt == 0 ? 0 : hasExpiry)
         put(varint: version)
         if expiresAt != 0 { put(varint: expiresAt) }
-        guard kind.type != .string else { return count }
+        guard kind.type != .string || kind.isSpread else { return count }
         destination[0] |= hasType
         put(kind.type.rawValue | (kind.isSpread ? isSpread : 0))
         guard kind.firstFieldExpiry != 0 else { return count }
@@ -174,7 +174,7 @@ extension StoredValue {
     private static func readKind(_ reader: inout ByteReader, _ flags: UInt8) throws(DecodingError) -> ValueKind {
         guard flags & TabletRows.hasType != 0 else { throw .invalid(offset: 0, what: "row flags \(flags)") }
         let number = try reader.readByte()
-        guard let type = ValueType(rawValue: number & ~TabletRows.isSpread), type != .string,
+        guard let type = ValueType(rawValue: number & ~TabletRows.isSpread), number != ValueType.string.rawValue,
             type == .hash || flags & TabletRows.hasFieldExpiries == 0
         else { throw .invalid(offset: reader.offset - 1, what: "type \(number)") }
         var kind = ValueKind(type)

@@ -96,7 +96,7 @@ package struct SpaceWalk<Store: RowStore> {
         _ row: StoredValue,
         into bytes: inout UInt64
     ) throws(ApplyError) -> [UInt8]? {
-        guard let id = try? CollectionFormat.summary(ofSpread: row.bytes).id else {
+        guard let id = try? CollectionFormat.id(ofSpread: row.bytes) else {
             throw .damagedRow(shard.shard, .invalid(offset: 0, what: "the header of a collection"))
         }
         var (lower, upper) = PageKey(slot: Slot(key: key), id: id, part: .head).pageBounds

@@ -81,7 +81,7 @@ struct ChangeCommands: CommandHandlers {
 
     fileprivate func readChanges(_ request: ChangesRequest) {
         let eventLoop = loop.eventLoop
-        let timer = ChangeFollower.Timer(
+        let timer = ServiceTimer(
             now: { eventLoop.now.uptimeNanoseconds / 1_000_000 },
             after: { delay, body in eventLoop.scheduleTask(in: .milliseconds(Int64(delay)), body) }
         )

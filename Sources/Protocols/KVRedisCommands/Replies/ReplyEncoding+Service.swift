@@ -6,7 +6,7 @@ extension Reply {
     /// The outcome under which the metrics count this reply.
     var operationOutcome: OperationOutcome {
         switch outcome {
-        case .done, .found, .number, .result: .ok
+        case .done, .found, .number, .result, .opened: .ok
         case .absent: .notFound
         case .conditionFailed: .conditionFailed
         case .failed: error?.code == .unknownOutcome ? .unknown : .failed

@@ -258,7 +258,9 @@ package final class ShardGroupMachine: GroupStateMachine {
         var stored = WriteScale.Stored.bytes(0)
         let presence = try? machine.reader.withRow(key, true) { bytes in
             guard let row = try? StoredValue(bytes) else { return }
-            if row.kind.isSpread, let (id, count) = try? CollectionFormat.summary(ofSpread: row.bytes) {
+            if row.kind.isPagedString, let header = try? StringHeader(row.bytes) {
+                stored = .paged(length: header.length, storedBytes: header.storedBytes)
+            } else if row.kind.isSpread, let (id, count) = try? CollectionFormat.summary(ofSpread: row.bytes) {
                 stored = .spread(count: count, elementBytes: max(row.bytes.count, machine.longPages.bytes(of: id)))
             } else {
                 stored = .bytes(row.bytes.count)

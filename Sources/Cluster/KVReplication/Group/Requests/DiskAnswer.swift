@@ -16,16 +16,7 @@ struct DiskAnswer: Sendable {
     init(_ read: HeldRequest, _ reader: ShardReader<Tablet>, loggedTime: UInt64, wallTime: UInt64) throws {
         var reply: Result<OwnedReply, ServiceError>?
         let end: (progress: ShardReader<Tablet>.Progress, rest: Listing?) = try read.bytes.withUnsafeBytes { bytes in
-            let request = try Request(bytes)
-            guard case .collection(let collection) = request.body else {
-                let progress = try reader.read(request, loggedTime: loggedTime, wallTime: wallTime, memoryOnly: false) {
-                    reply = Self.copy($0)
-                }
-                return (progress, nil)
-            }
-            return try reader.run(collection, request, (loggedTime, wallTime), memoryOnly: false, isInParts: true) {
-                reply = Self.copy($0)
-            }
+            try reader.readInParts(try Request(bytes), (loggedTime, wallTime)) { reply = Self.copy($0) }
         }
         (self.reply, rest, needsMemory) = (reply, end.rest, end.progress == .needsDisk)
     }

@@ -1,4 +1,5 @@
 import KVBase
+import KVCollections
 import KVRequests
 import KVShard
 import KVStorage
@@ -45,7 +46,8 @@ struct GroupView: Sendable {
         _ request: UnsafeRawBufferPointer,
         at position: ReadPosition,
         _ machine: ShardGroupMachine,
-        _ locate: ShardLocator
+        _ locate: ShardLocator,
+        allowance: Allowance = Allowance()
     ) throws(ServiceError) {
         guard let encoded = (try? Request(request, from: .logged))?.readsOfGroupView else { throw Self.undecodable }
         (bytes, loggedTime, self.position) = (Array(encoded), machine.loggedTime, position)
@@ -59,9 +61,10 @@ struct GroupView: Sendable {
             guard owner == group else { throw .apart("a key", in: group, "another key", in: owner) }
             reads.append(Read(range: reader.offset - read.count..<reader.offset, shard: shard, slot: slot))
             guard shards.index(forKey: shard) == nil else { continue }
-            guard let rows = machine.reader(of: shard, epoch) else {
+            guard var rows = machine.reader(of: shard, epoch) else {
                 throw ServiceError(.moving, "shard \(shard) is moving or has moved; try again")
             }
+            rows.allowance = allowance
             shards[shard] = rows
         }
     }
@@ -111,7 +114,7 @@ struct GroupView: Sendable {
         // Check the remaining keys for expiry now. An expired key restarts the whole read, which is impossible once a
         // part has been sent.
         for read in reads[part.next...] {
-            guard try look(at: read, now: now, memoryOnly: false, { _ in }) == .answered else { return nil }
+            guard try !needsTime(read, now: now) else { return nil }
         }
         return part
     }
@@ -130,6 +133,14 @@ struct GroupView: Sendable {
             guard progress == .answered else { return progress }
         }
         return .answered
+    }
+
+    private func needsTime(_ read: Read, now: UInt64) throws -> Bool {
+        try bytes[read.range].withUnsafeBytes { request in
+            let key = Request.key(of: request) ?? .empty
+            return try shards[read.shard]?.look(at: key, wantsValue: false, (loggedTime, now), false) { _ in }
+                != .answered
+        }
     }
 
     private func look(

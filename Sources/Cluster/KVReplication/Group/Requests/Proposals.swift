@@ -6,6 +6,9 @@ import KVShard
 struct Proposals {
     /// An entry that is being filled.
     struct Filling {
+        /// The flags of plain requests that may return or copy a long string.
+        private static var longFlags: UInt8 { RequestFlags.returnPrevious.rawValue | RequestFlags.paged.rawValue }
+
         var entry = EntryBuilder()
         var items: [RequestBatch.Item] = []
         var origins = OriginList()
@@ -13,7 +16,7 @@ struct Proposals {
         var bytes = 0
         /// The number of transactions, each of which may produce a reply of 16 MiB.
         var transactions = 0
-        /// Whether the entry has a compound request, such as a transaction, which may need the leader's size limits.
+        /// Whether the entry has a request that may need the leader's size limits, such as a transaction.
         var hasCompound = false
         /// Whether the entry might exceed the limit on what one entry may write to a shard.
         ///
@@ -38,7 +41,7 @@ struct Proposals {
             items.append(request.item)
             origins.append(origin)
             bytes += request.bytes.count
-            guard request.item.operation.isCompound else { return }
+            guard request.item.operation.isCompound || request.bytes[1] & Self.longFlags != 0 else { return }
             hasCompound = true
             // `isTransaction` decodes the whole request, so spare it the most frequent kind.
             if request.item.operation != .collectionWrite, Request.isTransaction(request.bytes) { transactions += 1 }

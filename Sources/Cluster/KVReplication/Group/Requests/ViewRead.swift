@@ -22,7 +22,13 @@ struct ViewRead: Sendable {
         }
         var part = GroupView.Part()
         do {
-            var view = try GroupView(request.bytes, at: group.readPosition, shards, locate)
+            var view = try GroupView(
+                request.bytes,
+                at: group.readPosition,
+                shards,
+                locate,
+                allowance: group.settings.atomicLimits.allowance
+            )
             if group.mayHaveLocks, shards.heedsLocks(request.item), view.places.contains(where: shards.isLocked) {
                 group.awaitLocks(at: view.places, request, origin)
                 return 0

@@ -35,6 +35,7 @@ extension WriteScale.Stored {
         case .bytes(let count): count >= bytes ? self : .assumed(bytes)
         case .spread(let count, let longest):
             bytes == 0 ? self : .spread(count: count + 1, elementBytes: max(longest, bytes))
+        case .paged: self
         case .assumed(let guess): .assumed(max(guess, bytes))
         }
     }

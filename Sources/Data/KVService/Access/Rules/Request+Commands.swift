@@ -48,6 +48,7 @@ extension CollectionRequest {
 
     fileprivate var commandNames: [String]? {
         if command == .page { return ["dump"] }
+        if command == .getRange { return ["get"] }
         guard command == .load || command == .xload else { return [command.name] }
         // The arguments start with the key, the type and the mode; see `CollectionLoad`.
         let words = arguments.dropFirst().prefix(2).map { String(decoding: $0, as: UTF8.self) }
