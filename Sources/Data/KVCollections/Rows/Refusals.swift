@@ -26,11 +26,12 @@ extension ServiceError {
         ServiceError(.tooLarge, "string exceeds maximum allowed size (proto-max-bulk-len)")
     }
 
+    /// Sessions and idempotency keys store this text, so never reword it.
     static func stringTooLong(for rules: StringRules) -> ServiceError {
         ServiceError(.tooLarge, "\(stringTooLong.message): limits.value_bytes allows \(rules.bytesMax) bytes")
     }
 
-    static var uploadLost: ServiceError {
+    package static var uploadLost: ServiceError {
         ServiceError(.conflict, "the long value was flushed or expired before it could be written; send it again")
     }
 }
