@@ -48,6 +48,9 @@ extension CommandRun {
         }
         guard let row else { return comparison.isNegated }
         let operand = arguments[2]
+        if row.kind.isPagedString, !comparison.usesDigest, try StringHeader(row).length != operand.count {
+            return comparison.isNegated
+        }
         let bytes = try contents(ofString: arguments[0], row)
         guard comparison.usesDigest else { return bytes[...].equals(operand) != comparison.isNegated }
         // As in Redis, only the length is checked. An operand with invalid digits simply never matches.

@@ -45,9 +45,9 @@ final class StoredString {
     }
 
     /// Appends a range of bytes to `output`; bytes past the end count as zeros.
+    ///
+    /// The caller must first charge the range as work, because absent pages cost nothing to look up.
     func read(_ range: Range<Int>, into output: inout [UInt8]) throws {
-        // Charge first, so that a long read leaves the event loop before it has copied anything.
-        if pages != nil { try workspace.spend(range.count) }
         let start = output.count
         output.reserveCapacity(start + range.count)
         try visit(range) { offset, bytes in
@@ -58,6 +58,7 @@ final class StoredString {
     }
 
     func read(_ range: Range<Int>) throws -> [UInt8] {
+        if pages != nil { try workspace.spend(range.count) }
         var output: [UInt8] = []
         try read(range, into: &output)
         return output
@@ -67,7 +68,9 @@ final class StoredString {
     func contents() throws -> [UInt8] {
         guard pages != nil else { return bytes }
         try workspace.hold(length)
-        return try read(0..<length)
+        var output: [UInt8] = []
+        try read(0..<length, into: &output)
+        return output
     }
 
     // MARK: Writing

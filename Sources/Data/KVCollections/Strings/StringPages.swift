@@ -99,6 +99,7 @@ struct StringPages {
     private mutating func write(_ piece: BytesView, at start: Int, ofPage number: Int, _ rules: StringRules) throws {
         let wasStored = try map(number / StringHeader.pagesPerMap)[number % StringHeader.pagesPerMap]
         var page = wasStored && piece.count < pageBytes ? try storedPage(number) : []
+        try workspace.spend(max(0, start - page.count))
         page.overwrite(with: piece, at: start)
         page.removeLast(page.withUnsafeBytes(trailingZeroCount))
         guard wasStored || !page.isEmpty else { return }
@@ -110,6 +111,7 @@ struct StringPages {
 
     private mutating func note(_ page: Int, isStored: Bool) throws {
         let (number, position) = page.quotientAndRemainder(dividingBy: StringHeader.pagesPerMap)
+        guard isStored || header.pageCount > 0 else { throw damage("count of pages") }
         var pages = try map(number)
         pages[position] = isStored
         try workspace.set(key(.bucket, number), to: pages.isEmpty ? nil : pages.bytes)

@@ -26,6 +26,7 @@ package struct KnownKeys: Sendable {
         default:
             if request.operation == .check || Decision.readsRow(request) {
                 add(request.key)
+                if let upload = request.upload { add(upload.key) }
             } else {
                 all.append((request.slot, nil))
             }

@@ -44,7 +44,7 @@ extension ShardStateMachine {
         var answer =
             switch request.body {
             case .put where request.strings != nil: try stageLongPut(request, row)
-            case .append(let bytes): try stageEdit(request, row, bytes, at: row.bytes.count)
+            case .append(let bytes): try stageEdit(request, row, bytes, at: isLive(row) ? row.bytes.count : 0)
             case .setRange(let offset, let bytes): try stageEdit(request, row, bytes, at: Int(offset))
             default: stage(request, row, isTracked: true)
             }
@@ -75,7 +75,8 @@ extension ShardStateMachine {
         at offset: Int
     ) throws(ApplyError) -> StagedReply {
         let isLive = isLive(row)
-        if isLive, row.kind.isPagedString, request.operation == .setRange, bytes.isEmpty {
+        if request.operation == .setRange, bytes.isEmpty {
+            guard isLive, row.kind.isPagedString else { return stage(request, row, isTracked: true) }
             var answer = StagedReply(outcome: .number)
             (answer.version, answer.expiresAt, answer.integer) = (
                 row.version, row.expiresAt, Int64(try length(of: row))
@@ -83,7 +84,7 @@ extension ShardStateMachine {
             return answer
         }
         let end = max(isLive ? row.bytes.count : 0, offset + bytes.count)
-        let outgrowsRow = request.strings.map { end > $0.pageSize.editedInRowBytesMax && !bytes.isEmpty } ?? false
+        let outgrowsRow = request.strings.map { end > $0.pageSize.editedInRowBytesMax } ?? false
         guard !isLive || row.kind.type == .string,
             outgrowsRow || request.flags.contains(.uploaded) || (isLive && row.kind.isSpread)
         else { return stage(request, row, isTracked: true) }
