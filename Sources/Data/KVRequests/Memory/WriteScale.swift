@@ -94,6 +94,13 @@ package struct WriteScale {
             return addBitmap(collection, of: request, stored)
         case .collection(let collection) where collection.command == .bitcount || collection.command == .bitpos:
             return addBitmap(collection, of: request, stored)
+        case .collection(let collection) where collection.command == .getbit || collection.command == .bitfieldRO:
+            return weigh(stored(request.key).rewritten)
+        case .collection(let collection) where collection.command == .getRange:
+            let (value, arguments) = (stored(request.key), collection.arguments)
+            guard case .paged(let length, _) = value else { return weigh(value) }
+            let range = byteRange(from: decimal(arguments[1]) ?? 0, through: decimal(arguments[2]) ?? 0, length: length)
+            return weigh(.paged(length: range.count, storedBytes: range.count))
         case .collection(let collection) where collection.command.reach == .string: return weigh(stored(request.key))
         case .collection(let collection) where collection.command.reach != .nothing:
             return Self.weighElements(of: collection, stored)

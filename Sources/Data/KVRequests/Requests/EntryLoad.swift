@@ -44,6 +44,7 @@ package struct EntryLoad {
         case .put(let value, _, _):
             // A put always fits: shards check puts against a higher limit, which is larger than any entry.
             _ = addRow(bytes: shortRowBytesMax + value.count)
+            if request.strings != nil { shard.hasChangedCollection = true }
             return true
         case .delete: return addRow(bytes: 0)
         case .increment, .addDecimal: return addRow(bytes: shortRowBytesMax)

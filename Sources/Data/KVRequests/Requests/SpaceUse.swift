@@ -84,6 +84,8 @@ package struct SpaceUse: Sendable {
             break
         // Clients may need a session to send removals.
         case .openSession, .keepSession, .endSession, .settle: break
+        // The uploaded bytes are copied, unless they replace the whole string.
+        case .append where request.flags.contains(.uploaded): addUnbounded()
         case .put, .increment, .addDecimal, .append: addedBytes += bytes
         case .rename(_, let options):
             if options.contains(.keepsSource) || bytes > Self.copiedBytesMax { addUnbounded() }

@@ -49,7 +49,8 @@ extension RequestBatch {
         count: Int,
         _ argument: (Int) -> UnsafeRawBufferPointer
     ) {
-        guard let strings, command != .load || argument(1).elementsEqual(ValueType.string.name.utf8) else { return }
+        guard let strings, command.accepts(argumentCount: count) else { return }
+        guard command != .load || argument(1).elementsEqual(ValueType.string.name.utf8) else { return }
         let rules =
             command == .upload ? strings.rules : strings.rules(reaching: command.bitmapEnd(count: count, argument))
         if let rules { addToLast(rules, flags: .paged) }
