@@ -201,16 +201,13 @@ extension ShardStateMachine {
     ///
     /// A size limit does so only for requests that could not reach one in earlier releases, which apply the same log.
     private static func endsTransaction(_ error: ServiceError, of request: Request) -> Bool {
-        guard error.needsAllowance else { return isTransient(error) }
+        guard error.needsAllowance else { return error.isOfUnfinishedWrite }
         return switch request.body {
         case .collection(let collection): [.getRange, .setIf, .deleteIf, .delifeq, .digest].contains(collection.command)
         case .rename: false
         default: true
         }
     }
-
-    /// Whether a request had no effect, and may succeed if it is sent again.
-    private static func isTransient(_ error: ServiceError) -> Bool { error.code == .overloaded || error == .uploadLost }
 
     func encode(_ answer: StagedReply, tag: UInt64, to bytes: inout [UInt8]) {
         entry.arena.withUnsafeBytes { ReplyFormat.append(reply(answer, in: $0), tag: tag, to: &bytes) }
@@ -326,7 +323,7 @@ extension ShardStateMachine {
     private func performOnce(_ request: Request, keep: ([UInt8]) -> Bool) throws(ApplyError) -> StagedReply {
         let before = Savepoint(of: &entry)
         let answer = try performOnKeys(request)
-        if answer.fault >= 0, Self.isTransient(entry.faults[answer.fault]) { return answer }
+        if answer.fault >= 0, entry.faults[answer.fault].isOfUnfinishedWrite { return answer }
         var encoded: [UInt8] = []
         encode(keepable(answer), tag: 0, to: &encoded)
         guard keep(encoded) else {
@@ -481,6 +478,11 @@ extension ShardStateMachine {
             throw .damagedRow(shard, error)
         }
     }
+}
+
+extension ServiceError {
+    /// Whether a write found its entry full or its upload lost; it had no effect, and may succeed if it is sent again.
+    var isOfUnfinishedWrite: Bool { code == .overloaded || self == .uploadLost }
 }
 
 extension KnownRow {

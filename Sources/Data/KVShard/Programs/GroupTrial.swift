@@ -313,8 +313,8 @@ package final class GroupTrial<Store: RowStore> {
         let (before, held) = (overlay.trialWork, overlay.trialHeldBytes)
         let isChanged = try overlay.trial(request, workEnd: before + workBytesLeft) { reply in
             if overlay.entry.allowance.use == .exceeded { fail(limits.tooLarge) }
-            // `overloaded` means that the entry is full. Fail the whole job, so that it is not partly applied.
-            if let error = reply.error, error.code == .overloaded { fail(error) }
+            // Fail the whole job, so that it is not partly applied.
+            if let error = reply.error, error.isOfUnfinishedWrite { fail(error) }
             guard let guess = pass?.guess(insteadOf: reply, to: request, in: overlay.shard) else { return body(reply) }
             guess.lend(body)
         }
