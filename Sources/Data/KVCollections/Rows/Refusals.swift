@@ -1,5 +1,5 @@
 import KVBase
-import KVRequests
+package import KVRequests
 
 // Never reword the error messages in this module: they are part of a stored format. Sessions store the replies to
 // writes, and those rows must be identical on all replicas. Most of the messages come from Redis.
