@@ -48,16 +48,13 @@ extension CommandRun {
         }
         guard let row else { return comparison.isNegated }
         let operand = arguments[2]
-        if row.kind.isPagedString, !comparison.usesDigest, try StringHeader(row).length != operand.count {
-            return comparison.isNegated
-        }
-        let bytes = try contents(ofString: arguments[0], row)
-        guard comparison.usesDigest else { return bytes[...].equals(operand) != comparison.isNegated }
+        let string = try StoredString(arguments[0], row, workspace)
+        guard comparison.usesDigest else { return try string.equals(operand) != comparison.isNegated }
         // As in Redis, only the length is checked. An operand with invalid digits simply never matches.
         guard operand.count == ValueDigest.digitCount else {
             throw ServiceError.refused("must be exactly \(ValueDigest.digitCount) hexadecimal characters")
         }
         let folded = operand.map { (UInt8(ascii: "A")...UInt8(ascii: "F")).contains($0) ? $0 | 0x20 : $0 }
-        return ValueDigest.text(of: bytes).equals(folded[...]) != comparison.isNegated
+        return try ValueDigest.text(of: string.contents()).equals(folded[...]) != comparison.isNegated
     }
 }

@@ -95,7 +95,7 @@ extension CommandRun {
         case .digest: try reply(string(arguments[0]).map { ValueDigest.text(of: $0.bytes) })
         case .setIf: try setStringIf()
         case .deleteIf: try deleteStringIf()
-        case .delifeq: try deleteString(if: string(arguments[0])?.bytes[...].equals(arguments[1]) == true)
+        case .delifeq: try deleteString(if: openString(arguments[0])?.equals(arguments[1]) == true)
 
         case .pfadd: try addToHyperLogLog()
         case .pfcount: try countHyperLogLogs()

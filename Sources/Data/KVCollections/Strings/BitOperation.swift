@@ -15,12 +15,25 @@ struct BitOperation {
             throw ServiceError.refused("BITOP NOT must be called with a single source key.")
         }
         let first = try open(run.arguments[2])
-        if name.matches("NOT") { try invert(first) } else { try merge(first, by: |) }
-        for key in run.arguments.dropFirst(3) {
+        var others = run.arguments.dropFirst(3)
+        if name.matches("NOT") {
+            try invert(first)
+        } else if name.matches("AND"), first.pageSize != nil, let key = others.popFirst() {
+            // Start from the sparser source, so that no page is copied only to be cleared.
+            let second = try open(key)
+            if second.storedBytes < first.storedBytes {
+                try intersect(second, first)
+            } else {
+                try intersect(first, second)
+            }
+        } else {
+            try merge(first, by: |)
+        }
+        for key in others {
             let other = try open(key)
             if result.pageSize == nil { try run.workspace.spend(result.length) }
             if name.matches("AND") {
-                try intersect(with: other)
+                try intersect(result, other)
             } else if name.matches("OR") {
                 try merge(other, by: |)
             } else {
@@ -53,9 +66,10 @@ struct BitOperation {
         }
     }
 
-    private func intersect(with source: StoredString) throws {
-        try result.visit(0..<result.length) { offset, bytes in
-            try store(bytes, try source.read(offset..<offset + bytes.count), at: offset, by: &)
+    /// Stores the AND of two strings wherever the first one has stored bytes.
+    private func intersect(_ first: StoredString, _ second: StoredString) throws {
+        try first.visit(0..<first.length) { offset, bytes in
+            try store(bytes, try second.read(offset..<offset + bytes.count), at: offset, by: &)
             return true
         }
     }

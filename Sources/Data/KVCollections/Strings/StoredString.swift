@@ -28,6 +28,7 @@ final class StoredString {
     }
 
     var length: Int { pages?.header.length ?? bytes.count }
+    var storedBytes: Int { pages?.header.storedBytes ?? bytes.count }
     /// The size of the pages; nil if the string is in its key's row.
     var pageSize: StringPageSize? { pages?.header.pageSize }
 
@@ -72,6 +73,8 @@ final class StoredString {
         try read(0..<length, into: &output)
         return output
     }
+
+    func equals(_ other: Bytes) throws -> Bool { try length == other.count && contents()[...].equals(other) }
 
     // MARK: Writing
 

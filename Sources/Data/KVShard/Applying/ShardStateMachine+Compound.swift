@@ -203,7 +203,8 @@ extension ShardStateMachine {
     private static func endsTransaction(_ error: ServiceError, of request: Request) -> Bool {
         guard error.needsAllowance else { return error.isOfUnfinishedWrite }
         return switch request.body {
-        case .collection(let collection): [.getRange, .setIf, .deleteIf, .delifeq, .digest].contains(collection.command)
+        case .collection(let collection):
+            [.getRange, .setIf, .deleteIf, .delifeq, .digest].contains(collection.command)
         case .rename: false
         default: true
         }
