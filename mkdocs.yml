@@ -115,6 +115,7 @@ nav:
           - formats/standby.md
           - formats/status.md
           - formats/streams.md
+          - formats/strings.md
           - formats/tablet-rows.md
           - formats/usage.md
           - formats/versions.md
