@@ -15,6 +15,7 @@ package struct FuzzTarget: Sendable {
         + ExecutorTargets.all + ChangeFeedTargets.all + HistoryTargets.all + RoundTargets.all + KeyspaceTargets.all
         + ACLTargets.all + ConsoleTargets.all + SetupTargets.all + ObjectStoreTargets.all + EtcdListenerTargets.all
         + ArchiveTargets.all + EvictionTargets.all + ClusterStateTargets.all + UsageTargets.all + JSONTargets.all
+        + StringTargets.all
 
     package static func named(_ name: String) -> FuzzTarget? { all.first { $0.name == name } }
 }
