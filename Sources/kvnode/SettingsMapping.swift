@@ -34,6 +34,7 @@ extension NodeConfiguration {
         settings.logDirectory = log.directory
         settings.logSegmentBytes = UInt64(log.segmentBytes)
         settings.limits = KVRequests.RequestLimits(keyBytesMax: limits.keyBytes, valueBytesMax: limits.valueBytes)
+        settings.limits.valueBytesMax = memory.elementBytes
         settings.leaderWaitNanoseconds = request.leaderWait.wholeNanoseconds
         settings.addresses = [
             "resp": resp.advertised.description, "http": http.advertised.description,

@@ -200,12 +200,14 @@ extension LoadedConfiguration {
             "\(formatBytes(raft.inflightBytes)) is too small for one batch; expected at least raft.batch_bytes_max, "
                 + formatBytes(raft.batchBytesMax)
         )
+        // Longer strings are logged in parts, and the default limit on elements shrinks to fit.
+        let valueBytes = min(configuration.limits.valueBytes ?? Limits.valueBytesDefault, Limits.valueBytesMax)
         require(
-            raft.uncommittedBytesMax >= configuration.limits.valueBytes,
+            raft.uncommittedBytesMax >= valueBytes,
             "raft.uncommitted_bytes_max",
             "limits.value_bytes",
-            "\(formatBytes(raft.uncommittedBytesMax)) is too small for one value; expected at least limits.value_bytes, "
-                + formatBytes(configuration.limits.valueBytes)
+            "\(formatBytes(raft.uncommittedBytesMax)) is too small for one value; expected at least "
+                + "\(formatBytes(valueBytes)), or a lower limits.value_bytes"
         )
         require(
             configuration.log.retainBytes / 2 >= configuration.log.segmentBytes,

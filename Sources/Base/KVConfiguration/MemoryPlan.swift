@@ -1,3 +1,5 @@
+import KVBase
+
 /// How a node divides its memory limit.
 ///
 /// Memtables, buffers, indexes and log entries each have a bound, and together these bounds fit into the limit. The
@@ -51,6 +53,8 @@ package struct MemoryPlan: Sendable, Equatable {
     package let peerQueueBytes: Int
     /// The maximum number of bytes that one script or multi-slot request may write.
     package let atomicBytes: Int
+    /// The longest element of a collection; by default, it leaves room for other writes within `uncommittedBytes`.
+    package let elementBytes: Int
     /// The maximum amount of memory that one Lua script may use.
     package let scriptBytes: Int
     /// The memory limit for requests that have been forwarded to a leader, or are waiting for a leader or a shard.
@@ -81,9 +85,15 @@ package struct MemoryPlan: Sendable, Equatable {
         let queueBytes = limit.map { $0 / 12 } ?? .max
         uncommittedBytes = min(configuration.raft.uncommittedBytesMax, queueBytes)
         peerQueueBytes = min(configuration.peerLinks.queueBytesMax, queueBytes)
-        // An atomic write is copied several times, so it gets only a sixteenth of the limit. The largest value always
-        // fits.
-        atomicBytes = configuration.limits.atomicBytes ?? min(limitBytes / 16, 128 << 20)
+        // An atomic write is copied several times, so it gets only a sixteenth of the limit. The largest element
+        // always fits. If memory allows, so does the longest string with the keys of its pages.
+        let stringBytes = max(configuration.limits.valueBytes ?? 0, Limits.stringBytesDefault)
+        atomicBytes =
+            configuration.limits.atomicBytes
+            ?? min(limitBytes / 16, stringBytes + stringBytes / 16, Limits.atomicBytesMax)
+        elementBytes =
+            configuration.limits.valueBytes.map { min($0, Limits.valueBytesMax) }
+            ?? min(max(uncommittedBytes - (1 << 20), Limits.valueBytesDefault), Limits.valueBytesMax)
         scriptBytes = configuration.limits.scriptMemoryBytes ?? max(4 * atomicBytes, 128 << 20)
     }
 

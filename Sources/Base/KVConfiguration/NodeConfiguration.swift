@@ -164,7 +164,7 @@ package struct NodeConfiguration: Sendable, Equatable {
     }
     package struct RequestLimits: Sendable, Equatable {
         package var keyBytes = 0
-        package var valueBytes = 0
+        package var valueBytes: Int?
         package var atomicBytes: Int?
         package var atomicReadBytes: Int?
         package var scriptMemoryBytes: Int?

@@ -205,7 +205,7 @@ enum Schema {
             "64MiB",
             1 << 20...1 << 32,
             "The maximum size of a leader's uncommitted writes. Further writes are refused as overloaded. At "
-                + "least limits.value_bytes."
+                + "least limits.value_bytes or 16MiB, whichever is less, and 4MiB if limits.value_bytes is not set."
         ),
         .flag(
             "raft.leases",
@@ -356,17 +356,18 @@ enum Schema {
             1...Limits.keyBytesMax,
             "The maximum size of a key."
         ),
-        .bytes(
+        .optionalBytes(
             "limits.value_bytes",
             \.limits.valueBytes,
-            formatBytes(Limits.valueBytesDefault),
-            1...Limits.valueBytesMax,
-            "The maximum size of a value."
+            "128MiB for the stored pages of a string, 16MiB for an element, and 4MiB for a message.",
+            1...Limits.stringBytesMax,
+            "The maximum length of a string. It also limits elements of collections and Pub/Sub messages, which "
+                + "never exceed 16MiB."
         ),
         .optionalBytes(
             "limits.atomic_bytes",
             \.limits.atomicBytes,
-            "A sixteenth of memory.limit, and at most 128MiB.",
+            "A sixteenth of memory.limit, and at most 136MiB, or a sixteenth more than a higher limits.value_bytes.",
             1 << 20...Limits.atomicBytesMax,
             "The most data that one command, transaction or script may carry, write or reply with. Such a request "
                 + "needs several times as much memory."

@@ -52,12 +52,12 @@ struct ConfigurationErrorTests {
                 + "nearest: 64MiB"
         ),
         Case(
-            least + "limits: {value_bytes: 64MiB}",
-            "f.yaml:2:23: limits.value_bytes: \"64MiB\" is out of range; expected a size from 1B to 16MiB"
+            least + "limits: {value_bytes: 513MiB}",
+            "f.yaml:2:23: limits.value_bytes: \"513MiB\" is out of range; expected a size from 1B to 512MiB"
         ),
         Case(
             least + "limits: {value_bytes: 99999999999999999999MiB}",
-            "f.yaml:2:23: limits.value_bytes: \"99999999999999999999MiB\" is out of range; expected a size from 1B to 16MiB"
+            "f.yaml:2:23: limits.value_bytes: \"99999999999999999999MiB\" is out of range; expected a size from 1B to 512MiB"
         ),
         Case(
             least + "insecure: yes",

@@ -59,7 +59,7 @@ struct ConfigurationFileTests {
         #expect(configuration.log.segmentBytes == 64 << 20)
         #expect(configuration.log.directory == nil)
         #expect(configuration.limits.keyBytes == Limits.keyBytesDefault)
-        #expect(configuration.limits.valueBytes == Limits.valueBytesDefault)
+        #expect(configuration.limits.valueBytes == nil)
         #expect(configuration.cluster.shards == Limits.shardCountDefault)
         #expect(configuration.storage.compression == .zstd)
         #expect(configuration.isInsecure == false)

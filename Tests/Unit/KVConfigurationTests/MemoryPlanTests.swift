@@ -12,6 +12,21 @@ struct MemoryPlanTests {
         #expect(try plan(machineMiB: 300).limitBytes == MemoryPlan.limitBytesMin)
     }
 
+    @Test func `a machine of 8 GB has room for the longest string in one atomic write`() throws {
+        #expect(try plan(machineMiB: 7_600).atomicBytes == 136 << 20)
+        #expect(try plan("limits.value_bytes=256MiB").atomicBytes == 272 << 20)
+        #expect(try plan("limits.value_bytes=512MiB").atomicBytes == 512 << 20)
+        #expect(try plan("limits.value_bytes=512MiB", "memory.limit=1GiB").atomicBytes == 64 << 20)
+    }
+
+    @Test func `the default limit on elements shrinks to fit the uncommitted writes`() throws {
+        #expect(try plan().elementBytes == 16 << 20 && plan("memory.limit=256MiB").elementBytes == 16 << 20)
+        #expect(try plan("raft.uncommitted_bytes_max=8MiB").elementBytes == 7 << 20)
+        #expect(try plan("raft.uncommitted_bytes_max=4MiB").elementBytes == 4 << 20)
+        #expect(try plan("limits.value_bytes=1KiB").elementBytes == 1 << 10)
+        #expect(try plan("limits.value_bytes=512MiB", "raft.uncommitted_bytes_max=16MiB").elementBytes == 16 << 20)
+    }
+
     @Test(arguments: [256, 300, 1_024, 65_536])
     func `the bounded parts fit into the limit, and the cache may use the rest`(_ limitMiB: Int) throws {
         let plan = try plan("memory.limit=\(limitMiB)MiB")

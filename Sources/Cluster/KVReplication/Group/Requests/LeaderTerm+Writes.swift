@@ -16,10 +16,11 @@ extension LeaderTerm {
         // A failed flush can reveal a full disk between ticks. Transfer leadership now, so that the write waits for the
         // next leader instead of failing.
         if group.isOwnDiskFull { group.leaveLeadershipToFitterNode(group.host.clock.monotonicNanoseconds) }
+        // An empty queue takes a write of any size, because a retry could never find more room.
+        let queued = proposals.bytes + group.loggedWrites.bytes
         let fits =
             (!group.pressure.isFull || FullDiskGate(group).admits(request))
-            && proposals.bytes + group.loggedWrites.bytes + request.item.queuedBytes
-                <= group.settings.uncommittedBytesMax
+            && (queued + request.item.queuedBytes <= group.settings.uncommittedBytesMax || queued == 0)
         guard group.pressure.admitWrite(fits: fits, joinsPrevious: request.item.joinsPrevious) else {
             return origin.fail(writeRefusal(in: group))
         }
