@@ -29,6 +29,7 @@ extension NodeConfiguration {
         )
         settings.clusterName = cluster.name
         settings.shardCount = cluster.shards
+        settings.foundingFeatureLevel = UInt32(cluster.featureLevel)
         settings.zone = node.zone ?? ""
         settings.placement = placementSettings
         settings.logDirectory = log.directory

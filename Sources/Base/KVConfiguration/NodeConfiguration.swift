@@ -54,6 +54,7 @@ package struct NodeConfiguration: Sendable, Equatable {
             (join ?? "").split { $0 == "," || $0.isWhitespace }.map(String.init)
         }
         package var shards = 0
+        package var featureLevel = 0
     }
     package struct Listener: Sendable, Equatable {
         package var listen = HostPort(host: "", port: 0)

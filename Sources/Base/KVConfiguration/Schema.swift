@@ -107,6 +107,14 @@ enum Schema {
             1...1024,
             "The initial number of shards. It is read when the cluster is created; splits add shards later."
         ),
+        .count(
+            "cluster.feature_level",
+            \.cluster.featureLevel,
+            String(FeatureLevel.longStrings),
+            1...Int(FeatureLevel.longStrings),
+            "The feature level at which a new cluster starts; at least 3 if placement is on. It is read when the "
+                + "cluster is created. Lower it only if nodes of an earlier release must be able to join."
+        ),
     ]
 
     private static let security: [Setting] = [

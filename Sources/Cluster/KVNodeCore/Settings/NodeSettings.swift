@@ -103,6 +103,10 @@ package struct NodeSettings: Sendable {
     ///
     /// A higher level is enabled only when one of its features is first used.
     package var usualFeatureLevel = PeerProtocol.usualFeatureLevel
+    /// The feature level of a new cluster, if all founders support it.
+    ///
+    /// If nil, a cluster with placement starts at the highest level, and any other cluster at `usualFeatureLevel`.
+    package var foundingFeatureLevel: UInt32?
     /// A move is aborted if its shard stays frozen for longer than this.
     package var moveFreezeNanosecondsMax: UInt64 = 2_000_000_000
     /// Whether clients must authenticate, regardless of the setting in group 0.

@@ -38,14 +38,10 @@ package final class ClusterFounder: @unchecked Sendable {
         )
         plan.placedReplicas = replicasAtFounding()
         if plan.placedReplicas != nil { plan.featureLevel = max(plan.featureLevel, PlacementPolicy.featureLevel) }
-        // A cluster that uses placement cannot be downgraded anyway, so enable the higher feature levels immediately.
-        for level in [
-            FeatureLevel.collections, FeatureLevel.applications, FeatureLevel.largeWrites, FeatureLevel.transactions,
-            FeatureLevel.installations, FeatureLevel.operations, FeatureLevel.splits,
-        ].map(UInt32.init)
-        where plan.placedReplicas != nil && unconfirmedFounders(level).isEmpty {
-            plan.featureLevel = level
-        }
+        // A new cluster has no earlier release to return to. Raising its level later would need every member.
+        let wanted = core.settings.foundingFeatureLevel ?? (plan.placedReplicas == nil ? 0 : PeerProtocol.featureLevel)
+        let supported = core.settings.members.map { supportedLevel(of: $0.id) }.min() ?? 0
+        plan.featureLevel = max(plan.featureLevel, min(wanted, supported))
         // Restored shards may hold transaction locks, which older releases would ignore. Raise the level to keep those
         // releases out.
         if core.groups.data.contains(where: { (try? $0.lastRounds())?.isEmpty == false }) {
@@ -64,7 +60,7 @@ package final class ClusterFounder: @unchecked Sendable {
         guard let replicas = core.settings.placement.replicas.count(nodes: core.settings.members.count) else {
             return nil
         }
-        let unconfirmed = unconfirmedFounders(PlacementPolicy.featureLevel)
+        let unconfirmed = core.settings.members.map(\.id).filter { supportedLevel(of: $0) < PlacementPolicy.featureLevel }
         guard !unconfirmed.isEmpty else { return replicas }
         core.log.warning(
             "placement stays off, because some nodes are down or too old; run 'kvctl placement on' when all support it",
@@ -73,10 +69,8 @@ package final class ClusterFounder: @unchecked Sendable {
         return nil
     }
 
-    /// The founding members that are not known to support this feature level.
-    private func unconfirmedFounders(_ level: UInt32) -> [NodeID] {
-        var levels = core.peers.seenLevels
-        levels[core.settings.node] = core.settings.featureLevel
-        return core.settings.members.map(\.id).filter { levels[$0, default: 0] < level }
+    /// The highest feature level that a founder is known to support; 0 if it has not connected yet.
+    private func supportedLevel(of node: NodeID) -> UInt32 {
+        node == core.settings.node ? core.settings.featureLevel : core.peers.seenLevels[node] ?? 0
     }
 }

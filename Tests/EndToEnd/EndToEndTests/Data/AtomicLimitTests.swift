@@ -6,6 +6,7 @@ extension EndToEnd {
     @Suite struct `a transaction at a size limit` {
         private static let settings = [
             "limits.atomic_bytes=16MiB", "placement.replicas=all", "request.timeout=120s", "raft.election_timeout=5s",
+            "cluster.feature_level=1",
         ]
 
         @Test func `changes nothing, also in a session, and leaves the feature level alone`() throws {

@@ -22,4 +22,18 @@ struct FoundingTests {
         let state = try found(nodes: 3) { if $0.node == NodeID(2) { $0.featureLevel = 2 } }
         #expect(state.placement == nil && state.featureLevel == 1)
     }
+
+    @Test(arguments: [1, 3], [true, false])
+    func `a new cluster starts at the newest feature level`(nodes: Int, isPlaced: Bool) throws {
+        let state = try found(nodes: nodes) {
+            ($0.placement.replicas, $0.foundingFeatureLevel) = (isPlaced ? .auto : .all, PeerProtocol.featureLevel)
+        }
+        #expect(state.featureLevel == 13 && (state.placement != nil) == isPlaced)
+    }
+
+    @Test func `the oldest founder and the setting limit the feature level`() throws {
+        #expect(try found(nodes: 3) { if $0.node == NodeID(2) { $0.featureLevel = 11 } }.featureLevel == 11)
+        #expect(try found(nodes: 3) { $0.foundingFeatureLevel = 9 }.featureLevel == 9)
+        #expect(try found(nodes: 3) { $0.foundingFeatureLevel = 1 }.featureLevel == 3)
+    }
 }
