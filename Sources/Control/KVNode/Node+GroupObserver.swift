@@ -146,6 +146,8 @@ extension Node: GroupObserver {
 
     package func requestLargeWrites() throws(ServiceError) -> Bool { try requests.router.requestLargeWrites() }
 
+    package func requestLongStrings(toHold bytes: Int) { requests.router.requestLongStrings(toHold: bytes) }
+
     package func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool {
         requests.router.admitsReply(of: bytes, to: request, origin)
     }

@@ -185,6 +185,8 @@ package protocol GroupObserver: AnyObject {
     ///
     /// - Throws: if the level cannot be raised.
     func requestLargeWrites() throws(ServiceError) -> Bool
+    /// Asks the cluster to raise its feature level, if a string could then have this length.
+    func requestLongStrings(toHold bytes: Int)
     /// The leader executor ran `count` requests that used keys of several slots.
     func spannedSlots(_ group: GroupReplica, count: Int)
     /// Called after a write to a collection is queued, but only if some client is waiting in a blocking command.

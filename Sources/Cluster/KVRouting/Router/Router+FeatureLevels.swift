@@ -27,6 +27,14 @@ extension Router {
         return false
     }
 
+    package func requestLongStrings(toHold bytes: Int) {
+        let level = FeatureLevel.longStrings
+        guard core.cluster.featureLevel < level, bytes <= core.settings.limits.strings.lengthMax,
+            let rise = try? core.cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level))
+        else { return }
+        core.controllerClient.tellController(rise)
+    }
+
     /// Queues or refuses a batch that must wait for a feature level; returns false if the caller should route it.
     func stopsAtGate(_ batch: borrowing RequestBatch, to sink: any ReplySink) -> Bool {
         guard gate.holds(sink) || mustWait(batch) else { return false }

@@ -58,6 +58,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     package private(set) var mayBeLarge = false
     /// Whether any request in the last entry failed because it exceeded a size limit that an allowance can raise.
     package private(set) var hasRefusedForSize = false
+    /// The length of a string that the last entry refused, because it fits only into pages; 0 if there is none.
+    package private(set) var refusedStringBytes = 0
 
     /// The state machines, indexed by shard number; nil for shards that the group does not have.
     private var machines: [ShardStateMachine<Store>?]
@@ -123,7 +125,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             guard missing.isEmpty else { return .blocked(missing) }
             writtenCount = 0
             (expiredCount, evictedCount, hasChangedLocks, hasChangedEtcd) = (0, 0, false, false)
-            (workBytes, hasRefusedForSize) = (0, false)
+            (workBytes, hasRefusedForSize, refusedStringBytes) = (0, false, 0)
             preparedIndex = entry.index
             for machine in touched {
                 workBytes += machine.entry.batch.byteCount + machine.entry.collections.workBytes
@@ -156,15 +158,23 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             evictedCount &+= machine.entry.evictedCount
             if machine.entry.lock != nil { hasChangedLocks = true }
             if machine.commitEtcd() { (hasChangedEtcd, mayHoldEtcd) = (true, true) }
-            if !machine.entry.faults.isEmpty, machine.entry.faults.contains(where: \.needsAllowance) {
-                hasRefusedForSize = true
-            }
+            if !machine.entry.faults.isEmpty { noteRefusals(machine.entry.faults) }
             if !wantsReplies { machine.entry.dropLargeArena() }
             writtenCount += 1
         }
         writtenCount = -1
         advanceTime(to: entry.time)
         return .applied
+    }
+
+    @inline(never)
+    private mutating func noteRefusals(_ faults: [ServiceError]) {
+        for fault in faults where fault.code == .tooLarge {
+            if fault.needsAllowance { hasRefusedForSize = true }
+            // The text is part of a stored format, so it never changes.
+            let length = Int(fault.message.drop { !$0.isNumber }.prefix(while: \.isNumber)) ?? 0
+            if fault == Decision.Failure.valueTooLong(length).error { refusedStringBytes = length }
+        }
     }
 
     /// Takes rows that were read for the blocked entry.

@@ -115,6 +115,7 @@ package final class ShardGroupMachine: GroupStateMachine {
     }
     var mayBeLarge: Bool { applier.mayBeLarge }
     var hasRefusedForSize: Bool { applier.hasRefusedForSize }
+    var refusedStringBytes: Int { applier.refusedStringBytes }
 
     var workBytes: Int { applier.workBytes }
     var hasChangedLocks: Bool { applier.hasChangedLocks }

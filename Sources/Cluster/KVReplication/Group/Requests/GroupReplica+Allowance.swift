@@ -9,6 +9,13 @@ import KVShard
 extension GroupReplica {
     private static let preparationCheckNanoseconds: UInt64 = 100_000_000
 
+    /// Asks the cluster to enable long strings after an APPEND was refused as too long for its key's row.
+    ///
+    /// The router cannot foresee this, because it does not know the stored length. The client's retry then succeeds.
+    func requestPages(forStringOf bytes: Int) {
+        host.home.execute { [weak self] in self?.observer?.requestLongStrings(toHold: bytes) }
+    }
+
     /// Asks the cluster to enable large writes after a request was refused as too large.
     ///
     /// The configured, higher limits then apply when the client retries.
