@@ -4,8 +4,8 @@ import KVClient
 struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Recover the cluster after the loss of a majority.",
-        subcommands: [ClusterRecoverCommand.self]
+        abstract: "Finish an upgrade, or recover the cluster after the loss of a majority.",
+        subcommands: [FinishUpgradeCommand.self, ClusterRecoverCommand.self]
     )
 }
 

@@ -128,6 +128,15 @@ extension KVClient {
         try await change(AdminRequest(\.members.promote, id))
     }
 
+    /// Raises the cluster's feature level to the highest that its release supports; returns false if it was there.
+    ///
+    /// Earlier releases can then neither open the data nor join.
+    /// - Throws: `ClientError`; `.httpStatus(409, …)` if a member is down or runs an earlier release.
+    @discardableResult
+    public func finishUpgrade() async throws(ClientError) -> Bool {
+        try await change(AdminRequest(\.members.finishUpgrade))
+    }
+
     /// Takes a host out of the cluster.
     /// - Throws: `ClientError`; `.httpStatus(409, …)` if no majority would be left.
     @discardableResult

@@ -17,6 +17,10 @@ package struct MemberOperations: Sendable {
     package let replace = AdminOperation<ReplacementBody, MemberReceipt>(.post, "members/{id}/replace", status: 202) {
         "replaced node \($0["id"]) with node \($0["by"])"
     }
+    /// Raises the cluster's feature level to the highest that this release supports.
+    package let finishUpgrade = AdminOperation<Void, MemberReceipt>(.post, "upgrade", status: 202) { _ in
+        "raised the feature level"
+    }
     /// Transfers the node's leadership, and answers when the transfers have finished or timed out.
     package let transferLeadership = AdminOperation<LeadershipBody, [LeadershipTransfer]>(
         .post,

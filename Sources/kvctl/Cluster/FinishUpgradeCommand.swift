@@ -1,0 +1,24 @@
+import ArgumentParser
+import KVClient
+
+struct FinishUpgradeCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "finish-upgrade",
+        abstract: "Raise the feature level, so that the cluster uses all formats of its release.",
+        discussion: """
+            Every member must be running and upgraded. This cannot be undone: earlier releases can then neither open \
+            the data nor join.
+            """
+    )
+
+    @OptionGroup var global: GlobalOptions
+
+    func run() async throws {
+        try await global.performOverHTTP(changing: .administration) { session in
+            let isRaised = try await session.client.finishUpgrade()
+            try present(["changed": isRaised]) {
+                isRaised ? "The feature level is raised.\n" : "The cluster is already at the newest feature level.\n"
+            }
+        }
+    }
+}
