@@ -1,9 +1,9 @@
 package import KVBase
 package import KVCollections
 import KVRequests
-import KVStorage
+package import KVStorage
 
-/// Incrementally finds the rows of deleted collections, so that the leader can log their removal.
+/// Incrementally finds the rows of deleted collections and long strings, so that the leader can log their removal.
 ///
 /// Deleting, overwriting or expiring a collection changes only its key's row. Each spread collection has a *head* row
 /// that names its key. The collection is an orphan if that key's row does not carry its id. Ids are never reused, so an
@@ -15,16 +15,34 @@ package struct Collector: Sendable {
         package let pages: [PageKey]?
     }
 
+    /// The work that one round may still do, in all shards of its group together.
+    package struct Budget: Sendable {
+        fileprivate var heads = Collector.headsMax
+        /// The number of pages to delete one by one.
+        fileprivate var pages = 16_384
+
+        package init() {}
+
+        package var isSpent: Bool { heads <= 0 || pages <= 0 }
+    }
+
     private static let headsMax = 4_096
-    /// A collection with more pages than this is removed with a range deletion.
+    /// Opening a shard costs about as much as checking this many heads.
+    private static let headsPerShard = 16
+    /// A value with more pages than this is removed with a range deletion.
     private static let singlePagesMax = 1_024
-    /// The maximum numbers of pages and of range deletions in one round.
+    /// The maximum numbers of range deletions in one round and shard, for collections and for strings.
     ///
-    /// Range deletions are costly: each one slows down scans, and 128 of them force a memtable flush.
-    private static let pagesMax = 16_384
-    private static let rangesMax = 4
+    /// Range deletions are costly: each one slows down scans, and 128 of them force a memtable flush. The range of a
+    /// string frees over 8 MiB, and writing those bytes has already cost more.
+    private static let collectionRangesMax = 4
+    private static let stringRangesMax = 16
 
     private var position = [CollectionFormat.headPrefix]
+    /// The shard's applied index when the current pass began; nil if that pass has found an orphan.
+    private var passStart: LogIndex?
+    /// An applied index at which the shard is known to have no orphans.
+    private var cleanIndex: LogIndex?
     /// Whether the last round stopped at a limit, and more orphans are likely to be waiting.
     package private(set) var hasBacklog = false
 
@@ -33,29 +51,53 @@ package struct Collector: Sendable {
     /// Whether the next round begins a pass over the shard.
     package var isAtStart: Bool { position.count == 1 }
 
+    /// Whether the shard has no orphans, as far as the rounds so far show.
+    package func isClean(at mark: TabletMark) -> Bool {
+        !mark.flags.contains(.holdsCollections) || cleanIndex == mark.appliedIndex
+    }
+
+    /// Checks the shard's next head rows for orphans, with a budget of its own.
+    package mutating func round<Store: RowStore>(_ shard: PinnedShard<Store>) throws(ApplyError) -> [Orphan] {
+        var budget = Budget()
+        return try round(shard, &budget)
+    }
+
     /// Checks the shard's next head rows for orphans.
     ///
     /// Runs on a worker thread.
-    package mutating func round<Store: RowStore>(_ shard: PinnedShard<Store>) throws(ApplyError) -> [Orphan] {
+    package mutating func round<Store: RowStore>(
+        _ shard: PinnedShard<Store>,
+        _ budget: inout Budget
+    ) throws(ApplyError) -> [Orphan] {
         hasBacklog = false
-        guard shard.mark.flags.contains(.holdsCollections) else { return [] }
+        guard !isClean(at: shard.mark) else { return [] }
+        if isAtStart { passStart = shard.mark.appliedIndex }
         var walk = try ShardWalk(shard.reader, lower: position, upper: [CollectionFormat.pagePrefix])
-        var (orphans, heads, pages, ranges) = ([Orphan](), 0, 0, 0)
+        var (orphans, heads, ranges) = ([Orphan](), 0, (collections: 0, strings: 0))
+        defer { budget.heads -= Self.headsPerShard }
         while walk.isInside {
-            guard heads < Self.headsMax, pages < Self.pagesMax, ranges < Self.rangesMax else {
+            guard !budget.isSpent, ranges.collections < Self.collectionRangesMax, ranges.strings < Self.stringRangesMax
+            else {
                 position = Array(walk.rowKey)
-                hasBacklog = heads < Self.headsMax || orphans.count * 64 >= Self.headsMax
+                hasBacklog = budget.heads > 0 || ranges.strings > 0 || orphans.count * 64 > heads
                 return orphans
             }
             if let head = PageKey(rowKey: walk.rowKey), try Self.isOrphan(head, owner: walk.rowBytes, shard.reader) {
-                let orphan = try Self.orphan(head, in: shard)
-                if let count = orphan.pages?.count { pages += count } else { ranges += 1 }
-                orphans.append(orphan)
+                let (pages, isString) = try Self.pages(of: head, in: shard)
+                if let pages {
+                    budget.pages -= pages.count
+                } else if isString {
+                    ranges.strings += 1
+                } else {
+                    ranges.collections += 1
+                }
+                orphans.append(Orphan(head: head, pages: pages))
+                passStart = nil
             }
-            heads += 1
+            (heads, budget.heads) = (heads + 1, budget.heads - 1)
             try walk.step()
         }
-        position = [CollectionFormat.headPrefix]
+        (position, cleanIndex) = ([CollectionFormat.headPrefix], passStart)
         return orphans
     }
 
@@ -71,18 +113,25 @@ package struct Collector: Sendable {
         }
     }
 
-    private static func orphan<Store: RowStore>(
-        _ head: PageKey,
+    /// Lists the pages under a head; nil if there are more than `singlePagesMax`.
+    private static func pages<Store: RowStore>(
+        of head: PageKey,
         in shard: PinnedShard<Store>
-    ) throws(ApplyError) -> Orphan {
+    ) throws(ApplyError) -> (pages: [PageKey]?, isString: Bool) {
         let bounds = head.pageBounds
         var walk = try ShardWalk(shard.reader, lower: bounds.lower, upper: bounds.upper)
         var pages: [PageKey] = []
         while walk.isInside, pages.count < singlePagesMax, let page = PageKey(rowKey: walk.rowKey) {
+            if page.part == .bytes {
+                let maps = try StringMaps(of: head, shard.reader)
+                // Damaged maps could omit pages, which no later round would find.
+                let isListed = maps.pageCount <= singlePagesMax && maps.pages.first == page
+                return (isListed ? pages + maps.pages : nil, true)
+            }
             pages.append(page)
             try walk.step()
         }
-        return Orphan(head: head, pages: walk.isInside ? nil : pages)
+        return (walk.isInside ? nil : pages, false)
     }
 }
 

@@ -49,12 +49,14 @@ extension GroupReplica {
         }
     }
 
-    /// Searches part of a shard for orphaned collections, and counts keys by type; called about once a second.
+    /// Searches the shards for orphaned pages, and counts keys by type; called about once a second.
     ///
     /// To work off a backlog, the node also calls this up to five times a second with `isGoingOn` set. Those calls do
     /// nothing unless the last round found many orphans.
     package func collectOrphans(on workers: any WorkerPool, isGoingOn: Bool) {
         if isGoingOn, !orphanSearch.hasBacklog { return }
+        // A sleeping replica gets no ticks, and the snapshot of an abandoned read would keep garbage on the disk.
+        if isAsleep { longReplies.expire(at: host.clock.monotonicNanoseconds) }
         // Discard the counts, which would be stale if this replica leads again.
         if core.role != .leader { orphanSearch.census = TypeCensus() }
         guard core.role == .leader, stopReason == nil, !orphanSearch.isRunning, let shards else { return }
@@ -62,29 +64,23 @@ extension GroupReplica {
         guard !isAsleep || !orphanSearch.isFinished(at: core.log.applied) else { return }
         let pinned = shards.pin().filter { !host.isPlacementOn || !$0.mark.flags.contains(.released) }
         guard !pinned.isEmpty else { return }
-        let shard = pinned[orphanSearch.beginRound(shardCount: pinned.count, applied: core.log.applied)]
-        let before = orphanSearch.collector(of: shard.shard)
         let counted = isGoingOn ? nil : pinned.filter { !$0.mark.flags.contains(.released) }
-        workers.submit { [weak self, home = host.home, census = orphanSearch.census] in
-            var collector = before
-            // Errors are ignored, because client reads report an unreadable shard. The search moves on to the next
-            // shard, and the key count is retried.
-            let orphans = try? collector.round(shard)
-            let census = try? counted.map { try census.afterRound(over: $0) }
-            home.execute { [weak self, collector] in
-                if let census { self?.orphanSearch.census = census }
-                self?.orphanSearch.endRound(
-                    in: shard.shard,
-                    orphans == nil ? nil : collector,
-                    isClean: orphans?.isEmpty == true
-                )
-                self?.remove(orphans ?? [], shard.shard, shard.mark.epoch)
+        let (before, applied) = (orphanSearch, core.log.applied)
+        orphanSearch.isRunning = true
+        workers.submit { [weak self, home = host.home] in
+            var search = before
+            let found = search.round(over: pinned, applied: applied)
+            // After an error, the next round counts the same keys again.
+            if let counted, let census = try? search.census.afterRound(over: counted) { search.census = census }
+            home.execute { [weak self, search] in
+                self?.orphanSearch = search
+                for (shard, epoch, orphans) in found { self?.remove(orphans, shard, epoch) }
             }
         }
     }
 
     private func remove(_ orphans: [Collector.Orphan], _ shard: ShardID, _ epoch: Epoch) {
-        guard !orphans.isEmpty, core.role == .leader, stopReason == nil else { return }
+        guard core.role == .leader, stopReason == nil else { return }
         var entry = EntryBuilder()
         for orphan in orphans { entry.append(orphan, shard: shard, epoch: epoch) }
         counters.collections += UInt64(orphans.count)

@@ -1,50 +1,56 @@
 import KVBase
 import KVShard
+import KVStorage
 
-/// Chooses the next shard that a leader searches for orphaned collections, and stores the search position for each
-/// shard.
-struct OrphanSearch {
-    private(set) var isRunning = false
-    /// Whether the last round found many orphans; if so, the next round searches the same shard.
+/// A leader's search for orphaned collections and long strings, and its position in each shard.
+///
+/// A worker runs each round on a copy.
+struct OrphanSearch: Sendable {
+    typealias Found = (shard: ShardID, epoch: Epoch, orphans: [Collector.Orphan])
+
+    var isRunning = false
+    /// Whether the last round left orphans behind; if so, the next round should follow soon.
     private(set) var hasBacklog = false
     /// Counts keys by type.
     ///
     /// Each round of the orphan search also counts some keys, in the same worker job.
     var census = TypeCensus()
-    private var shardsVisited = 0
+    /// The next round starts at this shard, or at the first one after it.
+    private var next = ShardID(0)
     private var collectors: [ShardID: Collector] = [:]
-    /// The group's applied index and number of shards in the last round.
-    private var searched: (index: LogIndex, shardCount: Int) = (0, 0)
-    /// How often the search has reached the end of each shard since the group changed or an orphan was found.
-    private var passes: [ShardID: Int] = [:]
+    /// The group's applied index in the last round.
+    private var searchedIndex: LogIndex = 0
+    /// Whether no shard had an orphan at `searchedIndex`.
+    private var isClean = false
     /// The value of `census.passCount` when the group last changed.
     private var censusPasses = 0
 
     /// Whether all shards have been searched and counted from start to end since the entry `index` was applied.
     ///
-    /// This takes two passes, because the first pass may have begun before that entry was applied.
+    /// Counting takes two passes, because the first pass may have begun before that entry was applied.
     func isFinished(at index: LogIndex) -> Bool {
-        index == searched.index && passes.values.count { $0 >= 2 } == searched.shardCount
-            && census.passCount >= censusPasses + 2
+        index == searchedIndex && isClean && census.passCount >= censusPasses + 2
     }
 
-    /// Starts a round and returns the index of its shard.
-    mutating func beginRound(shardCount: Int, applied: LogIndex) -> Int {
-        if searched != (applied, shardCount) {
-            (searched, passes, censusPasses) = ((applied, shardCount), [:], census.passCount)
+    /// Searches as many shards as one budget allows, so that garbage does not wait for its shard's turn.
+    ///
+    /// - Precondition: the shards are in ascending order.
+    mutating func round(over shards: [PinnedShard<Tablet>], applied: LogIndex) -> [Found] {
+        if searchedIndex != applied { (searchedIndex, censusPasses) = (applied, census.passCount) }
+        let first = shards.firstIndex { $0.shard >= next } ?? 0
+        var (budget, found) = (Collector.Budget(), [Found]())
+        hasBacklog = false
+        for shard in shards[first...] + shards[..<first] where !budget.isSpent {
+            var collector = collectors[shard.shard] ?? Collector()
+            next = ShardID(shard.shard.rawValue + 1)
+            // Client reads report an unreadable shard, so the search just moves on.
+            guard let orphans = try? collector.round(shard, &budget) else { continue }
+            collectors[shard.shard] = collector
+            if !orphans.isEmpty { found.append((shard.shard, shard.mark.epoch, orphans)) }
+            if collector.hasBacklog { (hasBacklog, next) = (true, shard.shard) }
+            if budget.isSpent, !found.isEmpty, collector.isAtStart { hasBacklog = true }
         }
-        isRunning = true
-        if !hasBacklog { shardsVisited += 1 }
-        return shardsVisited % shardCount
-    }
-
-    func collector(of shard: ShardID) -> Collector { collectors[shard] ?? Collector() }
-
-    /// Ends the round; `collector` is nil if the shard could not be read.
-    mutating func endRound(in shard: ShardID, _ collector: Collector?, isClean: Bool) {
-        if !isClean { passes[shard] = 0 } else if collector?.isAtStart == true { passes[shard, default: 0] += 1 }
-        isRunning = false
-        hasBacklog = collector?.hasBacklog ?? false
-        if let collector { collectors[shard] = collector }
+        isClean = shards.allSatisfy { (collectors[$0.shard] ?? Collector()).isClean(at: $0.mark) }
+        return found
     }
 }
