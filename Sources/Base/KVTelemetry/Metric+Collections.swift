@@ -5,7 +5,8 @@ extension Metric {
         "kv_keys",
         .gauge,
         labels: [.group, .type],
-        help: "Stored keys by type; an estimate from the leader's background count, only in groups with collections."
+        help: "Stored keys by type; an estimate from the leader's background count, only in groups with collections "
+            + "or long strings."
     )
     package static let dataBytes = Metric(
         "kv_data_bytes",
@@ -19,13 +20,14 @@ extension Metric {
         .gauge,
         .bytes,
         labels: [.group],
-        help: "Size of deleted collections that wait for the collector; an estimate from the same count as kv_keys."
+        help: "Size of deleted collections and long strings that wait for the collector; an estimate from the same "
+            + "count as kv_keys."
     )
     package static let orphansFoundTotal = Metric(
         "kv_orphans_found_total",
         .counter,
         labels: [.group],
-        help: "Deleted, replaced or expired collections whose rows the collector found on this node."
+        help: "Deleted, replaced or expired collections and long strings whose rows the collector found on this node."
     )
     package static let expiredKeysTotal = Metric(
         "kv_expired_keys_total",

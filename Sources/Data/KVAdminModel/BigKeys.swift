@@ -18,8 +18,18 @@ public struct BigKeys: Codable, Sendable, Equatable {
         public let bytes: UInt64
         /// The number of fields, members or entries; nil for a string.
         public let elements: UInt64?
+        /// The length of a string that is stored in pages; nil for other values. Pages of zeros take no space.
+        public let length: UInt64?
 
-        package init(name: [UInt8], database: Int, type: String, bytes: UInt64, elements: UInt64?) {
+        package init(
+            name: [UInt8],
+            database: Int,
+            type: String,
+            bytes: UInt64,
+            elements: UInt64?,
+            length: UInt64? = nil
+        ) {
+            self.length = length
             (key, keyUtf8) = (Base64.encode(name), String(validating: name, as: UTF8.self))
             (self.database, self.type, self.bytes, self.elements) = (database, type, bytes, elements)
         }

@@ -73,7 +73,8 @@ extension BigKeys {
         guard keyCount > 0 else { return "No key was found in \(shards).\n" }
         let keyRows = keys.map {
             [
-                sizeText($0.bytes), $0.type, $0.elements?.description ?? "-", "\($0.database)",
+                sizeText($0.bytes), $0.type, $0.elements?.description ?? $0.length.map { "\($0) bytes" } ?? "-",
+                "\($0.database)",
                 format.show(base64: $0.key),
             ]
         }

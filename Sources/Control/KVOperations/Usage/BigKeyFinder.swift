@@ -162,7 +162,8 @@ extension BigKeys {
                 database: Database(of: $0.key).number,
                 type: $0.type.name,
                 bytes: $0.bytes,
-                elements: $0.type == .string ? nil : $0.elements
+                elements: $0.type == .string ? nil : $0.elements,
+                length: $0.type == .string && $0.elements > 0 ? $0.elements : nil
             )
         }
         prefixes = tally.orderedPrefixes.prefix(count).map { prefix, size in

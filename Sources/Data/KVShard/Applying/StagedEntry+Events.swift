@@ -57,7 +57,8 @@ extension StagedEntry {
     @inline(__always)
     mutating func noteIfExpired(_ key: UnsafeRawBufferPointer, _ before: KnownRow) {
         guard before.state == .present, !before.isLive(at: mark.loggedTime) else { return }
-        expiredCount += 1
+        // No client knows the key of an abandoned upload.
+        if Database(of: key) != .system { expiredCount += 1 }
         if demand.contains(.changes) { events.append(.expired, key) }
     }
 }

@@ -9,7 +9,7 @@ import KVStorage
 package struct KeyCounts: Sendable, Equatable {
     package var keys: [ValueType: UInt64] = [:]
     package var bytes: [ValueType: UInt64] = [:]
-    /// The size of the rows that belong to deleted collections and await garbage collection.
+    /// The size of the rows that belong to deleted collections or long strings, and await garbage collection.
     package var orphanedBytes: UInt64 = 0
 
     package init() {}
@@ -134,10 +134,22 @@ private struct ShardCount: Sendable {
                     owner = (page.id, try type(ofOwner: page, pinned.reader))
                     budget.rows -= Self.rowsPerLookup
                 }
+                // Skip the pages of a long string. They were counted with its key, unless it is an orphan.
+                if page.part == .bytes {
+                    if owner.type == nil {
+                        let pageCount = try StringMaps(of: page, pinned.reader).pageCount
+                        counts.orphanedBytes += UInt64(pageCount * StringPageSize.standard.bytes)
+                    }
+                    walk = try ShardWalk(pinned.reader, lower: page.pageBounds.upper, upper: [CollectionFormat.end])
+                    (budget.rows, budget.bytes) = (budget.rows - Self.rowsPerLookup, budget.bytes - size)
+                    continue
+                }
             } else {
-                let type = try walk.row().kind.type
-                counts.keys[type, default: 0] += 1
-                owner = (0, type)
+                let row = try walk.row()
+                let isUpload = row.kind.isPagedString && row.expiresAt != 0 && Database(of: walk.userKey) == .system
+                if !isUpload { counts.keys[row.kind.type, default: 0] += 1 }
+                if row.kind.isPagedString { counts.bytes[.string, default: 0] += UInt64(row.stringPageBytes) }
+                owner = (0, row.kind.type)
             }
             if let type = owner.type {
                 counts.bytes[type, default: 0] += UInt64(size)

@@ -55,7 +55,7 @@ final class ShardMeter {
         guard var next = walk else { return }
         let isAtEnd = try next.advance(in: shard, &budget) { key, row, rowBytes in
             sample.note(written: KeyFacts(key, row, rowBytes: rowBytes), in: Database(of: key))
-            if row.kind.isSpread { waiting.append((Array(key), nil)) }
+            if row.isSpreadCollection { waiting.append((Array(key), nil)) }
             return waiting.count < Self.waitingMin
         }
         walk = isAtEnd ? nil : next

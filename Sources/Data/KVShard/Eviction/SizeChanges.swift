@@ -9,15 +9,15 @@ struct KeyFacts: Sendable {
     let version: UInt64
     /// 0 if the key has no expiry.
     let expiresAt: UInt64
-    /// The id under which the key's pages are stored; nil if it has none.
+    /// The id under which the pages of a collection are stored; nil if there are no pages to measure.
     let collection: UInt64?
-    /// The size of the key's own row.
+    /// The size of the key's own row, and of the pages of a long string.
     let rowBytes: UInt64
 
     init(_ key: UnsafeRawBufferPointer, _ row: StoredValue, rowBytes: Int) {
         (hash, version, expiresAt) = (AccessTable.hash(of: key), row.version, row.expiresAt)
-        collection = row.kind.isSpread ? try? CollectionFormat.id(ofSpread: row.bytes) : nil
-        self.rowBytes = UInt64(key.count + rowBytes)
+        collection = row.isSpreadCollection ? try? CollectionFormat.id(ofSpread: row.bytes) : nil
+        self.rowBytes = UInt64(key.count + rowBytes + row.stringPageBytes)
     }
 }
 
@@ -87,7 +87,8 @@ package final class SizeChangeLog: @unchecked Sendable {
                     pending.items.append((shard, database, .cleared))
                     collections = collections.filter { $0.value.database != database }
                 }
-            case .row: break
+            case .row(let rowKey, let value):
+                if let value, PageKey(rowKey: rowKey)?.part == .bytes { pending.bytes += value.count }
             }
         }
         guard !collections.isEmpty else { return }

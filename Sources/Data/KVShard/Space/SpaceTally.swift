@@ -17,7 +17,7 @@ package struct SpaceTally: Sendable, Equatable {
         package var key: [UInt8]
         package var type: ValueType
         package var bytes: UInt64
-        /// The number of elements; 0 for a string.
+        /// The number of elements, or the length of a string in pages; 0 for any other string.
         package var elements: UInt64
 
         package init(key: [UInt8], type: ValueType, bytes: UInt64, elements: UInt64 = 0) {

@@ -79,11 +79,11 @@ package struct SpaceWalk<Store: RowStore> {
             let rowBytes = key.count + keys.rowBytes.count
             budget.spendOnRow(bytes: rowBytes)
             if !row.isExpired(at: shard.loggedTime) {
-                var pageBytes: UInt64 = 0
-                if row.kind.isSpread, let page = try measurePages(of: key, row, into: &pageBytes) {
+                var pageBytes = UInt64(row.stringPageBytes)
+                if row.isSpreadCollection, let page = try measurePages(of: key, row, into: &pageBytes) {
                     return SpaceCursor(key: Array(key), page: page, pageBytes: pageBytes)
                 }
-                count(key, row.kind.type, bytes: UInt64(rowBytes) &+ pageBytes)
+                count(key, row, bytes: UInt64(rowBytes) &+ pageBytes)
             }
             try keys.step()
         }
@@ -116,8 +116,11 @@ package struct SpaceWalk<Store: RowStore> {
         return nil
     }
 
-    private mutating func count(_ key: UnsafeRawBufferPointer, _ type: ValueType, bytes: UInt64) {
-        tally.rank(bytes: bytes, keysMax: query.topCount) { SpaceTally.Key(key: Array(key), type: type, bytes: bytes) }
+    private mutating func count(_ key: UnsafeRawBufferPointer, _ row: StoredValue, bytes: UInt64) {
+        tally.rank(bytes: bytes, keysMax: query.topCount) {
+            let length = UInt64(row.stringHeader?.length ?? 0)
+            return SpaceTally.Key(key: Array(key), type: row.kind.type, bytes: bytes, elements: length)
+        }
         let prefix = query.group(of: key)
         if !prefix.elementsEqual(run.prefix) {
             endRun()
@@ -139,7 +142,7 @@ package struct SpaceWalk<Store: RowStore> {
     private func countElements(of key: SpaceTally.Key) throws(ApplyError) -> UInt64 {
         let command: CollectionCommand
         switch key.type {
-        case .string: return 0
+        case .string: return key.elements
         case .hash: command = .hlen
         case .list: command = .llen
         case .set: command = .scard
