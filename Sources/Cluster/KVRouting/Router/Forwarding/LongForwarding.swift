@@ -73,13 +73,9 @@ package struct LongForwarding: Sendable {
     /// leave the sender unsure whether the request ran.
     package func serve(_ payload: [UInt8], from sender: NodeID, reply: @escaping CallCompletion) throws {
         let (number, byteCount) = try LongMessages.Handle.decode(payload)
-        let sink = GatheringSink(count: 1) { results in
-            switch results[0] {
-            case .failure(let error): reply(.success(Self.encoded(.failed(error))))
-            case .success(let owned):
-                let isLong = owned.value?.count ?? 0 > Self.wholeReplyBytesMax
-                owned.lend { reply(.success(Self.encoded(isLong ? announce($0) : copy $0))) }
-            }
+        let sink = CallbackSink { answer in
+            let isLong = answer.value?.count ?? 0 > Self.wholeReplyBytesMax
+            reply(.success(Self.encoded(isLong ? announce(answer) : copy answer)))
         }
         guard byteCount <= bytesMax else {
             return sink.complete(0, .failed(router.core.settings.group.atomicLimits.tooLarge))
@@ -111,6 +107,14 @@ package struct LongForwarding: Sendable {
 
     // MARK: Replies
 
+    /// Whether the long reply to a read may be stored now.
+    ///
+    /// Reads may fill only half of the store. They would otherwise push out replies that are still being fetched, and a
+    /// write cannot be repeated to get its reply again.
+    func hasRoomForRead(of bytes: Int) -> Bool {
+        router.longMessages.keptBytes == 0 || router.longMessages.keptBytes + bytes <= bytesMax
+    }
+
     /// Stores a long reply for the peer to fetch, and returns a short placeholder to send instead.
     func announce(_ reply: borrowing Reply) -> Reply {
         let message = keep(Self.encoded(reply))
@@ -138,7 +142,9 @@ package struct LongForwarding: Sendable {
             let isAdmitted = request.withUnsafeBytes {
                 memory.admitsReply(of: message.byteCount, to: $0, item, origin, at: router)
             }
-            guard isAdmitted else { return }
+            // Asking for the last byte makes the leader drop the message, instead of keeping it for a minute.
+            let lastByte = message.encoded(offset: message.byteCount - 1)
+            guard isAdmitted else { return router.core.calls.call(leader, .messagePart, lastByte) { _ in } }
         }
         Fetch(message, from: leader, at: router) { result in
             decode(result, for: item, origin) { origin.complete($0, readAt: position) }

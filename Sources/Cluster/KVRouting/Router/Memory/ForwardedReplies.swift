@@ -30,7 +30,7 @@ package final class ForwardedReplies {
     /// Extracts the byte count from a reply made by `refusal`; returns nil for other replies.
     static func refusedBytes(in reply: borrowing Reply) -> Int? {
         guard reply.outcome == .failed, reply.integer > 0, reply.error?.code == busy.code else { return nil }
-        return min(Int(reply.integer), Limits.entryBytesMax)
+        return min(Int(reply.integer), Limits.atomicBytesMax)
     }
 
     func admits(_ bytes: Int, to node: NodeID, queuedBytes: Int) -> Bool {
