@@ -58,6 +58,7 @@ final class NodeMetrics: Sendable {
 
     private func show(in registry: MetricRegistry) {
         showProcess(in: registry)
+        showTransfers(TransferCounters.process.counts, in: registry)
         guard let last = last.withLock({ $0 }) else { return }
         let node = last.node
         registry.gauge(.raftNodeHealth).set(node.status.isReady ? 1 : 0)
@@ -85,6 +86,14 @@ final class NodeMetrics: Sendable {
         showStandby(node.status.standby, in: registry)
         showWatches(node.changes, in: registry)
         showEviction(node.eviction, in: registry)
+    }
+
+    private func showTransfers(_ counts: TransferCounters.Counts, in registry: MetricRegistry) {
+        registry.counter(.uploadsTotal).set(counts.uploads)
+        registry.counter(.uploadsFailedTotal).set(counts.failedUploads)
+        registry.counter(.uploadedBytesTotal).set(counts.uploadedBytes)
+        registry.counter(.downloadsTotal).set(counts.downloads)
+        registry.counter(.downloadedBytesTotal).set(counts.downloadedBytes)
     }
 
     private func showStandby(_ standby: NodeStatus.Standby?, in registry: MetricRegistry) {

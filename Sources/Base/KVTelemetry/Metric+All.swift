@@ -41,6 +41,7 @@ extension Metric {
         .expiredKeysTotal, .expiryDelaySeconds, .unindexedTables,
         .evictedKeysTotal, .evictionUsedBytes, .evictionLimitBytes,
         .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal, .largeWritePartsTotal,
+        .uploadsTotal, .uploadsFailedTotal, .uploadedBytesTotal, .downloadsTotal, .downloadedBytesTotal,
         .blockedClients,
         .transactionJobsTotal, .transactionJobsWaiting, .transactionRoundsTotal, .transactionPassesTotal,
         .transactionFetchedBytesTotal, .lockedShards, .locksResolvedTotal, .lockWaitSeconds,

@@ -38,6 +38,7 @@ package final class ValueDownload: Sendable {
         (self.service, self.timer, self.consistency) = (service, timer, consistency)
         (key, count, version, expiresAt) = (opened.key, opened.range.count, reply.version, reply.expiresAt)
         state = Mutex((opened.range, reply.integer))
+        TransferCounters.process.add(to: \.downloads)
     }
 
     private static func opened(by reply: OwnedReply) -> OpenedString? {
@@ -103,6 +104,7 @@ package final class ValueDownload: Sendable {
             guard case .bytes(let bytes) = try? reader.readToken(), reader.isAtEnd else { return nil }
             return bytes.count
         }
+        TransferCounters.process.add(count ?? 0, to: \.downloadedBytes)
         return state.withLock { state in
             guard let count, count > 0, count <= state.rest.count else { return .failure(Self.unreadable) }
             state = (state.rest.dropFirst(count), part.integer)

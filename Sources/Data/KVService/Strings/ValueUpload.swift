@@ -47,6 +47,7 @@ package final class ValueUpload: Sendable {
     ) throws(ServiceError) {
         (self.service, self.timer, policy) = (try service.uploadService(for: target), timer, service.stringPolicy)
         key = UploadedValue.key(owner: owner, number: number, in: Slot(key: target))
+        TransferCounters.process.add(to: \.uploads)
     }
 
     deinit {
@@ -140,6 +141,7 @@ package final class ValueUpload: Sendable {
 
     private func partEnded(byteCount: Int, _ result: Result<OwnedReply, ServiceError>) {
         if case .failure(let error) = result {
+            if failure == nil { TransferCounters.process.add(to: \.failedUploads) }
             // No key has changed, whatever became of the part.
             let late = ServiceError(.timeout, "the value was not stored in time, and nothing was changed; try again")
             return fail(error.code == .unknownOutcome ? late : error)
@@ -148,6 +150,7 @@ package final class ValueUpload: Sendable {
             (state.isSending, state.storedBytes) = (false, state.storedBytes + byteCount)
             if !state.parts.isEmpty { state.parts.removeFirst() }
         }
+        TransferCounters.process.add(byteCount, to: \.uploadedBytes)
         // This may be the middle of applying an entry, so send the next part from a later job.
         timer.after(0) { self.advance() }
     }
