@@ -168,7 +168,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     }
 
     @inline(never)
-    private mutating func noteRefusals(_ faults: [ServiceError]) {
+    private func noteRefusals(_ faults: [ServiceError]) {
         for fault in faults where fault.code == .tooLarge {
             if fault.needsAllowance { hasRefusedForSize = true }
             // The text is part of a stored format, so it never changes.

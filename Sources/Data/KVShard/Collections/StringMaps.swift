@@ -23,15 +23,13 @@ struct StringMaps {
 
     /// The stored pages, in ascending order.
     var pages: [PageKey] {
-        maps.flatMap { map in
-            (0..<8 * map.bits.count).filter { map.bits[$0 / 8] >> ($0 % 8) & 1 == 1 }.map {
-                PageKey(
-                    slot: head.slot,
-                    id: head.id,
-                    part: .bytes,
-                    number: map.number &* Self.pagesPerMap &+ UInt64($0)
-                )
+        var pages: [PageKey] = []
+        for (number, bits) in maps {
+            let first = number &* Self.pagesPerMap
+            for bit in 0..<8 * bits.count where bits[bit / 8] & (UInt8(1) << (bit % 8)) != 0 {
+                pages.append(PageKey(slot: head.slot, id: head.id, part: .bytes, number: first &+ UInt64(bit)))
             }
         }
+        return pages
     }
 }
