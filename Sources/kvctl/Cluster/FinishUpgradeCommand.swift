@@ -16,9 +16,8 @@ struct FinishUpgradeCommand: AsyncParsableCommand {
     func run() async throws {
         try await global.performOverHTTP(changing: .administration) { session in
             let isRaised = try await session.client.finishUpgrade()
-            try present(["changed": isRaised]) {
-                isRaised ? "The feature level is raised.\n" : "The cluster is already at the newest feature level.\n"
-            }
+            let text = isRaised ? "The feature level is raised." : "The cluster is already at the newest feature level."
+            try present(["changed": isRaised], text: text + "\n")
         }
     }
 }
