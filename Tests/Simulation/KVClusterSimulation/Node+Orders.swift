@@ -41,6 +41,10 @@ extension Node {
         completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
     ) { control.administration.change(change, completion: completion) }
 
+    package func finishUpgrade(completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void) {
+        control.administration.finishUpgrade(completion: completion)
+    }
+
     package func stopNode(force: Bool, completion: @escaping @Sendable (ServiceError?) -> Void) {
         control.administration.stopNode(force: force, completion: completion)
     }

@@ -121,7 +121,9 @@ extension ScriptedCluster {
     }
 
     @Test func `an older member keeps the stream off, and the feature level where it was`() throws {
-        let placed = try ScriptedCluster(seed: 4, nodes: 3, spares: 0) { $0.featureLevel = 6 }
+        let placed = try ScriptedCluster(seed: 4, nodes: 3, spares: 0) {
+            ($0.featureLevel, $0.foundingFeatureLevel) = (6, 5)
+        }
         let (old, node) = (NodeID(3), NodeID(1))
         func restart(supporting level: UInt32) throws {
             placed.crash(old)

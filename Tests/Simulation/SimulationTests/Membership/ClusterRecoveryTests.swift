@@ -24,7 +24,7 @@ struct LostSite {
     init(seed: UInt64, nodes: Int, survivors: [UInt64], configure: (inout NodeSettings) -> Void = { _ in }) throws {
         placed = try ScriptedCluster(seed: seed, nodes: nodes) {
             ($0.shardCount, $0.placement.shardsPerGroup) = (4, 2)
-            if nodes == 5 { $0.placement.replicas = .all }
+            if nodes == 5 { $0.placement.replicas = .all } else { $0.foundingFeatureLevel = 11 }
             configure(&$0)
         }
         try placed.write(keys: Self.keyCount, valueBytes: 20)

@@ -38,7 +38,7 @@ import Testing
             placed.start(id)
             try placed.run(for: .seconds(3))
         }
-        #expect(placed.state.featureLevel == 5)
+        #expect(placed.state.featureLevel == 6)
         _ = try placed.submit(Self.rename, at: NodeID(1))[0].get()
         #expect(try placed.state.featureLevel == 7 && placed.get("b", at: NodeID(2)) == Self.value)
     }

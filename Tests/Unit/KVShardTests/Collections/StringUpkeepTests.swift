@@ -65,10 +65,12 @@ import Testing
     }
 
     @Test func `a round stops after sixteen ranges, and reports its backlog`() throws {
-        for _ in 0..<18 { try put("k", pages: 1_025) }
+        // A real tablet opens cursors much faster than `MemoryRowStore` does with this many rows.
+        let cache = try EvictionBench()
+        for _ in 0..<18 { try write(cache.applying) { $0.put("k", String(repeating: "x", count: 16 * 1_025)) } }
         var collector = Collector()
-        #expect(try collect(with: &collector).count == 16 && collector.hasBacklog)
-        #expect(try collect(with: &collector).count == 1 && !collector.hasBacklog)
+        #expect(try collector.round(cache.applying.pinned()).count == 16 && collector.hasBacklog)
+        #expect(try collector.round(cache.applying.pinned()).count == 1 && !collector.hasBacklog)
     }
 
     @Test func `a shard is clean only after a whole pass without orphans, and until it changes`() throws {
