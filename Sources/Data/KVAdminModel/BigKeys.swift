@@ -18,7 +18,7 @@ public struct BigKeys: Codable, Sendable, Equatable {
         public let bytes: UInt64
         /// The number of fields, members or entries; nil for a string.
         public let elements: UInt64?
-        /// The length of a string that is stored in pages; nil for other values. Pages of zeros take no space.
+        /// The length of a string that is stored in pages, including its zeros; nil for other values.
         public let length: UInt64?
 
         package init(

@@ -60,7 +60,9 @@ package final class ClusterFounder: @unchecked Sendable {
         guard let replicas = core.settings.placement.replicas.count(nodes: core.settings.members.count) else {
             return nil
         }
-        let unconfirmed = core.settings.members.map(\.id).filter { supportedLevel(of: $0) < PlacementPolicy.featureLevel }
+        let unconfirmed = core.settings.members.map(\.id).filter {
+            supportedLevel(of: $0) < PlacementPolicy.featureLevel
+        }
         guard !unconfirmed.isEmpty else { return replicas }
         core.log.warning(
             "placement stays off, because some nodes are down or too old; run 'kvctl placement on' when all support it",
