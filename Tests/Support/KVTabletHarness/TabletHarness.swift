@@ -82,7 +82,14 @@ package final class TabletHarness {
         var batch = WriteBatch()
         var next = model
         body(&batch, &next)
-        do { try tablet.write(batch, mark: Self.mark(UInt64(history.count))) } catch {
+        let mark = Self.mark(UInt64(history.count))
+        do {
+            if batch.workBytes > tablet.options.homeWorkBytesMax, tablet.log == nil {
+                try tablet.write(tablet.build(batch, mark: mark))
+            } else {
+                try tablet.write(batch, mark: mark)
+            }
+        } catch {
             refused.append(next)
             throw error
         }

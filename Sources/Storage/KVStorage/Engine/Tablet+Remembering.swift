@@ -1,3 +1,5 @@
+import Synchronization
+
 /// Identifies a value that `Tablet.remember` stores in the block cache.
 package struct RememberedKey: Hashable, Sendable {
     let family: UInt64
@@ -32,8 +34,11 @@ extension Tablet {
         return value
     }
 
+    /// Forgets all remembered values in constant time; the cache evicts them like any unused block.
+    package func forgetRemembered() { cacheSpace.store(options.shared.blockCache.makeSpace(), ordering: .releasing) }
+
     private func blockKey(_ key: RememberedKey) -> BlockKey {
         // Set the top bit, so that the key cannot collide with a real block's file offset.
-        BlockKey(uid: cacheSpace &+ key.family, offset: key.number | 1 << 63)
+        BlockKey(uid: cacheSpace.load(ordering: .acquiring) &+ key.family, offset: key.number | 1 << 63)
     }
 }

@@ -71,9 +71,14 @@ extension Tablet {
     /// - Throws: `memtablesFull`, `readOnly`, `closed`, or the log's error.
     @discardableResult
     package func prepare(memtableBytes: Int) throws(StorageError) -> LogIndex {
-        if refusesWrites.load(ordering: .acquiring), let refusal = refusal() { throw refusal }
+        try checkWritable()
         if !active.fits(bytes: memtableBytes) { try seal(room: memtableBytes) }
         return active.mark.appliedIndex
+    }
+
+    @inline(__always)
+    func checkWritable() throws(StorageError) {
+        if refusesWrites.load(ordering: .acquiring), let refusal = refusal() { throw refusal }
     }
 
     /// Inserts a batch into the active memtable and makes the batch visible to readers.
@@ -89,14 +94,28 @@ extension Tablet {
 
     @export(interface)
     private func insert(_ batch: StagedBatch, mark: TabletMark) {
-        let firstSequence = visible.load(ordering: .relaxed) + 1
-        var sequence = firstSequence
         let memtable = active
         if batch.count > 1, !isAnnounced, memtable.isWorthPrefetching {
             prefetch.add(batch, to: memtable)
             prefetch.run()
         }
         isAnnounced = false
+        let last = insert(batch, into: memtable, mark: mark, after: visible.load(ordering: .relaxed))
+        let before = memtable.used
+        let wasClean = memtable.isClean
+        let now = wasClean ? options.clock.monotonicNanoseconds : 0
+        if mark.slots != nil, mark.slots != memtable.mark.slots { narrow(to: mark, after: last) }
+        memtable.advance(to: mark, lastSequence: last, nowNanoseconds: now)
+        memtable.chargeGrowth()
+        activeBytes.store(before, ordering: .relaxed)
+        visible.store(last, ordering: .releasing)
+    }
+
+    /// Inserts a batch's operations with the sequences that follow `base`, and returns the last sequence.
+    @inline(__always)
+    func insert(_ batch: StagedBatch, into memtable: Memtable, mark: TabletMark, after base: UInt64) -> UInt64 {
+        let firstSequence = base + 1
+        var sequence = firstSequence
         let expiry = options.expiry?.applies(to: mark) == true ? options.expiry : nil
         var cursor = WriteBatchCursor(batch.bytes)
         while cursor.next({ kind, key, value in
@@ -112,14 +131,7 @@ extension Tablet {
         }) { sequence &+= 1 }
         memtable.expect([])
         precondition(sequence - 1 <= EntryTag.sequenceMax, "sequences used up")
-        let before = memtable.used
-        let wasClean = memtable.isClean
-        let now = wasClean ? options.clock.monotonicNanoseconds : 0
-        if mark.slots != nil, mark.slots != memtable.mark.slots { narrow(to: mark, after: sequence - 1) }
-        memtable.advance(to: mark, lastSequence: sequence - 1, nowNanoseconds: now)
-        memtable.chargeGrowth()
-        activeBytes.store(before, ordering: .relaxed)
-        visible.store(sequence - 1, ordering: .releasing)
+        return sequence - 1
     }
 
     /// A memtable with this many range deletions counts as full.
@@ -145,25 +157,42 @@ extension Tablet {
         let capacity = max(TabletOptions.memtableCapacity(sealedAt: size), room + 4096)
         if active.isClean && active.fits(bytes: room) { return }
         let sealed = active
-        // Only this scheduler seals memtables, so `sealed.count` cannot grow between this check and the swap below.
-        guard sealed.isClean || background.withLock({ $0.sealed.count < options.sealedHardMax }) else {
-            counters.stalls.add(1, ordering: .relaxed)
-            scheduleWork()
-            throw .memtablesFull
-        }
+        guard maySeal() else { throw .memtablesFull }
         if let log, !sealed.isClean {
             do throws(StorageError) {
                 sealed.logNumberAfter = try log.roll()
             } catch { throw logFailed(error) }
         }
-        let next = Memtable(
-            id: nextMemtableID,
+        let next = makeMemtable(capacity: capacity, mark: sealed.mark, after: sealed.lastSequence)
+        replaceActive(with: next, sealedAt: size)
+    }
+
+    /// Whether the active memtable can be replaced; if not, this counts a stall and starts any flush that is due.
+    ///
+    /// Only the home scheduler seals memtables, so a true result holds until it seals one.
+    func maySeal() -> Bool {
+        if active.isClean || background.withLock({ $0.sealed.count < options.sealedHardMax }) { return true }
+        counters.stalls.add(1, ordering: .relaxed)
+        scheduleWork()
+        return false
+    }
+
+    /// Thread-safe.
+    func makeMemtable(capacity: Int, mark: TabletMark, after sequence: UInt64) -> Memtable {
+        Memtable(
+            id: 0,
             capacity: capacity,
-            mark: sealed.mark,
-            lastSequence: sealed.lastSequence,
+            mark: mark,
+            lastSequence: sequence,
             ledger: options.shared.memory,
             rewrittenPrefix: options.rewrittenPrefix
         )
+    }
+
+    /// Makes `next` the active memtable, and queues the previous one for its flush unless it is clean.
+    func replaceActive(with next: Memtable, sealedAt size: Int) {
+        let sealed = active
+        next.id = nextMemtableID
         let now = options.clock.monotonicNanoseconds
         // Reset `activeBytes` first, because `publishView` reads it to compute `mayBeBehind`.
         activeBytes.store(0, ordering: .relaxed)

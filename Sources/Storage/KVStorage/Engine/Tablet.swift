@@ -7,7 +7,7 @@ import Synchronization
 /// After a crash it holds an exact prefix of its writes, identified by `mark`.
 ///
 /// 1. `write` (home scheduler only) inserts a batch into the active memtable and makes it visible atomically.
-/// Durability comes from the Raft log or a `TabletLog`.
+/// Durability comes from the Raft log or a `TabletLog`. For a large batch, a worker can `build` the memtable.
 /// 2. A full memtable is sealed, and workers flush sealed memtables to level 0 in order. The manifest edit that adds
 /// the table also records the memtable's mark.
 /// 3. Workers compact level 0 into sorted levels, each ten times as large as the one above.
@@ -40,7 +40,7 @@ package final class Tablet: @unchecked Sendable {
     let activeBytesMax = Atomic<Int>(.max)
     let counters = TabletCounters()
     /// This tablet's namespace in the block cache, for the values that `remember` stores.
-    let cacheSpace: UInt64
+    let cacheSpace: Atomic<UInt64>
     /// Set together with `background.state` when writes must stop.
     let refusesWrites = Atomic<Bool>(false)
     /// Whether flushes or compactions were lagging when the read view was last published.
@@ -83,7 +83,7 @@ package final class Tablet: @unchecked Sendable {
         self.manifest = manifest
         self.active = active
         snapshots = SnapshotRegistry(slots: active.mark.slots)
-        cacheSpace = options.shared.blockCache.makeSpace()
+        cacheSpace = Atomic(options.shared.blockCache.makeSpace())
         nextMemtableID = active.id + 1
         sealAt = min(options.firstMemtableBytes, options.memtableBytes)
         sealInOrderAt = min(sealAt, options.memtablesBytesMax / 4)

@@ -30,6 +30,10 @@ package struct TabletOptions: Sendable {
     ///
     /// Different values stagger the flushes of tablets that fill at the same rate.
     package var firstMemtableBytes = Int.max
+    /// The most `WriteBatch.workBytes` to insert in one step of the home scheduler; see `Tablet.build` for the rest.
+    ///
+    /// The default takes about ten milliseconds.
+    package var homeWorkBytesMax = 16 << 20
     /// If a key starts with this byte, the memtable may overwrite its value in place; nil disables this.
     ///
     /// While a batch is being written, other threads may read such rows only at a snapshot or through an iterator.

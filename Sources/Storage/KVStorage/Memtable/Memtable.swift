@@ -4,7 +4,7 @@ import Synchronization
 /// A tablet's newest writes in memory: a sorted list indexed by a tree, plus the range deletions.
 ///
 /// 1. One writer, the tablet's home scheduler, inserts until the memtable is sealed. Any thread may read concurrently,
-/// and must filter by sequence.
+/// and must filter by sequence. A worker may insert the first batch, before any other thread knows the memtable.
 /// 2. The arena has a fixed size, and its pages are committed on first use. The tablet seals the memtable if a batch
 /// would not fit. Keys grow up from the start and values down from the end, so that searches touch fewer cache lines.
 /// 3. The flush stores the last batch's mark with the data. Until then, the Raft log must be kept from the first
@@ -12,7 +12,8 @@ import Synchronization
 // SENDABLE: `list` and `index` allow one writer and many readers. The writer's fields are used only on the home
 // scheduler until sealing publishes them through the tablet's mutex. `ranges` and `expiries` have their own mutexes.
 final class Memtable: @unchecked Sendable {
-    let id: UInt64
+    /// Orders a tablet's memtables; it is final once the memtable is active.
+    var id: UInt64
     let list: KeyList
     let capacity: Int
     let index: AnchorIndex
@@ -129,6 +130,9 @@ final class Memtable: @unchecked Sendable {
         ledger.addMemtableBytes(bytes - charged)
         charged = bytes
     }
+
+    /// Prepares the arena for a batch of `bytes`, so that a large batch causes few page faults.
+    func expectGrowth(by bytes: Int) { if bytes > 2 * Self.largePage, !usesLargePages { useLargePages() } }
 
     /// The size of a huge page.
     private static let largePage = 2 << 20

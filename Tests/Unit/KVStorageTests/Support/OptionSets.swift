@@ -55,6 +55,7 @@ struct OptionSet: Sendable, CustomTestStringConvertible {
             $0.levelMultiplier = 2
             $0.tableBytes = 512
         },
+        OptionSet("built batches") { $0.homeWorkBytesMax = 2 << 10 },
         OptionSet("small memtable") { $0.memtableBytes = 256 },
         OptionSet("large memtable, late compaction") {
             $0.memtableBytes = 32 << 10
