@@ -238,7 +238,7 @@ extension EndToEnd {
         }
 
         @Test func `a retry through another node is answered as the first time, also after the leader died`() throws {
-            try TestCluster.run { cluster in
+            try TestCluster.run(isPatient: false) { cluster in
                 let first = try RESPConnection(port: cluster.node(1).resp)
                 guard case .number(let session) = try first.ask("KV.SESSION", "OPEN", "600000") else {
                     Issue.record("no session")

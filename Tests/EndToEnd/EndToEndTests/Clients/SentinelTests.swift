@@ -21,7 +21,8 @@ extension EndToEnd {
         }
 
         @Test func `sentinels replace a killed leader, and a node that is cut off sends its clients away`() throws {
-            try TestCluster.run(settings: ["resp_sentinel.master_name=jobs"], hasSentinels: true) { cluster in
+            try TestCluster.run(settings: ["resp_sentinel.master_name=jobs"], isPatient: false, hasSentinels: true) {
+                cluster in
                 let first = try awaitAgreement(of: cluster.nodes, in: cluster)
                 let survivors = cluster.nodes.filter { $0.id != first.id }
                 let subscriber = try RESPConnection(port: survivors[0].respSentinel, within: 30)

@@ -71,7 +71,7 @@ extension EndToEnd {
         }
 
         @Test func `all nodes are killed at once and nothing acknowledged is lost`() throws {
-            try TestCluster.run { cluster in
+            try TestCluster.run(isPatient: false) { cluster in
                 try Self.write(cluster, "before")
                 for round in 1...2 {
                     cluster.killAll()
@@ -95,7 +95,7 @@ extension EndToEnd {
         }
 
         @Test func `the leader is killed, writes go on, and it catches up when it returns`() throws {
-            try TestCluster.run { cluster in
+            try TestCluster.run(isPatient: false) { cluster in
                 try Self.write(cluster, "first")
                 for _ in 0..<2 {
                     let victim = try cluster.killLeader()
@@ -116,7 +116,7 @@ extension EndToEnd {
         }
 
         @Test(.thorough) func `without a majority nothing is answered wrongly, and service returns with it`() throws {
-            try TestCluster.run { cluster in
+            try TestCluster.run(isPatient: false) { cluster in
                 try Self.write(cluster, "first")
                 try cluster.script("kill", "1")
                 try cluster.script("kill", "2")

@@ -5,7 +5,7 @@ import Testing
 extension EndToEnd {
     @Suite struct `a transaction at a size limit` {
         private static let settings = [
-            "limits.atomic_bytes=16MiB", "placement.replicas=all", "request.timeout=120s", "raft.election_timeout=5s",
+            "limits.atomic_bytes=16MiB", "placement.replicas=all", "request.timeout=120s",
             "cluster.feature_level=1",
         ]
 

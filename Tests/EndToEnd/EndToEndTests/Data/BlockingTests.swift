@@ -22,7 +22,7 @@ extension EndToEnd {
         }
 
         @Test func `the longest waiting client is served first, and waiters outlive their leader`() throws {
-            try TestCluster.run { cluster in
+            try TestCluster.run(isPatient: false) { cluster in
                 let writer = try RESPConnection(port: cluster.node(1).resp, within: 30)
                 #expect(try writer.ask("SET", "ready", "1") == .simple("OK"))
                 let gone = try block(at: cluster.node(2), "BLPOP", "jobs", "0")

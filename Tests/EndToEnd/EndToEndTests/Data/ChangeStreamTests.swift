@@ -40,7 +40,7 @@ extension EndToEnd {
         }
 
         @Test func `consumers miss nothing when the leader is killed, and hear of a gap`() throws {
-            try TestCluster.run { cluster in
+            try TestCluster.run(isPatient: false) { cluster in
                 #expect(try HTTPExchange.send("GET", "/v1/changes", port: cluster.node(1).http).status == 409)
                 try retain("PUT", at: cluster.node(1))
                 let leader = try cluster.node(try #require(try cluster.leader()))

@@ -6,7 +6,7 @@ import Testing
 extension EndToEnd {
     @Suite struct `collections in a cluster` {
         @Test(.thorough) func `a long reply arrives whole at every node, and the list survives its leader`() throws {
-            try TestCluster.run { cluster in
+            try TestCluster.run(isPatient: false) { cluster in
                 // The list is about 6 MB, so the reply to LRANGE is sent in six parts.
                 let elements = (0..<600).map { Array("\($0)".utf8) + [UInt8](repeating: 0x78, count: 10_000) }
                 let writer = try RESPConnection(port: cluster.node(1).resp, within: 30)

@@ -7,7 +7,7 @@ extension EndToEnd {
         private static let value = String(repeating: "x", count: 1_000)
 
         @Test func `keeps its limit and its rule, also after its leader is killed`() throws {
-            try TestCluster.run { cluster in
+            try TestCluster.run(isPatient: false) { cluster in
                 let data = try connect(cluster, 1, database: 0)
                 try write("kept", 150, to: data)
                 let set = ["CONFIG", "SET", "maxmemory-db1", "\(Self.limit)", "maxmemory-policy-db1", "allkeys-lru"]

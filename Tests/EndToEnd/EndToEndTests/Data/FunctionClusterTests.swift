@@ -5,7 +5,7 @@ import Testing
 extension EndToEnd {
     @Suite struct `functions in a cluster` {
         @Test func `a library serves every node, with keys of several slots, and survives its leader`() throws {
-            try TestCluster.run { cluster in
+            try TestCluster.run(isPatient: false) { cluster in
                 let library = """
                     #!lua name=jobs
                     redis.register_function('add', function(keys, args)

@@ -5,7 +5,7 @@ import Testing
 extension EndToEnd {
     @Suite struct `messages in a cluster` {
         @Test func `messages, notifications and invalidations cross nodes, and outlast the leader`() throws {
-            try TestCluster.run { cluster in
+            try TestCluster.run(isPatient: false) { cluster in
                 func connect(_ id: Int) throws -> RESPConnection {
                     try RESPConnection(port: cluster.node(id).resp, within: 30)
                 }

@@ -6,7 +6,7 @@ extension EndToEnd {
     @Suite struct `availability` {
         @Test(.thorough)
         func `of five nodes that die one by one a majority serves everything, and fewer only stale reads`() throws {
-            try TestCluster.run(nodes: 5) { cluster in
+            try TestCluster.run(nodes: 5, isPatient: false) { cluster in
                 #expect(try cluster.askUntilServed(1, ["SET", "key", "0"]) == .ok)
                 try cluster.waitCaughtUp()
                 var alive = Set(cluster.nodes.map(\.id))

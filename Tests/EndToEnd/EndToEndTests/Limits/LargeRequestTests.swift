@@ -6,8 +6,8 @@ import Testing
 /// A connection that sends text and large values.
 private struct Sender {
     static let value = [UInt8](repeating: UInt8(ascii: "x"), count: 1 << 20)
-    /// Generous timeouts, because a debug build takes seconds for each large request.
-    static let patience = ["request.timeout=120s", "raft.election_timeout=5s", "memory.limit=2GiB"]
+    /// A generous request timeout, because a debug build takes seconds for each large request.
+    static let patience = ["request.timeout=120s", "memory.limit=2GiB"]
 
     let connection: RESPConnection
 
@@ -36,7 +36,8 @@ private struct Sender {
 extension EndToEnd {
     @Suite struct `requests of over 16 MiB` {
         @Test(.thorough) func `work through a follower, up to the setting`() throws {
-            try TestCluster.run(nodes: 3, settings: Sender.patience + ["limits.atomic_bytes=24MiB"]) { cluster in
+            try TestCluster.run(nodes: 3, settings: Sender.patience + ["limits.atomic_bytes=24MiB"], isPatient: false) {
+                cluster in
                 let leader = try #require(try cluster.leader())
                 let client = try Sender(#require(cluster.nodes.first { $0.id != leader }))
                 try client.expect("RPUSH jobs", mebibytes: 20, .number(20))

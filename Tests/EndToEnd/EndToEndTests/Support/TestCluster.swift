@@ -37,8 +37,8 @@ final class TestCluster: Sendable {
     /// If `body` fails, the tails of the nodes' logs are attached to the failure. With `diskBytes`, each node gets a
     /// `SmallDisk` of that size. `options` are passed to `scripts/cluster start`.
     ///
-    /// The nodes have the timeouts of `Patience`, which `settings` override. A test that tolerates an election at any
-    /// time can clear `isPatient` to get the defaults.
+    /// The nodes have the timeouts of `Patience`, which `settings` override. Tests of failover and of large writes
+    /// clear `isPatient` to get the shipped timeouts.
     static func run(
         nodes count: Int = 3,
         settings: [String] = [],
