@@ -13,6 +13,8 @@ struct Machine {
 
     /// How much lower the background threads' priority is.
     private static let backgroundNiceness: Int32 = 10
+    /// How many groups can prepare large entries before another group has to wait for a thread.
+    private static let preparersMax = 16
 
     init(_ configuration: NodeConfiguration, home: any EventLoop, clock: PosixClock) {
         self.home = home
@@ -35,6 +37,7 @@ struct Machine {
             clock: clock,
             randomness: SystemRandomness()
         )
+        environment.preparers = ThreadWorkerPool(name: "prepare", growingTo: Self.preparersMax)
         if configuration.groupLoopCount > 1 {
             environment.groupLoops = ThreadLoops(name: "group", count: configuration.groupLoopCount)
         }

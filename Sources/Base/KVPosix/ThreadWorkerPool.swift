@@ -18,6 +18,8 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
     private var runningCount = 0
     /// How many jobs may run together; the pool keeps surplus threads, but they stay idle.
     private var runningMax = 0
+    /// While all threads are busy, `submit` adds threads up to this number.
+    private var grownCountMax = 0
     private var isStopping = false
     private var isJoined = false
     private var threads: [pthread_t] = []
@@ -28,6 +30,14 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
     /// - Precondition: `count > 0`.
     package convenience init(name: String, count: Int, niceness: Int32 = 0) {
         self.init(name: name, count: count, niceness: niceness, start: startThreadIfPossible)
+    }
+
+    /// Starts one thread, and another whenever a job would have to wait, up to `countMax` threads.
+    package convenience init(name: String, growingTo countMax: Int) {
+        self.init(name: name, count: 1)
+        gate.lock()
+        grownCountMax = countMax
+        gate.unlock()
     }
 
     init(name: String, count: Int, niceness: Int32, start: @escaping Start) {
@@ -74,6 +84,10 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
         defer { gate.unlock() }
         guard !isStopping else { return }
         jobs.append(job)
+        if threads.count < grownCountMax, runningCount + jobs.count - takenCount > threads.count {
+            threads += addThreads(upTo: threads.count + 1).added
+            runningMax = threads.count
+        }
         gate.signal()
     }
 

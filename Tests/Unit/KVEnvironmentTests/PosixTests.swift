@@ -180,6 +180,24 @@ struct PosixTests {
         #expect(count.load(ordering: .relaxed) == 5000)
     }
 
+    @Test func `a growing pool runs a job while others block, up to its limit`() {
+        let pool = ThreadWorkerPool(name: "pool", growingTo: 3)
+        let (started, released) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
+        let (running, excess) = (Atomic(0), Atomic(0))
+        for _ in 0..<5 {
+            pool.submit {
+                if running.add(1, ordering: .relaxed).newValue > 3 { excess.add(1, ordering: .relaxed) }
+                started.signal()
+                released.wait()
+                running.subtract(1, ordering: .relaxed)
+            }
+        }
+        for _ in 0..<3 { #expect(started.wait(timeout: .now() + 60) == .success) }
+        for _ in 0..<5 { released.signal() }
+        pool.stop()
+        #expect(excess.load(ordering: .relaxed) == 0)
+    }
+
     @Test func `a pool runs as many jobs together as its latest size`() {
         let pool = ThreadWorkerPool(name: "pool", count: 1)
         let (started, released) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))

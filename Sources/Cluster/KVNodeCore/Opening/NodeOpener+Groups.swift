@@ -26,7 +26,12 @@ extension NodeOpener {
 
     /// The state machine of a group that can own shards.
     func makeMachine(_ tablets: [HostedTablet]) -> ShardGroupMachine {
-        let shards = ShardGroupMachine(tablets, readers: environment.readers, home: environment.home)
+        let shards = ShardGroupMachine(
+            tablets,
+            readers: environment.readers,
+            preparers: environment.preparers,
+            home: environment.home
+        )
         shards.plant(settings.plantedBugs, localClock: environment.clock)
         return shards
     }

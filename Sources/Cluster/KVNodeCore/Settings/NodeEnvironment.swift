@@ -17,6 +17,10 @@ package struct NodeEnvironment: Sendable {
     package var logThread: any Scheduler
     /// Threads for block reads.
     package var readers: any WorkerPool
+    /// Threads that prepare entries and build the memtables of large ones.
+    ///
+    /// A group uses one thread at a time, possibly for seconds, so the pool should be able to grow.
+    package var preparers: any WorkerPool
     /// Threads for long scans, kept apart so that they delay no other work.
     package var scanners: any WorkerPool
     /// The threads that search for expired rows.
@@ -54,6 +58,7 @@ package struct NodeEnvironment: Sendable {
         self.home = home
         self.logThread = logThread
         self.readers = readers
+        preparers = readers
         self.scanners = scanners ?? readers
         self.sweepers = sweepers ?? readers
         self.errands = errands ?? background

@@ -6,6 +6,8 @@ import KVStorage
 package struct TabletSettings: Sendable {
     /// The size at which a memtable is full.
     package var memtableBytes = 16 << 20
+    /// The work above which a worker builds an entry's memtables; nil for the default of `TabletOptions`.
+    package var homeWorkBytesMax: Int?
     /// How many bytes all memtables of the node may take.
     package var memoryBudgetBytes = 512 << 20
     /// The target size of a table.
@@ -43,6 +45,7 @@ package struct TabletSettings: Sendable {
         options.memtableBytes = memtableBytes
         options.firstMemtableBytes =
             memtableBytes / 4 + Int(environment.randomness.next() % UInt64(memtableBytes * 3 / 4 + 1))
+        if let homeWorkBytesMax { options.homeWorkBytesMax = homeWorkBytesMax }
         options.rewrittenPrefix = TabletRows.rewrittenPrefix
         options.expiry = TabletRows.expiry
         options.slots = TabletRows.slots

@@ -154,7 +154,7 @@ extension RaftCore {
         if role == .leader {
             tickAsLeader()
         } else {
-            if !toleratesSilence || leader == nil { electionElapsed += 1 }
+            electionElapsed += 1
             if promiseTicks > 0 { promiseTicks -= 1 }
             tickForwardedReads()
             if electionElapsed >= electionTimeout, mayCampaign {
@@ -206,7 +206,7 @@ extension RaftCore {
 
     private mutating func tickAsLeader() {
         heartbeatElapsed += 1
-        if !toleratesSilence { electionElapsed += 1 }
+        electionElapsed += 1
         isCommitDue = true
         if electionElapsed >= settings.electionTicks {
             electionElapsed = 0

@@ -68,11 +68,6 @@ package struct RaftCore: Sendable {
     package var now: UInt64 = 0
     /// The number of ticks for which this replica must not vote, because a leader may hold a lease.
     var promiseTicks = 0
-    /// Whether election timers are suspended.
-    ///
-    /// If so, a leader skips its quorum checks, and a follower keeps waiting for its leader. This does not affect
-    /// safety.
-    package var toleratesSilence = false
     /// Whether a recovery keeps this replica from campaigning; the host must then deliver no message.
     package internal(set) var isFenced = false
     var forwardedReads: ForwardedReads

@@ -77,9 +77,6 @@ package final class GroupHost: @unchecked Sendable {
     /// Nil unless this node is in the standby.
     package var applyGate: (any ApplyGate)?
 
-    /// Pauses the election timers while a large write is applied.
-    var electionGrace = ElectionGrace()
-
     /// Whether any client is blocked on a group that this node leads.
     package var hasWaiters = false
     /// Whether replicas call `historyChanged`; true if the change history has ever been enabled in the cluster.

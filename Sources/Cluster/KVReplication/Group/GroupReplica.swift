@@ -131,7 +131,6 @@ package final class GroupReplica: @unchecked Sendable {
         guard stopReason == nil else { return }
         noteRest(count)
         if settings.leases { core.now = host.clock.monotonicNanoseconds }
-        core.toleratesSilence = host.electionGrace.lasts(at: host.clock.monotonicNanoseconds)
         for _ in 0..<ticks.take(count) { core.tick() }
         let now = host.clock.monotonicNanoseconds
         noteShift()

@@ -18,12 +18,15 @@ package import KVStorage
 /// while the applier waits for the disk. If the result is `.blocked` or `.stalled`, the caller must pass the same entry
 /// again. The replies are available once the result is `.applied`.
 ///
+/// No call takes long. Workers prepare the shards that need much work, and build the memtables of large batches. The
+/// home scheduler then writes all shards in one step.
+///
 // SENDABLE: owned by the group's home scheduler; nothing else touches it.
 package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     package enum Progress {
         /// The entry is applied, and its replies can be read.
         case applied
-        /// Rows must be read from disk first.
+        /// Rows must be read from disk first, or the entry needs much work.
         ///
         /// The caller runs `MissingRows.fetch()` on a worker for each element. It then passes the results to the
         /// `deliver` method on the home scheduler, and applies the entry again.
@@ -53,9 +56,6 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     package private(set) var hasChangedEtcd = false
     /// Whether any shard holds an etcd keyspace, or has held one since this applier was created.
     package private(set) var mayHoldEtcd: Bool
-    /// Whether a worker is preparing an entry that has an allowance, and may therefore exceed the built-in write
-    /// limits.
-    package private(set) var mayBeLarge = false
     /// Whether any request in the last entry failed because it exceeded a size limit that an allowance can raise.
     package private(set) var hasRefusedForSize = false
     /// The length of a string that the last entry refused, because it fits only into pages; 0 if there is none.
@@ -67,7 +67,13 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     private var touched: [ShardStateMachine<Store>] = []
     /// How many shards in `touched` have been written; -1 if the entry is not prepared yet.
     private var writtenCount = -1
+    /// The index of the entry that was prepared last, or is being prepared.
     private var preparedIndex: LogIndex = 0
+    /// The lowest `RowStore.homeWorkBytesMax` of the shards.
+    private var homeWorkBytesMax: Int
+    /// The results of workers for the shards whose batches are large; empty for most entries.
+    private var largeCommits: [ShardID: LargeCommit] = [:]
+    private var largeResults: [FetchedRows] = []
     private var prefetch = WritePrefetch()
     private var readPrefetch = ReadPrefetch()
     /// Commands for shards that this group does not have.
@@ -82,6 +88,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             precondition(self.machines[number] == nil, "shard \(number) occurs twice")
             self.machines[number] = machine
         }
+        homeWorkBytesMax = machines.map(\.store.homeWorkBytesMax).min() ?? .max
         loggedTime = machines.map(\.mark.loggedTime).max() ?? 0
         mayHoldEtcd = machines.contains { $0.mark.flags.contains(.holdsEtcd) }
     }
@@ -103,6 +110,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         for machine in touched { machine.entry.commands.removeAll(keepingCapacity: true) }
         touched.removeAll()
         machines[number] = machine
+        homeWorkBytesMax = min(homeWorkBytesMax, machine.store.homeWorkBytesMax)
         if machine.mark.flags.contains(.holdsEtcd) { mayHoldEtcd = true }
         advanceTime(to: machine.mark.loggedTime)
     }
@@ -118,6 +126,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     /// - Throws: an error after which the group must stop applying.
     package func apply(_ entry: Entry, wantsReplies: Bool) throws(ApplyError) -> Progress {
         if writtenCount < 0 || preparedIndex != entry.index {
+            if exchange(&preparedIndex, with: entry.index) != entry.index, !largeResults.isEmpty { largeResults = [] }
             writtenCount = -1
             let missing = try entry.payload.withUnsafeBufferPointer { (payload) throws(ApplyError) in
                 try prepare(entry, UnsafeRawBufferPointer(payload), wantsReplies)
@@ -126,29 +135,37 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             writtenCount = 0
             (expiredCount, evictedCount, hasChangedLocks, hasChangedEtcd) = (0, 0, false, false)
             (workBytes, hasRefusedForSize, refusedStringBytes) = (0, false, 0)
-            preparedIndex = entry.index
+            if !largeCommits.isEmpty { largeCommits = [:] }
+            var (bytesLeft, large) = (homeWorkBytesMax, [MissingRows<Store>]())
             for machine in touched {
                 workBytes += machine.entry.batch.byteCount + machine.entry.collections.workBytes
-                machine.store.announce(machine.entry.batch, to: &prefetch)
+                let bytes = machine.entry.batch.workBytes
+                if bytes <= bytesLeft {
+                    bytesLeft &-= bytes
+                    machine.store.announce(machine.entry.batch, to: &prefetch)
+                } else {
+                    large.append(building(for: machine))
+                }
             }
             prefetch.run()
+            guard large.isEmpty else { return .blocked(large) }
         }
         // Make room in every shard before writing to any. Reads continue during a write stall, and must not see a
         // partly applied entry.
+        let isLarge = !largeCommits.isEmpty
         var next = writtenCount + 1
         while next < touched.count {
-            guard touched[next].store.makeRoom(for: touched[next].entry.batch) else { return .stalled }
+            let machine = touched[next]
+            let isBuilt = isLarge && largeCommits[machine.shard] != nil
+            guard isBuilt ? machine.store.makeRoomForBuiltBatch() : machine.store.makeRoom(for: machine.entry.batch)
+            else { return .stalled }
             next += 1
         }
-        if let sizeChanges {
-            for machine in touched[writtenCount...] {
-                sizeChanges.record(machine.entry.batch, in: machine.shard, after: machine.mark.revision)
-            }
-        }
+        if let sizeChanges { record(in: sizeChanges) }
         while writtenCount < touched.count {
             let machine = touched[writtenCount]
-            do {
-                try machine.commit()
+            do throws(StorageError) {
+                if isLarge { try commitLarge(machine) } else { try machine.commit() }
             } catch .memtablesFull {
                 return .stalled
             } catch {
@@ -177,9 +194,43 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         }
     }
 
-    /// Takes rows that were read for the blocked entry.
+    @inline(never)
+    private func building(for machine: ShardStateMachine<Store>) -> MissingRows<Store> {
+        var work = MissingRows(shard: machine.shard, store: machine.store, keys: [], heads: [])
+        work.build = machine.largeCommitJob(measuring: sizeChanges?.databases)
+        return work
+    }
+
+    @inline(never)
+    private func commitLarge(_ machine: ShardStateMachine<Store>) throws(StorageError) {
+        guard let large = largeCommits[machine.shard] else { return try machine.commit() }
+        try machine.commit(large)
+        largeCommits[machine.shard] = nil
+    }
+
+    /// Records the batches that are not written yet.
+    private func record(in log: SizeChangeLog) {
+        for machine in touched[writtenCount...] {
+            // Measuring may have begun, or changed its databases, while the worker ran.
+            if let recorded = largeCommits[machine.shard]?.sizeChanges, recorded.databases == log.databases {
+                log.takeOver(recorded)
+            } else {
+                log.record(machine.entry.batch, in: machine.shard, after: machine.mark.revision)
+            }
+        }
+    }
+
+    /// Takes a worker's results for the blocked entry.
     package func deliver(_ rows: FetchedRows, for shard: ShardID) {
-        self[shard]?.entry.deliver(rows)
+        if let large = rows.largeCommit { largeCommits[shard] = large } else { self[shard]?.entry.deliver(rows) }
+        if rows.isLarge { largeResults.append(rows) }
+    }
+
+    /// Takes the large buffers that workers made for the last entry, so that the caller can free them on a worker.
+    ///
+    /// Otherwise, the next entry frees them.
+    package func takeLargeResults() -> [FetchedRows]? {
+        largeResults.isEmpty ? nil : exchange(&largeResults, with: [])
     }
 
     /// Visits the replies to the last entry, shard by shard, with the ordinal of each command.
@@ -210,7 +261,6 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         for machine in touched { machine.entry.commands.removeAll(keepingCapacity: true) }
         touched.removeAll(keepingCapacity: true)
         strays.removeAll()
-        mayBeLarge = false
         guard entry.kind == .commands else { return [] }
         let allowance: Allowance
         do {
@@ -227,11 +277,24 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         let time = localClock?.wallMilliseconds ?? entry.time
         let stamp = EntryStamp(index: entry.index, term: entry.term, time: time)
         var missing: [MissingRows<Store>] = []
-        var next = 0
+        // Each shard limits its own work. Once the shards together have done that much, workers take the others.
+        var (next, homeBytes) = (0, 0)
         while next < touched.count {
             let machine = touched[next]
             (machine.entry.demand, machine.entry.allowance) = (demand, allowance)
-            switch try machine.prepare(stamp, payload: payload, wantsReplies: wantsReplies) {
+            let preparation: ShardStateMachine<Store>.Preparation
+            if homeBytes > CollectionStage.homeRowBytesMax, stamp.index > machine.mark.appliedIndex,
+                !machine.entry.hasResults(for: stamp.index)
+            {
+                machine.entry.begin(stamp, after: machine.mark)
+                preparation = .needsWorker
+            } else {
+                preparation = try machine.prepare(stamp, payload: payload, wantsReplies: wantsReplies)
+            }
+            if preparation != .skipped {
+                homeBytes &+= machine.entry.arena.count &+ machine.entry.collections.workBytes
+            }
+            switch preparation {
             case .ready: next += 1
             case .skipped:
                 machine.entry.commands.removeAll(keepingCapacity: true)
@@ -246,7 +309,6 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
                     overlay.prepareOnWorker(stamp, payload: entry.payload, wantsReplies: wantsReplies)
                 }
                 missing.append(work)
-                mayBeLarge = allowance.isGranted
                 next += 1
             }
         }
@@ -290,7 +352,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     }
 }
 
-/// Rows that must be read before an entry can be applied.
+/// Rows that must be read before an entry can be applied, or other work that the entry needs from a worker.
 package struct MissingRows<Store: RowStore>: Sendable {
     package let shard: ShardID
     let store: Store
@@ -301,6 +363,11 @@ package struct MissingRows<Store: RowStore>: Sendable {
     ///
     /// It is set only if the commands must be run to find out which rows they need.
     var prepare: (@Sendable () -> Result<PreparedEntry, ApplyError>)?
+    /// A closure that the worker calls if this shard's prepared batch is large.
+    var build: (@Sendable () -> LargeCommit?)?
+
+    /// Whether `fetch` may keep the worker busy for seconds.
+    package var mayTakeLong: Bool { prepare != nil || build != nil }
 
     /// Reads the rows, from disk if necessary.
     ///
@@ -309,7 +376,7 @@ package struct MissingRows<Store: RowStore>: Sendable {
     /// - Throws: if stored bytes are damaged or a file cannot be read; the shard then stops.
     package func fetch() throws(StorageError) -> FetchedRows {
         var fetched = FetchedRows()
-        fetched.prepared = prepare?()
+        (fetched.prepared, fetched.largeCommit) = (prepare?(), build?())
         for key in keys {
             let bytesMax = heads.contains(key) ? TabletRows.headerBytesMax : Int.max
             fetched.rows.updateValue(

@@ -13,6 +13,7 @@ package import KVStorage
 ///    `deliver` keeps them until the entry is applied, so each retry makes progress despite cache evictions.
 ///    If a command on collections needs the disk or much work, a worker prepares the whole entry on an `overlay`.
 /// 3. `commit` writes all changes in one batch with the new mark (index, term, revision, time, hash).
+///    If the batch is large, a worker does most of that ahead; see `LargeCommit`.
 /// 4. The replies can be read once, until the next `prepare`.
 ///
 /// An entry at or below the tablet's own applied index is skipped. The outcome depends only on the entry and the rows,
@@ -154,9 +155,14 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// - Throws: the store's error; after `memtablesFull`, the call can be retried.
     func commit() throws(StorageError) {
         try store.write(entry.batch, mark: entry.mark)
+        if !entry.collections.pages.isEmpty { rememberPages() }
+        endCommit()
+    }
+
+    @inline(__always)
+    func endCommit() {
         mark = entry.mark
         if entry.lock != nil { cachedLock = entry.lock }
-        if !entry.collections.pages.isEmpty { rememberPages() }
         if entry.collections.hasLongRoot { longPages.hasLongRoot = true }
         entry.end()
     }

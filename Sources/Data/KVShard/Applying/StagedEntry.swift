@@ -152,6 +152,11 @@ struct StagedEntry {
         hasFetched = true
     }
 
+    /// Whether `prepare` would only take over earlier results for the entry at `index`.
+    mutating func hasResults(for index: LogIndex) -> Bool {
+        (isReady && mark.appliedIndex == index) || (hasFetched && fetched.prepared != nil)
+    }
+
     /// Takes the results of an attempt that has succeeded on a worker.
     mutating func takePrepared() -> PreparedEntry {
         PreparedEntry(

@@ -4,7 +4,7 @@ import KVRequests
 /// Estimates the longest page of each collection in a shard, as a bound on the size of its elements.
 ///
 /// It is used only for local memory estimates, so replicas need not agree.
-package struct LongPages {
+package struct LongPages: Sendable {
     static let countMax = 1_024
     static let hugeCountMax = 65_536
     /// The size above which a page is called *huge*.

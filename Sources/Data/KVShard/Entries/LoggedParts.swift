@@ -57,19 +57,6 @@ extension LoggedParts {
         else { return nil }
         try? self.init(fields, in: request.slot)
     }
-
-    /// The total `stagedBytes` of the entry's `runParts` commands; nil if it has none.
-    package static func stagedBytes(ofEntry payload: [UInt8]) -> UInt64? {
-        payload.withUnsafeBytes { payload in
-            var (reader, sum) = (EntryReader(payload), UInt64?.none)
-            while let command = try? reader.next() {
-                if let parts = LoggedParts(request: command.request(in: payload)) {
-                    sum = (sum ?? 0) &+ parts.stagedBytes
-                }
-            }
-            return sum
-        }
-    }
 }
 
 extension ShardStateMachine {

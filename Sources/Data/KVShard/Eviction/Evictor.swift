@@ -118,7 +118,7 @@ package final class Evictor: @unchecked Sendable {
         let byDatabase = Database.selectable.map { scopes[rules.scope(of: $0)] }
         let countsWrites = byDatabase.map { $0?.rule.policy.order == .leastFrequentlyUsed }
         let meters = byDatabase.map { $0?.meters ?? [:] }
-        for (shard, database, change) in changes.items {
+        for (shard, database, change) in changes.all {
             meters[database.number][shard]?.note(change, in: database)
             if countsWrites[database.number], case .written(let key) = change { accesses.noteWrite(of: key.hash) }
         }

@@ -46,11 +46,16 @@ enum SizeChange: Sendable {
 /// SENDABLE: used by whichever thread applies the group's entries, and on the home scheduler between entries.
 package final class SizeChangeLog: @unchecked Sendable {
     package struct Changes: Sendable {
-        var items: [(shard: ShardID, database: Database, change: SizeChange)] = []
+        typealias Item = (shard: ShardID, database: Database, change: SizeChange)
+
+        /// The items before `items`, in separate arrays, so that adding those of a large batch copies nothing.
+        fileprivate var earlier: [[Item]] = []
+        fileprivate var items: [Item] = []
         /// The size of the written rows.
         package fileprivate(set) var bytes = 0
 
-        package var count: Int { items.count }
+        package var count: Int { earlier.reduce(items.count) { $0 + $1.count } }
+        var all: some Sequence<Item> { (earlier + [items]).joined() }
     }
 
     /// The databases whose changes are recorded.
@@ -59,7 +64,16 @@ package final class SizeChangeLog: @unchecked Sendable {
 
     package init() {}
 
+    init(databases: DatabaseSet) { self.databases = databases }
+
     package func take() -> Changes { exchange(&pending, with: Changes()) }
+
+    /// Moves the changes that a worker has recorded in `other` to this log.
+    func takeOver(_ other: SizeChangeLog) {
+        let changes = other.take()
+        pending.earlier += [exchange(&pending.items, with: []), changes.items]
+        pending.bytes += changes.bytes
+    }
 
     /// Records a batch that is about to be written to a shard whose revision is `revision`.
     func record(_ batch: borrowing WriteBatch, in shard: ShardID, after revision: UInt64) {

@@ -94,6 +94,9 @@ package final class GroupTrial<Store: RowStore> {
             && overlays.all.reduce(0) { $0 + $1.entry.known.count } <= Self.continuedRowsMax
     }
 
+    /// Whether freeing the trial may take milliseconds.
+    package var isLarge: Bool { overlays.all.reduce(copies.byteCount) { $0 + $1.trialBytes } > 8 << 20 }
+
     /// Chooses the keyspace events of the current round, before its first job.
     ///
     /// Events that need extra reads are left out, because those reads would count against the limits of a job.

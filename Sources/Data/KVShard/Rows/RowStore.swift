@@ -37,6 +37,22 @@ package protocol RowStore: AnyObject, Sendable {
     /// Makes room for a batch; returns false if `write` would throw `memtablesFull`.
     func makeRoom(for batch: borrowing WriteBatch) -> Bool
 
+    /// The most `WriteBatch.workBytes` that the home scheduler may write for one entry; a worker builds the rest.
+    var homeWorkBytesMax: Int { get }
+
+    /// Does the work of writing a batch without changing the store; nil if the store cannot do that.
+    ///
+    /// Call it on a worker. The next write must be that of the result.
+    func makeBuilt(_ batch: borrowing WriteBatch, mark: TabletMark) -> BuiltBatch?
+
+    /// Writes a built batch and its mark atomically, in constant time.
+    ///
+    /// - Throws: `memtablesFull` if the write can be retried; any other error is final.
+    func write(_ built: BuiltBatch) throws(StorageError)
+
+    /// Returns false if writing a built batch would throw `memtablesFull`.
+    func makeRoomForBuiltBatch() -> Bool
+
     /// Hints that `batch` is written next, so that `prefetch` can load the affected memory into the CPU cache.
     func announce(_ batch: borrowing WriteBatch, to prefetch: inout WritePrefetch)
 
@@ -57,6 +73,9 @@ package protocol RowStore: AnyObject, Sendable {
     ///
     /// Thread-safe.
     func recall(_ key: RememberedKey) -> [UInt8]?
+
+    /// Removes all values that `remember` has cached.
+    func forgetRemembered()
 
     /// Records that a client has read a user key, for the eviction policies that keep such keys.
     ///
@@ -103,6 +122,15 @@ extension RowStore {
     /// Throws by default; only etcd keyspaces need this cursor, and a store has none by default.
     package func makeCursor(at snapshot: Snapshot?, below end: [UInt8]) throws(StorageError) -> Cursor { throw .closed }
 
+    /// By default, a store writes every batch on the home scheduler.
+    package var homeWorkBytesMax: Int { .max }
+
+    package func makeBuilt(_ batch: borrowing WriteBatch, mark: TabletMark) -> BuiltBatch? { nil }
+
+    package func write(_ built: BuiltBatch) throws(StorageError) { preconditionFailure("this store builds no batch") }
+
+    package func makeRoomForBuiltBatch() -> Bool { true }
+
     /// By default, a store neither prefetches nor caches.
     package func announce(_ batch: borrowing WriteBatch, to prefetch: inout WritePrefetch) {}
 
@@ -113,6 +141,8 @@ extension RowStore {
     package func remember(_ value: [UInt8]?, as key: RememberedKey) {}
 
     package func recall(_ key: RememberedKey) -> [UInt8]? { nil }
+
+    package func forgetRemembered() {}
 
     package func noteRead(of key: UnsafeRawBufferPointer) {}
 }

@@ -17,6 +17,13 @@ package struct FetchedRows: Sendable {
     var rows: [[UInt8]: [UInt8]?] = [:]
     /// Set if a worker prepared all of the entry's commands for this shard.
     var prepared: Result<PreparedEntry, ApplyError>?
+    var largeCommit: LargeCommit?
+
+    /// Whether a worker should free these results, after the entry is applied.
+    var isLarge: Bool {
+        guard case .success(let entry) = prepared else { return largeCommit != nil }
+        return entry.arena.count + entry.changes.batch.workBytes > 4 << 20
+    }
 
     init() {}
 

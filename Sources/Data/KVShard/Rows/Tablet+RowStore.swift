@@ -19,6 +19,13 @@ extension Tablet: RowStore {
         }
     }
 
+    package var homeWorkBytesMax: Int { options.homeWorkBytesMax }
+
+    /// Returns nil if the tablet has a log of its own, which must get the batch first.
+    package func makeBuilt(_ batch: borrowing WriteBatch, mark: TabletMark) -> BuiltBatch? {
+        log == nil ? build(batch, mark: mark) : nil
+    }
+
     @inline(__always)
     package func noteRead(of key: UnsafeRawBufferPointer) { options.shared.accesses.noteRead(of: key) }
 

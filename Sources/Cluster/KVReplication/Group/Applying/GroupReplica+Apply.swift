@@ -125,16 +125,6 @@ extension GroupReplica {
                 }
             }
             if case .blocked(let load) = outcome {
-                if shards != nil, let bytes = LoggedParts.stagedBytes(ofEntry: entry.payload) {
-                    host.electionGrace.grant(
-                        bytes: bytes,
-                        for: entry.index,
-                        of: id,
-                        now: host.clock.monotonicNanoseconds
-                    )
-                } else if shards?.mayBeLarge == true {
-                    watchPreparation(of: entry.index, since: host.clock.monotonicNanoseconds)
-                }
                 block(load)
                 return false
             }
@@ -157,7 +147,7 @@ extension GroupReplica {
         }
         host.expiredKeys += shards?.expiredCount ?? 0
         host.evictedKeys += shards?.evictedCount ?? 0
-        if !demand.isEmpty, let events = shards?.takeEvents(), !events.isEmpty { observer?.keysChanged(self, events) }
+        if !demand.isEmpty, let events = shards?.takeEvents(), !events.isEmpty { report(events) }
         return true
     }
 

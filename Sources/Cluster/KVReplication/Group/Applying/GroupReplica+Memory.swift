@@ -24,7 +24,7 @@ extension GroupReplica {
     /// How many bytes an applied entry counts toward `applyBytesMax`.
     ///
     /// This is the entry's size plus 1/64 of the bytes that were processed to apply it.
-    func cost(ofApplied entry: Entry) -> Int { entry.size + (weighedShards?.workBytes ?? 0) / 64 }
+    func cost(ofApplied entry: Entry) -> Int { entry.size + (shards?.workBytes ?? 0) / 64 }
 
     /// The state machine that is used to estimate the memory needs of writes.
     ///

@@ -16,6 +16,7 @@ package final class ShardGroupMachine: GroupStateMachine {
     private var applier: EntryApplier<Tablet>
     private var readPrefetch = ReadPrefetch()
     private let readers: any WorkerPool
+    private let preparers: any WorkerPool
     private let home: any Scheduler
     private var plantedBugs: PlantedBugs = []
     private var sessionActivity: SessionActivity?
@@ -27,10 +28,16 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// How long an entry waits for memtables to be flushed before it is tried again.
     static let stallNanoseconds: UInt64 = 5_000_000
 
-    package init(_ tablets: [HostedTablet], readers: any WorkerPool, home: any Scheduler) {
+    package init(
+        _ tablets: [HostedTablet],
+        readers: any WorkerPool,
+        preparers: (any WorkerPool)? = nil,
+        home: any Scheduler
+    ) {
         self.tablets = tablets
         activeTablets = tablets
         self.readers = readers
+        self.preparers = preparers ?? readers
         self.home = home
         applier = Self.applier(over: tablets)
     }
@@ -113,7 +120,6 @@ package final class ShardGroupMachine: GroupStateMachine {
         get { applier.sizeChanges }
         set { applier.sizeChanges = newValue }
     }
-    var mayBeLarge: Bool { applier.mayBeLarge }
     var hasRefusedForSize: Bool { applier.hasRefusedForSize }
     var refusedStringBytes: Int { applier.refusedStringBytes }
 
@@ -226,6 +232,7 @@ package final class ShardGroupMachine: GroupStateMachine {
         switch try ahead?.outcome.get() ?? applier.apply(entry, wantsReplies: wantsReplies) {
         case .applied:
             if wantsReplies { applier.forEachReply { ordinal, answer in reply(Int(ordinal), answer) } }
+            if let results = applier.takeLargeResults() { preparers.release(results, after: home) }
             return .done
         case .blocked(let missing): return .blocked { [self] resume in fetch(missing, resume) }
         case .stalled:
@@ -237,7 +244,7 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     private func fetch(_ missing: [MissingRows<Tablet>], _ resume: @escaping @Sendable ((any Error)?) -> Void) {
         let applier = applier
-        readers.submit { [home] in
+        (missing.contains { $0.mayTakeLong } ? preparers : readers).submit { [home] in
             do {
                 let fetched = try missing.map { ($0.shard, try $0.fetch()) }
                 home.execute {

@@ -134,5 +134,15 @@ final class ExecutorRound: @unchecked Sendable {
         return filled
     }
 
+    /// Leaves a large trial to a worker to free; call it in the job of the home scheduler that ends the round.
+    func releaseTrialIfLarge(on host: GroupHost) {
+        if trial.isLarge { host.readers.release(Remains(trial: trial), after: host.home) }
+    }
+
+    // SENDABLE: the worker only releases the trial.
+    private struct Remains: @unchecked Sendable {
+        let trial: GroupTrial<Tablet>
+    }
+
     func failAll(_ error: ServiceError) { for program in programs where !isAbandoned { program.origin.fail(error) } }
 }

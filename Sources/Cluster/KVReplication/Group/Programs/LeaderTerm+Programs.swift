@@ -157,6 +157,7 @@ extension LeaderTerm {
     {
         defer { group.askForTurn() }
         let postponed = group.executorWorker.endRound()
+        round.releaseTrialIfLarge(on: group.host)
         executor.putBack(unfinished)
         guard group.isLeader, !group.isQuarantined else { return group.giveBack() }
         if isValid { proposeEntry(of: round, in: group) }

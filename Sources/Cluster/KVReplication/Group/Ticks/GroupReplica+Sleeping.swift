@@ -121,7 +121,6 @@ extension GroupReplica {
         let slept = isAsleep ? Int(sleep.excusedNanoseconds(at: now) / settings.tickNanoseconds) : 0
         wakeGroup()
         guard core.role == .follower, leaderNode == node else { return }
-        core.toleratesSilence = host.electionGrace.lasts(at: now)
         // Never deliver more ticks than have really passed. That would shorten this follower's promise not to vote, on
         // which the leader's lease depends.
         for _ in 0..<min(slept, settings.electionTicks * 3 / 5) { core.tick() }
