@@ -183,7 +183,8 @@ struct PosixTests {
     @Test func `a growing pool runs a job while others block, up to its limit`() {
         let pool = ThreadWorkerPool(name: "pool", growingTo: 3)
         let (started, released) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
-        let (running, excess) = (Atomic(0), Atomic(0))
+        let running = Atomic(0)
+        let excess = Atomic(0)
         for _ in 0..<5 {
             pool.submit {
                 if running.add(1, ordering: .relaxed).newValue > 3 { excess.add(1, ordering: .relaxed) }
