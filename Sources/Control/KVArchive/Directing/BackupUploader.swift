@@ -76,16 +76,7 @@ struct BackupUploader {
             let same = nodes.filter {
                 $0 == earlier[id] ?? survey.sources[id] && isTrusted($0) && !picture.standby.contains($0)
             }
-            replicas += (same.isEmpty ? nodes : same).map {
-                .init(
-                    node: $0,
-                    group: id,
-                    isLeader: $0 == group.leader,
-                    term: 0,
-                    appliedIndex: 0,
-                    isStandby: picture.standby.contains($0)
-                )
-            }
+            replicas += (same.isEmpty ? nodes : same).map { picture.replica(of: id, on: $0) }
         }
         let chosen = sources.choose(among: replicas)
         for (node, groups) in chosen {

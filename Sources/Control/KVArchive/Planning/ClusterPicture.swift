@@ -1,4 +1,5 @@
 import KVAdminModel
+import KVBackup
 
 /// The director's view of the cluster's groups and shards at one moment.
 struct ClusterPicture: Equatable, Sendable {
@@ -32,6 +33,18 @@ struct ClusterPicture: Equatable, Sendable {
 
     /// The nodes that hold a group and are connected.
     func reachable(_ group: UInt32) -> [String] { groups[group]?.nodes.filter { !disconnected.contains($0) } ?? [] }
+
+    /// A node's replica as a source of backups; the picture knows neither its term nor its applied index.
+    func replica(of group: UInt32, on node: String) -> BackupSources.Replica {
+        .init(
+            node: node,
+            group: group,
+            isLeader: node == groups[group]?.leader,
+            term: 0,
+            appliedIndex: 0,
+            isStandby: standby.contains(node)
+        )
+    }
 }
 
 extension ClusterPicture {

@@ -45,16 +45,8 @@ struct LogPlanner {
                     )
                 }
             }
-            replicas += picture.reachable(id).filter { lacking[id]?.nodes.contains($0) != true }.map {
-                .init(
-                    node: $0,
-                    group: id,
-                    isLeader: $0 == group.leader,
-                    term: 0,
-                    appliedIndex: 0,
-                    isStandby: picture.standby.contains($0)
-                )
-            }
+            replicas += picture.reachable(id).filter { lacking[id]?.nodes.contains($0) != true }
+                .map { picture.replica(of: id, on: $0) }
         }
         return sources.choose(among: replicas).mapValues { groups in
             groups.map { id in
