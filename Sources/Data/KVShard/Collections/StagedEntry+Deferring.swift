@@ -122,7 +122,11 @@ extension StagedEntry {
         var after = KnownRow.absent
         if let kind {
             after = KnownRow(version: 0, expiresAt: expiresAt, bytes: 0..<0, kind: kind)
-            if kind.type != .string { mark.flags.insert(.holdsCollections) }
+            if kind.type != .string {
+                mark.flags.insert(.holdsCollections)
+            } else if kind.isSpread {
+                mark.flags.insert(.holdsLongStrings)
+            }
             if expiresAt != 0 || kind.firstFieldExpiry != 0 { mark.flags.insert(.holdsExpiries) }
         }
         (after.version, after.bytes, after.deferredCapacity) = (mark.revision, start..<start + count, capacity)

@@ -110,6 +110,7 @@ extension ShardStateMachine {
             guard entry.hasRoom(forRowOf: size, by: request.operation), entry.stage(changes) else {
                 return entry.failedAsFull()
             }
+            if written.kind.isSpread { entry.mark.flags.insert(.holdsLongStrings) }
             var answer = StagedReply(outcome: outcome)
             let count = written.bytes.withUnsafeBytes { bytes in
                 let change = Decision.Change.set(bytes, .empty, expiresAt: expiresAt)
