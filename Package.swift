@@ -204,8 +204,8 @@ let tree: [[Module]] = [
             "KVBackup",
             .library,
             [
-                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVLog", "KVRaft", "KVReplication",
-                "KVRequests", "KVService", "KVShard", "KVStorage",
+                "KVAdminModel", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVLog", "KVRaft",
+                "KVReplication", "KVRequests", "KVService", "KVShard", "KVStorage",
             ]
         ),
         Module(
@@ -273,7 +273,7 @@ let tree: [[Module]] = [
             ]
         ),
         Module("KVRESPReader", .library, ["NIOCore"]),
-        Module("KVRedisFormat", .library, ["KVBase"]),
+        Module("KVRedisFormat", .library, ["KVBase", "KVRequests"]),
         Module("KVScript", .library, ["CLua", "KVBase"]),
         Module(
             "KVRedisCommands",

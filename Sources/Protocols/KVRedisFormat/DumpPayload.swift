@@ -43,10 +43,14 @@ package struct DumpPayload: Equatable, Sendable {
         return (Array(payload.prefix(Int(check.valueBytes))), version)
     }
 
+    /// Decodes a payload whose value, with `bytesPerElement` for each element, has at most `bytesMax` bytes.
     package init(decoding payload: [UInt8], bytesMax: Int = DumpPayload.bytesMax) throws(Failure) {
         let (body, version) = try Self.verified(payload)
         var pieces = [body]
-        var reader = RDBReader(payloadOf: RedisKey([]), version: version) { pieces.popLast() ?? [] }
+        let stringBytesMax = min(max(0, bytesMax - Self.bytesPerElement), Limits.stringBytesMax)
+        var reader = RDBReader(payloadOf: RedisKey([]), version: version, stringBytesMax: stringBytesMax) {
+            pieces.popLast() ?? []
+        }
         var bytes = 0
         self.init(.string, [])
         while true {

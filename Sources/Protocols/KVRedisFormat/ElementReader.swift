@@ -59,6 +59,7 @@ struct ElementReader {
     }
 
     private func plainElement(_ input: inout RDBInput) throws(RDBError) -> RedisElement {
+        if type == .string { return RedisElement(try input.readString(skippingOver: input.stringValueBytesMax)) }
         var expiresAt = stored == .expiringHash || stored == .draftExpiringHash ? try input.readLength() : 0
         if stored == .expiringHash, expiresAt != 0 {
             expiresAt = try Self.expiry(expiresAt - 1, input) + Self.expiry(firstExpiry, input)

@@ -12,8 +12,8 @@ import KVBase
 package enum RDBFormat {
     /// The length of the signature and the version.
     package static let headerBytes = 9
-    /// The maximum size in bytes of a string or packed block that the reader loads into memory.
-    package static let stringBytesMax = Limits.valueBytesMax
+    /// The maximum size in bytes of a key, an element or a packed block that the reader loads into memory.
+    package static let elementBytesMax = Limits.valueBytesMax
     /// The maximum number of elements in one part of a value.
     package static let partElementsMax = 5_000
     /// The maximum size in bytes of one part of a value; a part with a single element may be larger.

@@ -1,3 +1,5 @@
+import KVBase
+
 /// Reads RDB numbers and strings from input that arrives in chunks of any size.
 ///
 /// It allocates memory only for bytes that have arrived, so a corrupt length cannot exhaust memory.
@@ -8,10 +10,14 @@ struct RDBInput {
     /// The length and the checksum of all earlier pieces.
     private var earlierBytes: UInt64 = 0
     private var earlierChecksum = CRC64()
+    /// The limit for a key's value if that value is a string.
+    let stringValueBytesMax: Int
     /// Set when `readString` skips a string over the limit; the caller clears it.
     var hasSkippedString = false
 
-    init(_ source: @escaping () throws -> [UInt8]) { self.source = source }
+    init(stringValueBytesMax: Int = Limits.stringBytesMax, _ source: @escaping () throws -> [UInt8]) {
+        (self.stringValueBytesMax, self.source) = (stringValueBytesMax, source)
+    }
 
     var offset: UInt64 { earlierBytes + UInt64(position) }
 
@@ -85,9 +91,9 @@ struct RDBInput {
 
     /// Reads the next string.
     ///
-    /// If it exceeds `RDBFormat.stringBytesMax`, this returns no bytes and sets `hasSkippedString`.
-    mutating func readString() throws(RDBError) -> [UInt8] {
-        if let string = try readString(bytesMax: UInt64(RDBFormat.stringBytesMax)) { return string }
+    /// If it exceeds the limit, this returns no bytes and sets `hasSkippedString`.
+    mutating func readString(skippingOver limit: Int = RDBFormat.elementBytesMax) throws(RDBError) -> [UInt8] {
+        if let string = try readString(bytesMax: UInt64(limit)) { return string }
         hasSkippedString = true
         return []
     }

@@ -1,3 +1,5 @@
+package import KVRequests
+
 /// The types that both Redis and this store have.
 package enum RedisType: Sendable, CaseIterable {
     case string
@@ -7,6 +9,17 @@ package enum RedisType: Sendable, CaseIterable {
     case sortedSet
     /// A stream, whose elements are encoded `StreamItem` values.
     case stream
+
+    package init(_ type: ValueType) {
+        switch type {
+        case .string: self = .string
+        case .hash: self = .hash
+        case .list: self = .list
+        case .set: self = .set
+        case .sortedSet: self = .sortedSet
+        case .stream: self = .stream
+        }
+    }
 }
 
 /// One element of a collection; a string counts as one element.
@@ -64,7 +77,7 @@ package enum RDBItem: Equatable, Sendable {
     case array(RedisKey)
     /// The preceding key has extra data, which kv cannot store.
     case attachment(RedisKey, RDBAttachment)
-    /// The key contains a string longer than `RDBFormat.stringBytesMax`.
+    /// The value is a string over the reader's limit, or has an element longer than `RDBFormat.elementBytesMax`.
     ///
     /// No more parts of its value follow.
     case tooLarge(RedisKey)

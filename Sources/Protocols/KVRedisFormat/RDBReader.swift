@@ -1,6 +1,9 @@
+import KVBase
+
 /// Reads an RDB file as a series of items, with bounded memory.
 ///
 /// It holds one piece of the input, one packed block, one part of a value, and the pending ids of one consumer group.
+/// A string is always one part, so it can take up to 512 MiB.
 /// The checksum is at the end of the file, so corrupt items may be returned before the damage is detected. Do not use
 /// the reader after it has thrown.
 package struct RDBReader {
@@ -36,8 +39,15 @@ package struct RDBReader {
     }
 
     /// Reads the value in a DUMP payload, and stops before its footer; `PayloadCheck` provides the version.
-    package init(payloadOf key: RedisKey, version: RDBVersion, _ source: @escaping () throws -> [UInt8]) {
-        (input, stage) = (RDBInput(source), .payload(key, version))
+    ///
+    /// A string longer than `stringBytesMax` is skipped without being decompressed.
+    package init(
+        payloadOf key: RedisKey,
+        version: RDBVersion,
+        stringBytesMax: Int = Limits.stringBytesMax,
+        _ source: @escaping () throws -> [UInt8]
+    ) {
+        (input, stage) = (RDBInput(stringValueBytesMax: stringBytesMax, source), .payload(key, version))
     }
 
     /// How many bytes have been decoded.

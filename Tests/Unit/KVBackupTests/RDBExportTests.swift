@@ -43,6 +43,19 @@ struct RDBExportTests {
         #expect(try export { $0.first == UInt8(ascii: "l") }.parts.map(\.key.database) == [0, 15])
     }
 
+    @Test func `a string in pages is exported with its zeros, and an upload is not exported`() throws {
+        var batch = RequestBatch()
+        batch.strings = StringPolicy(StringRules(), featureLevel: FeatureLevel.longStrings)
+        let offset = 1 << 20 + 5
+        for key in [[0x62], UploadedValue.key(owner: 1, number: 1, in: Slot(key: [0x62]))] {
+            batch.collection(.setbit, [key, Array("\(8 * offset)".utf8), [0x31]], tag: 0)
+        }
+        try save([batch, RequestBatch()])
+        let parts = try export().parts
+        #expect(parts.map(\.name) == ["b"])
+        #expect(parts[0].elements == [RedisElement(repeatElement(0, count: offset) + [0x80])])
+    }
+
     @Test func `a stream keeps its groups, consumers and pending entries`() throws {
         let entries = (1...300).map { (id: UInt64) in
             StreamItem.entry(StreamID(id, 1), fields: [[0x66], [UInt8(id % 200)]])
@@ -185,7 +198,7 @@ extension RequestBatch {
         collection(command, line.split(separator: " ").map { Array($0.utf8) }, tag: 0)
     }
 
-    fileprivate mutating func put(_ key: [UInt8], bytes value: [UInt8]) {
+    mutating func put(_ key: [UInt8], bytes value: [UInt8]) {
         key.withUnsafeBytes { key in value.withUnsafeBytes { put(key, $0, tag: 0) } }
     }
 }

@@ -151,7 +151,7 @@ struct RDBReaderTests {
         #expect(read.map(\.elements.count) == [2, 1, 1, 1])
     }
 
-    @Test func `a key with a string over 16 MiB is named, and the next key is read`() throws {
+    @Test func `a key with an element over 16 MiB is named, and the next key is read`() throws {
         let longest = [UInt8](repeating: 0, count: 16 << 20)
         var records = hex("01 016b 03 0161") + string(longest + [0])
         records += hex("0162  00 016c") + string(longest)

@@ -159,17 +159,8 @@ extension ByteBuffer {
 
 extension DumpPayload {
     fileprivate init(_ page: CollectionPage) {
-        let type: RedisType =
-            switch page.type {
-            case .string: .string
-            case .hash: .hash
-            case .list: .list
-            case .set: .set
-            case .sortedSet: .sortedSet
-            case .stream: .stream
-            }
         self.init(
-            type,
+            RedisType(page.type),
             page.elements.map { RedisElement($0.member, value: $0.value, score: $0.score, expiresAt: $0.expiresAt) }
         )
     }

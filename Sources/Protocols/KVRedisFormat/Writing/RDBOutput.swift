@@ -2,7 +2,7 @@ import KVBase
 
 /// Collects the bytes of a file or a payload, and passes them on in pieces.
 struct RDBOutput {
-    private static let pieceBytes = 1 << 20
+    static let pieceBytes = 1 << 20
 
     /// The bytes that have not been passed to `sink` yet.
     var bytes: [UInt8] = []

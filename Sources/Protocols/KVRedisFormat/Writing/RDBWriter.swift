@@ -51,6 +51,18 @@ package struct RDBWriter {
         output.bytes.append(string: string)
     }
 
+    package mutating func add(_ key: RedisKey, pieces string: some StringSource) throws {
+        try begin(key, .string)
+        output.bytes.append(length: UInt64(string.length))
+        var count = 0
+        try string.forEachPiece(pieceBytes: RDBOutput.pieceBytes) { piece in
+            output.bytes += piece
+            count += piece.count
+            try output.drainIfFull()
+        }
+        try InconsistentSource.check(count, string.length, "bytes")
+    }
+
     /// - Precondition: `type` is neither a string nor a stream.
     package mutating func add(_ key: RedisKey, _ type: RedisType, _ source: some CollectionSource) throws {
         let firstExpiry = type == .hash ? try source.firstFieldExpiry() : 0

@@ -3,6 +3,13 @@ package import KVBase
 // The writers pull a value from these interfaces piece by piece, so a value need not fit in memory. RDB states every
 // count before the items that it counts, so a source must not change while it is written.
 
+/// A string that may be too long to hold in memory.
+package protocol StringSource {
+    var length: Int { get }
+    /// Passes all bytes to `body` in order, in pieces of at most `pieceBytes`.
+    func forEachPiece(pieceBytes: Int, _ body: ([UInt8]) throws -> Void) throws
+}
+
 /// A hash, a list, a set or a sorted set that is not empty.
 package protocol CollectionSource {
     var count: Int { get }

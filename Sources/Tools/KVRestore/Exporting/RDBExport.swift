@@ -100,7 +100,10 @@ package struct RDBExport {
 
     private func add(_ key: BackedUpKey, at time: UInt64, _ meter: Meter, _ writer: inout RDBWriter) throws {
         let named = RedisKey(Array(key.name), database: UInt64(key.database.number), expiresAt: key.expiresAt)
-        guard key.type != .string else { return try writer.add(named, string: key.value.bytes) }
+        guard key.type != .string else {
+            guard key.value.kind.isSpread else { return try writer.add(named, string: key.value.bytes) }
+            return try key.withString(onPage: meter.countRow) { try writer.add(named, pieces: $0) }
+        }
         try key.withCollection(at: time, onPage: meter.countRow) { contents in
             guard key.type == .stream else { return try writer.add(named, key.type, contents) }
             try writer.add(named, stream: StreamContents(contents))
@@ -108,7 +111,7 @@ package struct RDBExport {
     }
 }
 
-/// Reports progress at regular steps, also inside a large collection.
+/// Reports progress at regular steps, also inside a large value.
 private final class Meter {
     private static let rowsPerReport = 256
 
@@ -132,5 +135,7 @@ private final class Meter {
 }
 
 extension CollectionContents: CollectionSource {}
+
+extension StringContents: StringSource {}
 
 extension StreamContents: StreamSource {}

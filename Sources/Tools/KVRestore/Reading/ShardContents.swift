@@ -49,7 +49,7 @@ package struct ShardContents {
 ///
 /// SAFETY: it points into an iterator's row, so it must not outlive the call that supplies it.
 package struct BackedUpKey {
-    /// A collection contradicts itself, although its tables are intact.
+    /// A collection or a long string contradicts itself, although its tables are intact.
     package struct Damage: Error, CustomStringConvertible {
         package let description: String
     }
@@ -66,24 +66,15 @@ package struct BackedUpKey {
     /// In milliseconds since 1970; 0 for never.
     package var expiresAt: UInt64 { value.expiresAt }
 
-    package var type: RedisType {
-        switch value.kind.type {
-        case .string: .string
-        case .hash: .hash
-        case .list: .list
-        case .set: .set
-        case .sortedSet: .sortedSet
-        case .stream: .stream
-        }
-    }
+    package var type: RedisType { RedisType(value.kind.type) }
 
     package func isExpired(at timeMs: UInt64) -> Bool { value.isExpired(at: timeMs) }
 
-    /// Reads about 1 MiB of the value, without the hash fields that have expired at `timeMs`.
+    /// Reads a whole string, or about 1 MiB of a collection, without the hash fields that have expired at `timeMs`.
     ///
     /// The first part has the cursor 0, and `next` is 0 after the last part.
     package func part(at cursor: UInt64, timeMs: UInt64) throws -> (elements: [RedisElement], next: UInt64) {
-        guard type != .string else { return ([RedisElement(Array(value.bytes))], 0) }
+        guard type != .string else { return ([RedisElement(try wholeString())], 0) }
         var (batch, context) = (RequestBatch(), CommandContext(time: timeMs))
         (context.allowance, context.stopsAtDamage) = (.unlimited, true)
         let arguments = CollectionPage.arguments(key: Array(stored), cursor: cursor, count: Self.partElements)
@@ -112,6 +103,19 @@ package struct BackedUpKey {
         try namingDamage { try body(CollectionContents(Array(stored)[...], rows.keyRow, on: rows, at: timeMs)) }
     }
 
+    /// Opens the string for `body`; `onPage` is called before each page is read.
+    func withString<Value>(
+        onPage: @escaping () throws -> Void = {},
+        _ body: (StringContents) throws -> Value
+    ) throws -> Value {
+        let rows = rows(onPage: onPage)
+        return try namingDamage { try body(StringContents(Array(stored)[...], rows.keyRow, on: rows)) }
+    }
+
+    private func wholeString() throws -> [UInt8] {
+        value.kind.isSpread ? try withString { try $0.read(0..<$0.length) } : Array(value.bytes)
+    }
+
     private func rows(onPage: @escaping () throws -> Void) -> TabletPages {
         let row = KeyRow(kind: value.kind, expiresAt: value.expiresAt, bytes: Array(value.bytes))
         return TabletPages(tablet: tablet, keyRow: row, onPage: onPage)
@@ -128,7 +132,7 @@ package struct BackedUpKey {
     }
 }
 
-/// The rows of one collection.
+/// The rows of one collection or long string.
 private struct TabletPages: CollectionRows {
     let tablet: Tablet
     let keyRow: KeyRow
