@@ -105,8 +105,12 @@ struct LoggedCommand {
             .once(_, _, let bytes) where depth < Self.depthMax:
             guard let inner = try? Request(bytes, from: .logged) else { break }
             requests = [LoggedCommand(inner, shard: shard, epoch: epoch, depth: depth + 1)]
+        case .setRange(let offset, let bytes):
+            value = Array(bytes)
+            details.append(("offset", .number(UInt64(offset))))
         default: break
         }
+        if let rules = request.strings { note(rules, request.upload) }
     }
 
     /// Whether the command, or a request inside it, names this key.
@@ -120,6 +124,17 @@ struct LoggedCommand {
         var keys: [[UInt8]] = []
         collection.forEachKey(first: request.key) { keys.append(Array($0)) }
         otherKeys = keys.filter { $0 != key }
+    }
+
+    private mutating func note(_ rules: StringRules, _ upload: UploadedValue?) {
+        if let upload {
+            // The request holds only a reference; earlier entries have the bytes.
+            value = nil
+            otherKeys.append(Array(upload.key))
+            details += [("uploadedBytes", .count(upload.length)), ("upload", .bytes(Array(upload.key)))]
+        }
+        details.append((rules.countsLength ? "lengthMax" : "storedBytesMax", .count(rules.bytesMax)))
+        details.append(("pageBytes", .count(rules.pageSize.bytes)))
     }
 
     private mutating func note(_ orphan: Collector.Orphan) {

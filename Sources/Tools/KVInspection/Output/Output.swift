@@ -83,6 +83,27 @@ package final class Output {
         put(.object(fields))
     }
 
+    /// A string in pages as `kvctl export` writes it; a long one is encoded piece by piece.
+    func record(key: [UInt8], _ string: StringContents, expiresAt: UInt64) throws {
+        guard string.length > Limits.valueBytesMax else {
+            return record(
+                key: key,
+                value: try string.read(0..<string.length),
+                expiresAt: expiresAt == 0 ? nil : expiresAt
+            )
+        }
+        JSONText.append(to: &buffer, escapesDelete: false, JSONValue.object([Self.exported("key", key)]).write)
+        // Reopen the object.
+        buffer.removeLast()
+        buffer += #","value64":""#.utf8
+        // Base64 needs no padding between pieces whose length is a multiple of 3.
+        try string.forEachPiece(pieceBytes: 3 * Self.bufferBytes) { piece in
+            Base64.append(piece, to: &buffer)
+            flush()
+        }
+        put(expiresAt == 0 ? #""}"# : #"","expiresAt":\#(expiresAt)}"#)
+    }
+
     /// A part of a collection as `kvctl export` writes it; the first part has the number 1.
     func record(key: [UInt8], _ row: KeyRow, part: Int, _ elements: ArraySlice<CollectionElement>) {
         let type = row.kind.type

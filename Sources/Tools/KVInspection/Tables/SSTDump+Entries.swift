@@ -175,9 +175,10 @@ extension SSTDump {
         )
         if let best { show(best.entry, hasExpired ? "expired" : "value", nil, true) }
         if let entry = best?.entry, !hasExpired,
-            StoredRow(key: key, value: entry.value, isRaw: output.showsRawKeys).keyRow?.kind.isSpread == true
+            let kind = StoredRow(key: key, value: entry.value, isRaw: output.showsRawKeys).keyRow?.kind, kind.isSpread
         {
-            output.note("the elements of this collection are in rows of their own; list them with sstdump export")
+            let parts = kind.type == .string ? "the bytes of this string" : "the elements of this collection"
+            output.note("\(parts) are in rows of their own; list them with sstdump export")
         }
         if best == nil, output.format == .json { output.row("absent", output.keyFields(key), "") }
         if targets.allSatisfy({ $0.isForeign(key) }) {

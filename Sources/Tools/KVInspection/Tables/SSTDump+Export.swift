@@ -30,8 +30,9 @@ extension SSTDump {
             let stored = StoredRow(key: entry.key, value: entry.value, isRaw: false)
             if stored.keyRow?.isExpired(at: time) == true { continue }
             let name = Array(entry.key.dropFirst())
+            if name.isUploadKey { continue }
             count += 1
-            guard let row = stored.keyRow, row.kind.type != .string else {
+            guard let row = stored.keyRow, row.kind.type != .string || row.kind.isSpread else {
                 let expiresAt = stored.keyRow?.expiresAt ?? 0
                 output.record(key: name, value: stored.bytes, expiresAt: expiresAt == 0 ? nil : expiresAt)
                 continue
@@ -39,7 +40,10 @@ extension SSTDump {
             let path = target.directory ?? target.tables[0].path
             let tables = lookups[path] ?? TableLookup(target.inspectors)
             lookups[path] = tables
-            guard let problem = export(TableCollection(key: name, row: row, tables: tables), at: time) else { continue }
+            let value = TableCollection(key: name, row: row, tables: tables)
+            guard let problem = row.kind.isPagedString ? export(string: value) : export(value, at: time) else {
+                continue
+            }
             incompleteCount += 1
             guard incomplete.count < Self.namedKeysMax else { continue }
             incomplete.append("the \(row.kind.type.name) '\(ByteText.escaped(name))' in \(path) (\(problem))")
@@ -53,10 +57,20 @@ extension SSTDump {
         guard incompleteCount > 0 else { return verdict }
         return Verdict(
             verdict.kind == .unreadable ? .unreadable : .damaged,
-            "\(verdict.message); \(Self.count(incompleteCount, "collection")) could be exported only in part, because rows are"
+            "\(verdict.message); \(Self.count(incompleteCount, "value")) could not be exported whole, because rows are"
                 + " missing or stale. Export a whole tablet of a healthy replica if you can. Incomplete: "
                 + incomplete.joined(separator: ", ") + (incompleteCount > incomplete.count ? ", and others" : "")
         )
+    }
+
+    /// Writes a string in pages; if it is damaged, leaves it out and returns a description of the damage.
+    private func export(string value: TableCollection) -> String? {
+        do {
+            try output.record(key: value.key, value.intactString(), expiresAt: value.row.expiresAt)
+            return nil
+        } catch {
+            return "left out: \(error)"
+        }
     }
 
     /// Writes the readable elements, and returns a description of any damage.

@@ -40,6 +40,9 @@ extension SSTDump {
                 let stored = StoredKey(entry.key, isRaw: output.showsRawKeys)
                 if case .history = stored { continue }
                 batch.put(entry.key, entry.value)
+                if StoredRow(key: entry.key, value: entry.value, isRaw: false).keyRow?.kind.isPagedString == true {
+                    mark.flags.formUnion([.holdsLongStrings, .holdsCollections])
+                }
                 if case .collection = stored {
                     hasSpreadCollections = true
                 } else if case .etcd(let name) = stored {

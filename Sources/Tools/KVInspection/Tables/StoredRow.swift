@@ -5,7 +5,7 @@ import KVStorage
 
 /// A stored value, decoded according to its row's key.
 struct StoredRow {
-    /// The string, or the encoding of a collection or of a page.
+    /// The string, or the encoding of a collection, of a long string's header or of a page.
     let bytes: [UInt8]
     /// The decoded row; nil if it is malformed or does not belong to a user key.
     let keyRow: KeyRow?
@@ -40,7 +40,15 @@ struct StoredRow {
         }
         fields.append(("valueType", .text(row.kind.type.name)))
         if row.kind.type != .string { text += " type \(row.kind.type.name)" }
-        if let id = row.collectionID {
+        if row.kind.isPagedString {
+            let header = (try? StringHeader(row))?.description
+            fields += header?.fields ?? [("problem", .text("the header of the long string is unreadable"))]
+            text += header?.text ?? " long string with an unreadable header"
+            if case .user(let name) = key, name.isUploadKey {
+                fields.append(("upload", .flag(true)))
+                text += " (unfinished upload)"
+            }
+        } else if let id = row.collectionID {
             fields.append(("collection", .number(id)))
             text += " spread as collection \(id)"
         }
@@ -51,17 +59,16 @@ struct StoredRow {
         return (fields, text)
     }
 
-    /// Formats the row's value, or its elements if it holds a whole collection; empty if the elements are in other
-    /// rows.
+    /// Formats the row's value, or its elements if it holds a whole collection; empty if the value is in other rows.
     func content(_ keyFormat: KeyFormat) -> (fields: [(String, JSONValue)], text: String) {
         if case .collection(let page) = key, page.part == .head { return ([], "") }
         if case .history(let revision) = key { return history(through: revision, listsChanges: true, keyFormat) }
         if case .etcd(let name) = key, let content = name.content(of: bytes, keyFormat) { return content }
         if let content = RoundRow(key)?.content(of: bytes, keyFormat) { return content }
+        guard keyRow?.kind.isSpread != true else { return ([], "") }
         guard case .user(let name) = key, let row = keyRow, row.kind.type != .string else {
             return ([("value", .bytes(bytes))], "  " + keyFormat.show(bytes))
         }
-        guard !row.kind.isSpread else { return ([], "") }
         var elements: [CollectionElement] = []
         // Read as of time 0, so that expired hash fields are shown too.
         let collection = TableCollection(key: name, row: row, tables: TableLookup([]))

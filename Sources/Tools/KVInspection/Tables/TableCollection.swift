@@ -2,7 +2,7 @@ import KVBase
 import KVCollections
 import KVRequests
 
-/// A collection in a tablet's tables, read by the node's own engine.
+/// A collection or a long string in a tablet's tables, read by the node's own engine.
 struct TableCollection: CollectionRows {
     /// The number of elements to request per page.
     ///
