@@ -32,7 +32,11 @@ extension BackupManifest {
             groups: groups.filter { !$0.tablets.isEmpty }.ordered { $0.group < $1.group }
         )
         if snapshots.allSatisfy({ $0.replicas != nil }) { replicas = first.replicas }
-        if snapshots.contains(where: \.hasEtcd) { format = Self.formatWithEtcd }
+        setFormat(
+            atLeast: format,
+            etcd: snapshots.contains(where: \.hasEtcd),
+            longStrings: snapshots.contains(where: \.hasLongStrings)
+        )
         guard tablets.contains(where: { $0.slots != nil }) else { return }
         (format, initialShardCount, shardCount) = (max(format, Self.formatWithSplits), shardCount, tablets.count)
         for (position, group) in self.groups.enumerated() {

@@ -95,6 +95,8 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     static let formatWithSplits = 4
     /// Older releases would restore an etcd keyspace without advancing its revision.
     static let formatWithEtcd = 5
+    /// Older releases cannot read strings in pages, or the requests that write them.
+    static let formatWithLongStrings = 6
     package static let fileName = "manifest.json"
 
     package var format = BackupManifest.formatNumber
@@ -122,6 +124,8 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     package var tail: Tail?
     /// Whether the backup has a file with users and settings; nil in backups of earlier releases.
     package var hasClusterState: Bool?
+    /// True if the backup has an etcd keyspace but a newer format than `formatWithEtcd`, and otherwise nil.
+    var includesEtcd: Bool?
 
     /// The nodes that supplied the backup, formatted for display, such as "nodes 1, 4".
     package var sourceText: String {
@@ -136,7 +140,15 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     }
 
     /// Whether the tablets or the tail have an etcd keyspace.
-    package var hasEtcd: Bool { format == Self.formatWithEtcd }
+    package var hasEtcd: Bool { format == Self.formatWithEtcd || includesEtcd == true }
+    /// Whether the tablets or the tail may have strings in pages.
+    package var hasLongStrings: Bool { format == Self.formatWithLongStrings }
+
+    /// Sets the oldest format that keeps out the releases without these features.
+    mutating func setFormat(atLeast usual: Int, etcd: Bool, longStrings: Bool) {
+        format = longStrings ? Self.formatWithLongStrings : etcd ? Self.formatWithEtcd : usual
+        includesEtcd = longStrings && etcd ? true : nil
+    }
 
     package var tablets: [Tablet] { groups.flatMap(\.tablets) }
 
@@ -169,7 +181,7 @@ extension BackupManifest {
     /// Decodes a manifest, and validates the names and numbers that a restore will use.
     /// - Throws: `damage` if it is corrupt, `usage` for another format version.
     package init(decoding bytes: [UInt8], _ path: String) throws(BackupError) {
-        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithEtcd, path)
+        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithLongStrings, path)
         if let fault { throw BackupError(.damage, "\(path): \(fault)") }
     }
 

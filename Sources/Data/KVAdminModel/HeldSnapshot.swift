@@ -64,6 +64,8 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
         public let slots: Slots?
         /// True if the shard has an etcd keyspace, and otherwise nil.
         public let hasEtcd: Bool?
+        /// True if the shard has stored a string in pages, and otherwise nil.
+        public let hasLongStrings: Bool?
 
         package init(
             shard: ShardID,
@@ -76,7 +78,8 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
             files: [File],
             lastRound: Round?,
             slots: Range<Int>? = nil,
-            hasEtcd: Bool = false
+            hasEtcd: Bool = false,
+            hasLongStrings: Bool = false
         ) {
             self.shard = shard.rawValue
             self.epoch = epoch.rawValue
@@ -89,6 +92,7 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
             self.lastRound = lastRound
             self.slots = slots.map(Slots.init)
             self.hasEtcd = hasEtcd ? true : nil
+            self.hasLongStrings = hasLongStrings ? true : nil
         }
     }
 
@@ -134,6 +138,8 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
     package var hasRounds: Bool { groups.contains { $0.tablets.contains { $0.lastRound != nil } } }
 
     package var hasEtcd: Bool { groups.contains { $0.tablets.contains { $0.hasEtcd == true } } }
+
+    package var hasLongStrings: Bool { groups.contains { $0.tablets.contains { $0.hasLongStrings == true } } }
 
     package init(
         id: String,

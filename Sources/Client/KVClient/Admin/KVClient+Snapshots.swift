@@ -38,7 +38,7 @@ extension KVClient {
         _ endpoint: Endpoint,
         _ limit: Duration
     ) async throws(ClientError) -> HeldSnapshot {
-        var features = ["rounds=true", "splits=true", "etcd=true"]
+        var features = ["rounds=true", "splits=true", "etcd=true", "strings=true"]
         while true {
             var request = AdminRequest(\.backups.beginSnapshot)
             let query = (parameters + features).joined(separator: "&")

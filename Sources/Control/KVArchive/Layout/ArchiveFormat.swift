@@ -6,6 +6,8 @@ enum ArchiveFormat {
     static let versionWithSplits = 2
     /// The version of a backup's record if a shard has an etcd keyspace.
     static let versionWithEtcd = 3
+    /// The version of a backup's record if a shard has stored a string in pages.
+    static let versionWithLongStrings = 4
 
     static let ownerName = "kv-cluster"
     static let backupsPrefix = "backups/"

@@ -24,9 +24,10 @@ package struct BackupRecord: Document {
     /// The earliest time that can be restored, in milliseconds since 1970.
     var fromMs: UInt64
 
-    package static let formatVersionMax = ArchiveFormat.versionWithEtcd
+    package static let formatVersionMax = ArchiveFormat.versionWithLongStrings
 
     package var formatVersion: Int {
+        if snapshots.contains(where: \.hasLongStrings) { return ArchiveFormat.versionWithLongStrings }
         if snapshots.contains(where: \.hasEtcd) { return ArchiveFormat.versionWithEtcd }
         return snapshots.contains { $0.initialShardCount != nil }
             ? ArchiveFormat.versionWithSplits : ArchiveFormat.version

@@ -24,6 +24,8 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
         package var hasMoves: Bool?
         /// True if an entry is a split, and otherwise nil.
         package var hasSplits: Bool?
+        /// True if an entry may store a string in pages, and otherwise nil.
+        package var hasLongStrings: Bool?
     }
 
     /// The time up to which a group's saved log contains every acknowledged write.
@@ -38,6 +40,8 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     static let formatWithOtherLogs = 2
     /// Older releases would mistake a split for a damaged entry.
     static let formatWithSplits = 3
+    /// Older releases would mistake a write to a long string for a damaged entry.
+    static let formatWithLongStrings = 4
     package static let fileName = "log.json"
 
     package var format = BackupLogIndex.formatNumber
@@ -83,7 +87,7 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     /// Decodes the file, and validates the names that become paths.
     /// - Throws: `damage` if it is corrupt, `usage` for another format version.
     package init(decoding bytes: [UInt8], _ path: String) throws(BackupError) {
-        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithSplits, path)
+        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithLongStrings, path)
         if let fault { throw BackupError(.damage, "\(path): \(fault)") }
     }
 
@@ -124,6 +128,9 @@ extension BackupFolder {
         let hasOthers = index.files.contains { $0.first <= captures[$0.group] ?? .max }
         index.format = hasOthers ? BackupLogIndex.formatWithOtherLogs : BackupLogIndex.formatNumber
         if index.files.contains(where: { $0.hasSplits == true }) { index.format = BackupLogIndex.formatWithSplits }
+        if index.files.contains(where: { $0.hasLongStrings == true }) {
+            index.format = BackupLogIndex.formatWithLongStrings
+        }
         try replace(BackupLogIndex.fileName, with: try index.encoded())
     }
 

@@ -76,6 +76,8 @@ package struct ConsistentCut {
     package private(set) var hasRounds = false
     /// Whether those entries include a write to an etcd keyspace.
     package private(set) var hasEtcd = false
+    /// Whether those entries may store strings in pages.
+    package private(set) var hasLongStrings = false
     package private(set) var shortfalls: [Shortfall] = []
 
     /// By shard.
@@ -124,7 +126,8 @@ package struct ConsistentCut {
                 while let (entry, steps) = reading.waiting, admit(entry, steps, reading) {
                     reading.last = TruncationPoint(index: entry.index, term: entry.term)
                     (timeMs, hasRounds, isAdvancing) = (max(timeMs, entry.time), hasRounds || !steps.isEmpty, true)
-                    hasEtcd = hasEtcd || Self.writesEtcd(entry)
+                    hasEtcd = hasEtcd || entry.hasRequest { $0.first == Operation.etcdWrite.rawValue }
+                    hasLongStrings = hasLongStrings || entry.hasRequest(where: LongStringWrite.mayBe)
                     try load(reading)
                 }
             }
@@ -199,17 +202,6 @@ package struct ConsistentCut {
         }
         // Otherwise the shard was locked in a group that it had left before its capture, or beyond its route's end.
         return isOnRoute ? hasRead(share.index, of: group) : capturedRounds[shard] ?? RoundID() >= round
-    }
-
-    private static func writesEtcd(_ entry: Entry) -> Bool {
-        guard entry.kind == .commands else { return false }
-        return entry.payload.withUnsafeBytes { payload in
-            var reader = EntryReader(payload)
-            while let command = try? reader.next() {
-                if command.request(in: payload).first == Operation.etcdWrite.rawValue { return true }
-            }
-            return false
-        }
     }
 }
 

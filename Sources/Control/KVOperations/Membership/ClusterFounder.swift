@@ -47,8 +47,11 @@ package final class ClusterFounder: @unchecked Sendable {
         if core.groups.data.contains(where: { (try? $0.lastRounds())?.isEmpty == false }) {
             plan.featureLevel = max(plan.featureLevel, UInt32(FeatureLevel.transactions))
         }
-        if core.groups.data.flatMap(\.tablets).contains(where: { $0.tablet.mark.flags.contains(.holdsEtcd) }) {
-            plan.featureLevel = max(plan.featureLevel, UInt32(FeatureLevel.etcd))
+        for flags in core.groups.data.flatMap(\.tablets).map(\.tablet.mark.flags) {
+            if flags.contains(.holdsEtcd) { plan.featureLevel = max(plan.featureLevel, UInt32(FeatureLevel.etcd)) }
+            if flags.contains(.holdsLongStrings) {
+                plan.featureLevel = max(plan.featureLevel, UInt32(FeatureLevel.longStrings))
+            }
         }
         // A restore may have written users, settings and eviction rules that need a higher level.
         plan.featureLevel = max(plan.featureLevel, UInt32(core.controller.savedState.featureLevel))

@@ -167,7 +167,8 @@ package final class Backups: @unchecked Sendable {
                 files: part.files.map { HeldSnapshot.File(name: $0.name, size: $0.size) },
                 lastRound: rounds[part.name.shard].map { .init(generation: $0.generation, counter: $0.counter) },
                 slots: part.mark.slots,
-                hasEtcd: part.mark.flags.contains(.holdsEtcd)
+                hasEtcd: part.mark.flags.contains(.holdsEtcd),
+                hasLongStrings: part.mark.flags.contains(.holdsLongStrings)
             )
         }
         return (folder, .init(id: group.id, index: checkpoint.index, term: checkpoint.term, tablets: tablets))

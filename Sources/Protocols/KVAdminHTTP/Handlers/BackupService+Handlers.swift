@@ -37,7 +37,10 @@ extension BackupService {
     }
 
     private func beginSnapshot(_ query: any QueryParameters) async throws -> HeldSnapshot {
-        let known = try (rounds: query.flag("rounds"), splits: query.flag("splits"), etcd: query.flag("etcd"))
+        let known = try (
+            rounds: query.flag("rounds"), splits: query.flag("splits"), etcd: query.flag("etcd"),
+            strings: query.flag("strings")
+        )
         let consistency: BackupConsistency =
             switch (try query.flag("fence"), try query.flag("stale")) {
             case (false, false): .current
@@ -77,7 +80,10 @@ extension BackupService {
 
     /// The reason to refuse a client that supports only the `known` features; nil if it can save the snapshot
     /// correctly.
-    private static func refusal(of made: HeldSnapshot, _ known: (rounds: Bool, splits: Bool, etcd: Bool)) -> String? {
+    private static func refusal(
+        of made: HeldSnapshot,
+        _ known: (rounds: Bool, splits: Bool, etcd: Bool, strings: Bool)
+    ) -> String? {
         let remedy = "use 'kvctl snapshot save' of the nodes' release"
         return if made.initialShardCount != nil, !known.splits {
             splitsRefusal
@@ -85,6 +91,8 @@ extension BackupService {
             "this cluster has run transactions across groups, and an older client could save half of one: \(remedy)"
         } else if made.hasEtcd, !known.etcd {
             "this cluster has an etcd keyspace, which an older client cannot back up: \(remedy)"
+        } else if made.hasLongStrings, !known.strings {
+            "this cluster has long strings, which an older client cannot back up: \(remedy)"
         } else {
             nil
         }

@@ -17,11 +17,15 @@ struct RestorePoint {
     private(set) var hasRounds: Bool
     /// Whether the data has an etcd keyspace, which needs its feature level too.
     private(set) var hasEtcd: Bool
+    private var hasLongStrings: Bool
     private(set) var warnings: [String]
     private(set) var history = StateHistory([], until: 0, replayed: [:])
 
     /// The feature level that the restored rows need.
-    var featureLevel: UInt8 { hasEtcd ? FeatureLevel.etcd : hasRounds ? FeatureLevel.transactions : 0 }
+    var featureLevel: UInt8 {
+        if hasLongStrings { return FeatureLevel.longStrings }
+        return hasEtcd ? FeatureLevel.etcd : hasRounds ? FeatureLevel.transactions : 0
+    }
 
     var indexes: [UInt32: LogIndex] { lastEntries.mapValues(\.index) }
 
@@ -40,7 +44,7 @@ struct RestorePoint {
         try backup.checkTail(of: manifest)
         let earliest = manifest.earliestCut
         (lastEntries, hasRounds, warnings) = (earliest, manifest.rounds != nil, manifest.warning.map { [$0] } ?? [])
-        hasEtcd = manifest.hasEtcd
+        (hasEtcd, hasLongStrings) = (manifest.hasEtcd, manifest.hasLongStrings)
         guard let end, try !Self.isReached(end, by: manifest) else {
             // A backup without a tail does not depend on its log, which may be damaged.
             let hasTail = manifest.tail != nil || manifest.groups.contains { $0.tail?.index ?? 0 > $0.index }
@@ -133,7 +137,7 @@ struct RestorePoint {
             )
         }
         (lastEntries, hasRounds) = (lastEntries.filter { visited.contains($0.key) }, hasRounds || cut.hasRounds)
-        hasEtcd = hasEtcd || cut.hasEtcd
+        (hasEtcd, hasLongStrings) = (hasEtcd || cut.hasEtcd, hasLongStrings || cut.hasLongStrings)
     }
 
     /// Whether the backup is already at this point; throws for a point before the backup.
