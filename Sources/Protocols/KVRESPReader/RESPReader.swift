@@ -98,6 +98,9 @@ package struct RESPReader {
 
     package init(_ limits: Limits) { self.limits = limits }
 
+    /// How many bytes of an unfinished reply have been consumed.
+    package var unfinishedBytes: Int { replyBytes }
+
     /// Returns the next complete reply, or nil if more bytes are needed.
     ///
     /// An unfinished line stays in `buffer`, so append new bytes to the same buffer.

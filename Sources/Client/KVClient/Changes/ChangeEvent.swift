@@ -14,8 +14,13 @@ public struct ChangeEvent: Sendable, Equatable {
     public var type: KeyType?
     /// The string value after the change.
     ///
-    /// Nil for collections, removals and superseded events, and if the query has `keysOnly`.
+    /// Nil for collections, removals and superseded events, if the query has `keysOnly`, and for a string of over
+    /// 16 MiB.
     public var value: [UInt8]?
+    /// The length of a string that was left out because it has over 16 MiB; otherwise 0.
+    ///
+    /// Read such a string with `KVClient.get`.
+    public var omittedValueBytes = 0
     /// When the key expires, in milliseconds since 1970; 0 if it never expires or the event is superseded.
     public var expiresAt: UInt64 = 0
     /// Whether the key changed again after this event; if it did, a later event reports that change.
@@ -65,6 +70,7 @@ package struct ChangePage: Sendable, Decodable {
                 value: try field("value", as: Data.self).map(Array.init)
             )
             event.database = try field("database", as: Int.self) ?? 0
+            event.omittedValueBytes = Int(clamping: container.number("omittedValueBytes") as UInt64)
             event.expiresAt = try field("expiresAt", as: UInt64.self) ?? 0
             event.isSuperseded = try field("superseded", as: Bool.self) ?? false
             event.revision = try field("revision", as: String.self).flatMap { UInt64($0) } ?? 0

@@ -13,6 +13,10 @@ final class HTTPAccess: Sendable {
         let body: [UInt8]
     }
 
+    private final class ByteCounter: Sendable {
+        let count = Atomic(0)
+    }
+
     private let endpoints: [Endpoint]
     private let timeout: Duration
     /// How long to wait for one node if another could serve the request.
@@ -201,15 +205,28 @@ final class HTTPAccess: Sendable {
     }
 
     /// Applies the timeout to the whole response, because AsyncHTTPClient's deadline covers only the headers.
+    ///
+    /// A long response gains time as it arrives.
     private func exchange(_ request: HTTPClientRequest, within limit: Duration) async throws -> Answer {
-        try await withThrowingTaskGroup(of: Answer.self) { group in
+        let (began, received) = (ContinuousClock.now, ByteCounter())
+        return try await withThrowingTaskGroup(of: Answer.self) { group in
             group.addTask {
                 let response = try await self.start(request, deadline: .now() + TimeAmount(limit))
-                let body = try await response.body.collect(upTo: ClientLimits.httpBodyBytesMax)
-                return Answer(status: Int(response.status.code), body: Array(body.readableBytesView))
+                var body: [UInt8] = []
+                for try await piece in response.body {
+                    guard body.count + piece.readableBytes <= ClientLimits.httpBodyBytesMax else {
+                        throw NIOTooManyBytesError(maxBytes: ClientLimits.httpBodyBytesMax)
+                    }
+                    piece.withUnsafeReadableBytes { body += $0 }
+                    received.count.store(body.count, ordering: .relaxed)
+                }
+                return Answer(status: Int(response.status.code), body: body)
             }
             group.addTask {
-                try await Task.sleep(for: limit)
+                var deadline: ContinuousClock.Instant {
+                    began + limit + ClientLimits.allowance(forBytes: received.count.load(ordering: .relaxed))
+                }
+                while .now < deadline { try await Task.sleep(until: deadline) }
                 throw HTTPClientError.deadlineExceeded
             }
             defer { group.cancelAll() }

@@ -41,14 +41,21 @@ public struct ScanPage: Sendable, Equatable {
     public struct Row: Sendable, Equatable {
         /// The key.
         public var key: [UInt8]
-        /// The value; empty if the key holds a collection or the query has `keysOnly`.
+        /// The value; empty if the key holds a collection, the query has `keysOnly`, or `omittedValueBytes` is set.
         public var value: [UInt8]
+        /// The length of a string that was left out because it has over 16 MiB; otherwise 0.
+        ///
+        /// Read such a string with `KVClient.get`.
+        public var omittedValueBytes = 0
         /// The key's version; 0 if the node does not report it.
         public var version: UInt64
         /// When the key expires, in milliseconds since 1970; 0 for never.
         public var expiresAt: UInt64
         /// The type of the value; read a collection with `KVClient.page`.
         public var type = KeyType.string
+
+        /// Whether `value` is the key's whole value, provided that the query did not have `keysOnly`.
+        public var hasValue: Bool { type == .string && omittedValueBytes == 0 }
 
         /// Creates a row.
         public init(key: [UInt8], value: [UInt8], version: UInt64 = 0, expiresAt: UInt64 = 0) {
@@ -106,11 +113,15 @@ extension KVClient {
 extension KVClient {
     /// Reads a key's value with a one-row scan.
     func getByListing(_ key: [UInt8], _ consistency: Consistency) async throws(ClientError) -> [UInt8]? {
-        let page = try await scan(ScanQuery(start: key, end: key + [0], pageSize: 1, consistency: consistency))
-        guard let row = page.rows.first(where: { $0.key == key }) else { return nil }
+        guard let row = try await row(of: key, keysOnly: false, consistency) else { return nil }
         guard row.type == .string else {
             throw .rejected(code: "WRONGTYPE", message: "the key holds a \(row.type.rawValue); read it with page")
         }
-        return row.value
+        return row.hasValue ? row.value : try await get(key)
+    }
+
+    func row(of key: [UInt8], keysOnly: Bool, _ consistency: Consistency) async throws(ClientError) -> ScanPage.Row? {
+        let query = ScanQuery(start: key, end: key + [0], pageSize: 1, keysOnly: keysOnly, consistency: consistency)
+        return try await scan(query).rows.first { $0.key == key }
     }
 }

@@ -25,6 +25,8 @@ public final class KVClient: Sendable {
         /// The same nodes' HTTP addresses, for listings, reads that need not be linearizable, and administration.
         public var httpEndpoints: [Endpoint]
         /// The total time for a request, including retries.
+        ///
+        /// Values of over 4 MiB get more time, and so do the requests that wait behind them on the same connection.
         public var requestTimeout: Duration
         /// How long to wait for one node before trying the next.
         ///
@@ -153,8 +155,11 @@ public final class KVClient: Sendable {
     }
 
     /// Sets a key's value, with an optional time to live of at least a millisecond.
+    ///
+    /// The write is atomic at any length up to the cluster's limit, which is 128 MiB by default.
     /// - Throws: `ClientError`; `.unknownOutcome` if the write may have taken effect.
     public func put(_ key: [UInt8], _ value: [UInt8], timeToLive: Duration? = nil) async throws(ClientError) {
+        guard value.count <= Limits.stringBytesMax else { throw .stringTooLong(value.count) }
         var words = [Array("SET".utf8), key, value]
         if let timeToLive {
             let milliseconds = timeToLive.milliseconds
@@ -215,7 +220,9 @@ public final class KVClient: Sendable {
         retryingUntil deadline: ContinuousClock.Instant? = nil
     ) async throws(ClientError) -> RESPValue {
         guard !slots.isEmpty else { throw .invalidArgument("no endpoint was given") }
-        let deadline = deadline ?? ContinuousClock.now + configuration.requestTimeout
+        let allowance = ClientLimits.allowance(forBytes: request.buffer.readableBytes)
+        var deadline = deadline ?? ContinuousClock.now + configuration.requestTimeout + allowance
+        var hasRestartedClock = false
         var backOff = BackOff(from: configuration.backOffMin, to: configuration.backOffMax)
         let leader = key.flatMap { leaders.endpoint(for: Slot(key: $0)) }
         var index = leader ?? preferred.load(ordering: .relaxed)
@@ -236,7 +243,11 @@ public final class KVClient: Sendable {
                     // This attempt was refused, but an earlier attempt may have taken effect.
                     guard mayHaveBeenDone, !error.isOutcomeUnknown else { throw error }
                     throw .unknownOutcome("sent, then: \(error)")
-                case .again(let reason, let reached, let wasSent):
+                case .again(let reason, let reached, let wasSent, let wasInTransfer):
+                    // A long transfer may have used up the time, so allow one more round.
+                    if wasInTransfer, !exchange(&hasRestartedClock, with: true) {
+                        deadline = max(deadline, .now + configuration.requestTimeout)
+                    }
                     leaders.failed(index % slots.count)
                     connected = connected || reached
                     mayHaveBeenDone = mayHaveBeenDone || (wasSent && kind == .once)
@@ -265,7 +276,7 @@ public final class KVClient: Sendable {
     private enum Attempt {
         case done(RESPValue)
         case failed(ClientError)
-        case again(String, reached: Bool, wasSent: Bool = false)
+        case again(String, reached: Bool, wasSent: Bool = false, wasInTransfer: Bool = false)
     }
 
     private func attempt(
@@ -274,8 +285,10 @@ public final class KVClient: Sendable {
         _ index: Int,
         mayRepeat: Bool
     ) async -> Attempt {
+        var used: RESPConnection?
         do throws(ClientError) {
             let connection = try await slot.connection(isProven: !mayRepeat && slots.count > 1)
+            used = connection
             if leaders.shouldAsk(index) {
                 connection.submit(LeaderCache.questions, numberedFrom: 0, to: LeaderCache.Answers(leaders, index))
             }
@@ -295,7 +308,12 @@ public final class KVClient: Sendable {
             case .closed where !slot.isShutDown: return .again("\(slot.endpoint): closed", reached: true)
             case .tooManyInFlight: return .again("\(slot.endpoint): \(error)", reached: true)
             case .unknownOutcome(let text) where mayRepeat:
-                return .again("\(slot.endpoint): \(text)", reached: true, wasSent: true)
+                return .again(
+                    "\(slot.endpoint): \(text)",
+                    reached: true,
+                    wasSent: true,
+                    wasInTransfer: used?.wasLostInTransfer == true
+                )
             default: return .failed(error)
             }
         }

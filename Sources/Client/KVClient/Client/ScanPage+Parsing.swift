@@ -46,6 +46,8 @@ extension JSONScanner {
                 row.version = try scanner.text().flatMap { UInt64($0) } ?? 0
             } else if name.equals("expiresAt") {
                 row.expiresAt = try scanner.text().flatMap { UInt64($0) } ?? 0
+            } else if name.equals("omittedValueBytes") {
+                row.omittedValueBytes = try scanner.text().flatMap { Int($0) } ?? 0
             } else if name.equals("type") {
                 row.type = try scanner.keyType()
             } else {

@@ -15,7 +15,7 @@ public struct HashKey: Sendable {
 
     /// All fields with their values.
     ///
-    /// One reply has at most 64 MiB and 500,000 fields; read larger hashes with `KVClient.page`.
+    /// One reply has at most 576 MiB and 500,000 fields; read larger hashes with `KVClient.page`.
     public func all() async throws(ClientError) -> [[UInt8]: [UInt8]] {
         var fields: [[UInt8]: [UInt8]] = [:]
         for (field, value) in try await target.read("HGETALL").pairs() { fields[try field.bytes()] = try value.bytes() }

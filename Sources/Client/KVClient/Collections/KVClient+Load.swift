@@ -1,9 +1,12 @@
+import KVBase
+
 extension KVClient {
     /// Writes a value of any type from its elements, over the Redis protocol.
     ///
     /// A replacement is atomic up to 5,000 elements and 1 MiB. Larger values are sent in parts, each of which takes
     /// effect once. Other clients can then see the value grow, and an error leaves the earlier parts stored. Replacing
-    /// a value with no elements deletes the key. A string has exactly one element, and can only be replaced.
+    /// a value with no elements deletes the key. A string has exactly one element, and is always replaced atomically.
+    /// It may be longer than the default limit of 128 MiB if it is mostly zeros, as a bitmap often is.
     /// - Throws: `ClientError`; `isWrongType` is true if the key to extend holds another type.
     public func load(
         _ key: [UInt8],
@@ -18,6 +21,11 @@ extension KVClient {
         guard type != .sortedSet || !elements.contains(where: \.score.isNaN) else { throw .scoreIsNaN }
         if case .after(let life) = expiry, life.milliseconds <= 0 { throw .timeToLiveTooShort(life) }
         let commands = LoadCommands(key: key, type: type)
+        guard type != .string else {
+            let string = elements[0].member
+            guard string.count <= Limits.stringBytesMax else { throw .stringTooLong(string.count) }
+            return try await write(atomically: commands.storing(string, expiry: expiry), key: key)
+        }
         var parts = LoadCommands.parts(of: elements)[...]
         if mode == .replace {
             let first = parts.popFirst() ?? []
@@ -42,6 +50,12 @@ extension ClientError {
     }
 
     static let scoreIsNaN = ClientError.invalidArgument("a score must be a number or infinite, not NaN")
+
+    static func stringTooLong(_ count: Int) -> ClientError {
+        .invalidArgument(
+            "the value has \(count) bytes, but no cluster stores a string of over 512 MiB; split the value"
+        )
+    }
 
     static func timeToLiveTooShort(_ life: Duration) -> ClientError {
         .invalidArgument("the time to live must be at least 1 ms, not \(life)")

@@ -23,7 +23,7 @@ extension KVClient {
     ///
     /// Pass a page's `cursor` to get the next page. A page has about `size` elements (1 to 10,000), and ends after
     /// about 1 MiB. A field or member that exists during the whole iteration is returned exactly once. Pages of a list
-    /// or a stream are consistent only if they have the same `version`.
+    /// or a stream are consistent only if they have the same `version`. A string of any length is one page.
     ///
     /// The request goes over HTTP, so the client needs HTTP endpoints.
     /// - Throws: `ClientError`.
@@ -36,8 +36,21 @@ extension KVClient {
         guard (1...10_000).contains(size) else {
             throw .invalidArgument("invalid page size \(size); expected 1 to 10000 elements")
         }
+        do { return try await requestPage(of: key.storedBytes, cursor, size, consistency) } catch {
+            guard error.mayBeAboutSize, try await row(of: key.storedBytes, keysOnly: true, consistency)?.type == .string
+            else { throw error }
+            return try await page(ofLongString: key.storedBytes, consistency)
+        }
+    }
+
+    private func requestPage(
+        of key: [UInt8],
+        _ cursor: String?,
+        _ size: Int,
+        _ consistency: Consistency
+    ) async throws(ClientError) -> ValuePage? {
         // The key goes into the query, because a URL path cannot represent every key.
-        var path = "/v1/collections?key=\(HTTPAccess.percentEncoded(key.storedBytes))&limit=\(size)"
+        var path = "/v1/collections?key=\(HTTPAccess.percentEncoded(key))&limit=\(size)"
         if let cursor { path += "&cursor=\(HTTPAccess.percentEncoded(Array(cursor.utf8)))" }
         if consistency != .linearizable { path += "&consistency=\(consistency.rawValue)" }
         let answer = try await http.read(path)
@@ -51,6 +64,47 @@ extension KVClient {
             return try JSONDecoder().decode(PageBody.self, from: Data(answer.body)).page
         } catch {
             throw .protocolViolation("cannot parse the page of a collection: \(error)")
+        }
+    }
+
+    /// Reads a string that is too long for JSON, together with its version and expiry.
+    ///
+    /// GET returns neither, so the key is listed before and after. If the key keeps changing, the value is whole but
+    /// may be older than the metadata.
+    package func page(ofLongString key: [UInt8], _ consistency: Consistency) async throws(ClientError) -> ValuePage? {
+        var (listed, attemptsLeft) = (try await row(of: key, keysOnly: true, consistency), 3)
+        while let before = listed {
+            guard before.type == .string else { return try await requestPage(of: key, nil, 1000, consistency) }
+            let value: [UInt8]?
+            do { value = try await get(key, consistency: consistency) } catch {
+                guard error.isWrongType else { throw error }
+                value = nil
+            }
+            (listed, attemptsLeft) = (try await row(of: key, keysOnly: true, consistency), attemptsLeft - 1)
+            if let value, let after = listed, after.type == .string,
+                after.version == before.version || attemptsLeft == 0
+            {
+                let elements = [ValueElement(value)]
+                return ValuePage(
+                    type: .string,
+                    count: 1,
+                    version: after.version,
+                    expiresAt: after.expiresAt,
+                    elements: elements
+                )
+            }
+            guard attemptsLeft > 0 else { throw .unavailable("the key kept changing while it was read; try again") }
+        }
+        return nil
+    }
+}
+
+extension ClientError {
+    /// Whether the node or the client may have refused a response as too large.
+    fileprivate var mayBeAboutSize: Bool {
+        switch self {
+        case .httpStatus(413, _), .protocolViolation: true
+        default: false
         }
     }
 }

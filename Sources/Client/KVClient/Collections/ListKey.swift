@@ -15,7 +15,7 @@ public struct ListKey: Sendable {
 
     /// The elements from index `start` through `stop`.
     ///
-    /// One reply has at most 64 MiB and a million elements.
+    /// One reply has at most 576 MiB and a million elements.
     public func range(_ start: Int = 0, through stop: Int = -1) async throws(ClientError) -> [[UInt8]] {
         try await target.read("LRANGE", [start.argument, stop.argument]).members()
     }

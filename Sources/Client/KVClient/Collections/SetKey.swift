@@ -15,7 +15,7 @@ public struct SetKey: Sendable {
 
     /// All members.
     ///
-    /// One reply has at most 64 MiB and a million members; read larger sets with `KVClient.page`.
+    /// One reply has at most 576 MiB and a million members; read larger sets with `KVClient.page`.
     public func all() async throws(ClientError) -> Set<[UInt8]> { Set(try await target.read("SMEMBERS").members()) }
 
     /// Adds members; returns how many of them are new.

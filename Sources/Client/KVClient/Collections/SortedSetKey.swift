@@ -1,6 +1,6 @@
 /// A key that holds a sorted set: distinct members, ordered by score and then by their bytes.
 ///
-/// Ranks count from 0 for the first member, or from -1 for the last. One reply has at most 64 MiB and 500,000 members.
+/// Ranks count from 0 for the first member, or from -1 for the last. One reply has at most 576 MiB and 500,000 members.
 /// An absent key counts as an empty set. If the key holds another type, calls throw an error whose `isWrongType` is
 /// true.
 public struct SortedSetKey: Sendable {

@@ -1,4 +1,5 @@
 import NIOCore
+import Synchronization
 
 /// Matches replies to requests on one connection.
 ///
@@ -17,7 +18,11 @@ final class RESPClientHandler: ChannelInboundHandler, @unchecked Sendable {
         var remaining: Int
         let deadline: NIODeadline
         var transactions: TransactionReplies
+        let isLong: Bool
     }
+
+    /// Whether the connection was lost while its requests waited for a long request or reply.
+    let wasLostInTransfer = Atomic(false)
 
     private let options: RESPConnection.Options
     private let channel: any Channel
@@ -29,6 +34,8 @@ final class RESPClientHandler: ChannelInboundHandler, @unchecked Sendable {
     private var isFlushScheduled = false
     private var isClosed = false
     private var timer: Scheduled<Void>?
+    /// No request times out before this time, because a long transfer holds up all requests behind it.
+    private var transferDeadline = NIODeadline.distantPast
     /// The sinks that received replies since the last `paused` call.
     ///
     /// There are only one or two, so an array suffices.
@@ -59,9 +66,17 @@ final class RESPClientHandler: ChannelInboundHandler, @unchecked Sendable {
         }
         inFlight += commands.count
         let deadline = NIODeadline.now() + TimeAmount(options.requestTimeout)
+        let allowance = ClientLimits.allowance(forBytes: commands.buffer.readableBytes)
+        if allowance > .zero { transferDeadline = max(transferDeadline, deadline) + TimeAmount(allowance) }
         let transactions = TransactionReplies(of: commands)
         pending.append(
-            Pending(receiver: receiver, remaining: commands.count, deadline: deadline, transactions: transactions)
+            Pending(
+                receiver: receiver,
+                remaining: commands.count,
+                deadline: deadline,
+                transactions: transactions,
+                isLong: allowance > .zero
+            )
         )
         if timer == nil { startTimer(at: deadline) }
         channel.write(commands.buffer, promise: nil)
@@ -82,10 +97,13 @@ final class RESPClientHandler: ChannelInboundHandler, @unchecked Sendable {
     private func timerFired() {
         timer = nil
         guard let head = pending.first, !isClosed else { return }
-        if head.deadline <= NIODeadline.now() {
-            end(.unknownOutcome("no reply within \(options.requestTimeout)"))
+        let deadline = max(head.deadline, transferDeadline)
+        if deadline <= NIODeadline.now() {
+            let extra = deadline > head.deadline ? ", plus the time allowed for a long value" : ""
+            end(.unknownOutcome("no reply within \(options.requestTimeout)\(extra)"))
         } else {
-            startTimer(at: head.deadline)
+            // Look again soon, because the transfer may end early.
+            startTimer(at: min(deadline, .now() + TimeAmount(options.requestTimeout)))
         }
     }
 
@@ -106,6 +124,9 @@ final class RESPClientHandler: ChannelInboundHandler, @unchecked Sendable {
             }
         } catch {
             return end(.protocolViolation("\(error)"))
+        }
+        if decoder.unfinishedBytes > ClientLimits.ordinaryTransferBytesMax {
+            transferDeadline = max(transferDeadline, .now() + TimeAmount(options.requestTimeout))
         }
         if buffer.readableBytes > 0 {
             buffer.discardReadBytes()
@@ -145,6 +166,10 @@ final class RESPClientHandler: ChannelInboundHandler, @unchecked Sendable {
         }
         if head.remaining == 0 {
             pending.removeFirst()
+            // The unused part of an allowance must not delay the detection of a hung node.
+            if head.isLong, !pending.contains(where: \.isLong) {
+                transferDeadline = .now() + TimeAmount(options.requestTimeout)
+            }
         } else {
             pending[pending.startIndex] = head
         }
@@ -172,6 +197,9 @@ final class RESPClientHandler: ChannelInboundHandler, @unchecked Sendable {
         timer?.cancel()
         timer = nil
         let failed = pending
+        if let head = failed.first, transferDeadline > head.deadline {
+            wasLostInTransfer.store(true, ordering: .relaxed)
+        }
         pending.removeAll()
         inFlight = 0
         unread = nil

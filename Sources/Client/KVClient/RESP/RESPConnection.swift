@@ -16,6 +16,8 @@ public final class RESPConnection: Sendable {
         /// How long a connection may take to come up.
         public var connectTimeout: Duration
         /// How long a request may wait for its reply.
+        ///
+        /// A request of over 4 MiB adds a second for each 2 MiB. A reply of over 4 MiB only needs to keep arriving.
         public var requestTimeout: Duration
         /// The maximum number of requests in flight; further requests fail immediately with `.tooManyInFlight`.
         public var inFlightMax: Int
@@ -144,6 +146,8 @@ public final class RESPConnection: Sendable {
 
     /// Whether the connection is open.
     public var isActive: Bool { channel.isActive }
+
+    var wasLostInTransfer: Bool { handler.wasLostInTransfer.load(ordering: .relaxed) }
 
     /// Completes once the connection is gone.
     public var closeFuture: EventLoopFuture<Void> { channel.closeFuture }

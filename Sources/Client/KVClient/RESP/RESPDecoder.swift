@@ -20,6 +20,8 @@ package struct RESPDecoder {
         )
     }
 
+    var unfinishedBytes: Int { reader.unfinishedBytes }
+
     /// Returns the next complete reply, or nil if more bytes are needed.
     package mutating func next(_ buffer: inout ByteBuffer) throws(RESPError) -> RESPValue? {
         let reply: RESPReply?

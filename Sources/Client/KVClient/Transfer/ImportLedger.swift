@@ -64,6 +64,8 @@ struct ImportLedger {
     /// The current checkpoint.
     private(set) var mark: Mark
     private(set) var unsettled = 0
+    /// The size of the unsettled records' strings.
+    private(set) var unsettledBytes = 0
     private(set) var acknowledged: UInt64 = 0
     private(set) var rejected: UInt64 = 0
     private(set) var retried: UInt64 = 0
@@ -81,7 +83,9 @@ struct ImportLedger {
     }
 
     /// Whether another record may be admitted.
-    var hasRoom: Bool { unsettled < inFlightMax && entries.count < spanMax }
+    var hasRoom: Bool {
+        unsettled < inFlightMax && entries.count < spanMax && unsettledBytes < ClientLimits.importBytesMax
+    }
 
     var hasReady: Bool { !ready.isEmpty }
 
@@ -110,6 +114,7 @@ struct ImportLedger {
         lastOfKey[record.key] = sequence
         entries.append(Entry(record: record, state: state, mark: mark))
         unsettled += 1
+        unsettledBytes += record.value.count
     }
 
     /// Makes delayed records ready if they are due.
@@ -178,6 +183,7 @@ struct ImportLedger {
         entries[index].record.value = []
         entries[index].record.collection = nil
         unsettled -= 1
+        unsettledBytes -= record.value.count
         if let successor = entries[index].successor {
             entries[self.index(successor)].state = .ready
             ready.append(successor)

@@ -288,6 +288,10 @@ struct ImportRun {
                             continue
                         }
                         commands.append(transaction: part.commands(key: record.key, expiresAt: record.expiresAt))
+                    } else if SparseString(record.value) != nil {
+                        let expiry: KeyExpiry = record.expiresAt == 0 ? .keep : .at(milliseconds: record.expiresAt)
+                        let load = LoadCommands(key: record.key, type: .string)
+                        commands.append(transaction: load.storing(record.value, expiry: expiry))
                     } else {
                         commands.appendSet(key: record.key, value: record.value, expiresAt: record.expiresAt)
                     }
@@ -316,9 +320,10 @@ struct ImportRun {
         {
             throw .cannotConnect(failures)
         }
-        guard ledger.unsettled > 0, patience.idleTime(at: now) > options.giveUpAfter else { return nil }
+        let limit = options.giveUpAfter + ClientLimits.allowance(forBytes: ledger.unsettledBytes)
+        guard ledger.unsettled > 0, patience.idleTime(at: now) > limit else { return nil }
         let reasons = [lastRefusal, failures.isEmpty ? nil : failures].compactMap(\.self).joined(separator: "; ")
-        return "no record was acknowledged for \(options.giveUpAfter)" + (reasons.isEmpty ? "" : " (\(reasons))")
+        return "no record was acknowledged for \(limit)" + (reasons.isEmpty ? "" : " (\(reasons))")
     }
 
     private mutating func housekeeping(at now: ContinuousClock.Instant) throws(ImportError) {

@@ -41,6 +41,16 @@ final class RecordFeed: Sendable {
         room.signal()
     }
 
+    /// Pauses reading, because several batches with long strings would take too much memory.
+    private func waitUntilAllAreTaken() {
+        var permits = 0
+        while permits < Self.batchesAheadMax, !isStopped.load(ordering: .acquiring) {
+            room.wait()
+            permits += 1
+        }
+        for _ in 0..<permits { room.signal() }
+    }
+
     private func run() {
         var reader = RecordReader(specification)
         var batch: [Record] = []
@@ -52,6 +62,7 @@ final class RecordFeed: Sendable {
             room.wait()
             deliver(.records(batch, bytesRead: bytesRead))
             batch = []
+            if batchBytes > ClientLimits.ordinaryTransferBytesMax { waitUntilAllAreTaken() }
             batchBytes = 0
         }
 

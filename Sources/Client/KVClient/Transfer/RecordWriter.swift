@@ -14,12 +14,13 @@ public struct RecordWriter: Sendable {
     /// Appends one record's line.
     ///
     /// JSON lines have `key`, `value`, and `expiresAt` if the key expires. Data that is not UTF-8 goes into `key64` or
-    /// `value64` as base64.
+    /// `value64` as base64. So does a value of over 16 MiB, which escapes could make too long to read.
     ///
     /// TSV has the key and the value. A column is written as `base64:…` if it is not UTF-8, contains a tab, line break
     /// or zero byte, or has an ambiguous prefix. Read it with `decodesBase64`.
     ///
-    /// A scan does not return the elements of a collection. Such a row gets no value, so an import refuses it.
+    /// A scan does not return the elements of a collection, or a string of over 16 MiB. Such a row gets no value, so an
+    /// import refuses it.
     public func append(_ row: ScanPage.Row, to out: inout [UInt8]) {
         switch format {
         case .tsv, .csv:
@@ -27,7 +28,7 @@ public struct RecordWriter: Sendable {
             // syntax.
             let isMark = row.key.first == quotationMark || row.key.starts(with: "sep=".utf8)
             Self.appendColumn(row.key, isMark: isMark, to: &out)
-            guard row.type == .string else { break }
+            guard row.hasValue else { break }
             out.append(UInt8(ascii: "\t"))
             // Base64-encode a value with an unmatched leading quote, because a reader would report an unclosed column.
             let isOpen = row.value.first == quotationMark && !row.value.dropFirst().contains(quotationMark)
@@ -36,7 +37,9 @@ public struct RecordWriter: Sendable {
             JSONText.append(to: &out, escapesDelete: false) { json in
                 json.object {
                     $0.field("key", textOrBase64: row.key)
-                    if row.type == .string {
+                    if row.hasValue, row.value.count > Limits.valueBytesMax {
+                        $0.field("value64", base64: row.value)
+                    } else if row.hasValue {
                         $0.field("value", textOrBase64: row.value)
                     } else {
                         $0.field("type", row.type.rawValue)
