@@ -103,7 +103,7 @@ actor ClusterMirror {
         while true {
             var actions: [[UInt8]: MirrorPlan.Action] = [:]
             for row in page.rows where Database(of: row.key) != .system {
-                actions[row.key] = row.type == .string ? .put(row.value, expiresAt: row.expiresAt) : .copy
+                actions[row.key] = MirrorPlan.action(for: row)
             }
             let last = page.cursor == nil ? nil : page.rows.last?.key ?? sweptThrough
             if deletesOthers, last != sweptThrough {
@@ -168,8 +168,8 @@ actor ClusterMirror {
 
     /// Returns when the target has acknowledged all actions.
     private func perform(_ actions: [[UInt8]: MirrorPlan.Action]) async throws {
-        func writes(areCopies: Bool) -> [KeyWrite] {
-            actions.filter { ($0.value == .copy) == areCopies }
+        func writes(where isWanted: (MirrorPlan.Action) -> Bool) -> [KeyWrite] {
+            actions.filter { isWanted($0.value) }
                 .map { KeyWrite($0.value, on: $0.key, from: source, follows: options.followsWith != nil) }
         }
         defer {
@@ -177,8 +177,10 @@ actor ClusterMirror {
                 _ = leftOut.add(omission.name(as: options.keyFormat), because: omission.reason)
             }
         }
-        try await writer.perform(writes(areCopies: false))
-        try await writer.perform(writes(areCopies: true), concurrencyMax: Self.copiesMax)
+        try await writer.perform(writes { $0 != .copy && $0 != .copyLongString })
+        // Each long string is held in memory whole.
+        try await writer.perform(writes { $0 == .copyLongString }, concurrencyMax: 1)
+        try await writer.perform(writes { $0 == .copy }, concurrencyMax: Self.copiesMax)
     }
 
     /// Deletes every key in the target cluster that matches the query and for which `isGone` returns true.

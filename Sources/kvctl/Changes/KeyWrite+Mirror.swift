@@ -8,7 +8,14 @@ extension KeyWrite {
         self.init(key: key) { target in
             switch action {
             case .delete: return try await target.delete(key) ? .deleted : .uncounted
-            case .copy: return try await Self.copy(key, from: source, to: target, follows: follows)
+            case .copy, .copyLongString:
+                return try await Self.copy(
+                    key,
+                    isLongString: action != .copy,
+                    from: source,
+                    to: target,
+                    follows: follows
+                )
             case .put(let value, let expiresAt):
                 try await target.load(key, .string, [ValueElement(value)], isFirst: true, expiresAt: expiresAt)
                 return .written
@@ -18,13 +25,15 @@ extension KeyWrite {
 
     private static func copy(
         _ key: [UInt8],
+        isLongString: Bool,
         from source: KVClient,
         to target: KVClient,
         follows: Bool
     ) async throws -> Outcome {
         var pages = ValuePages { cursor in
             try await ClusterSource.reading {
-                try await source.page(of: key, cursor: cursor, size: ValuePages.pageElements)
+                if isLongString, cursor == nil { return try await source.page(ofLongString: key, .linearizable) }
+                return try await source.page(of: key, cursor: cursor, size: ValuePages.pageElements)
             }
         }
         while let step = try await pages.next() {

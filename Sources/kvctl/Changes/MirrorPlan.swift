@@ -10,6 +10,12 @@ struct MirrorPlan: Equatable {
         case delete
         /// The event has no value, so the key's present value is read from the source.
         case copy
+        /// Like `copy`, for a string that is known to be too long for a listing.
+        case copyLongString
+    }
+
+    static func action(for row: ScanPage.Row) -> Action {
+        row.hasValue ? .put(row.value, expiresAt: row.expiresAt) : row.type == .string ? .copyLongString : .copy
     }
 
     /// The slots that were flushed, by database.
@@ -34,6 +40,7 @@ struct MirrorPlan: Equatable {
         // there is a backlog, or a constantly changing key would never be copied.
         if event.isSuperseded { return hasMore ? nil : .copy }
         if event.isRemoval { return .delete }
+        if event.omittedValueBytes > 0 { return .copyLongString }
         return event.value.map { .put($0, expiresAt: event.expiresAt) } ?? .copy
     }
 

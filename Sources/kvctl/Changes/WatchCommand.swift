@@ -99,6 +99,7 @@ private struct ChangePrinter {
         let database: Int
         let type: String?
         let value: JSONBytes?
+        let omittedValueBytes: Int?
         let expiresAt: UInt64?
         let superseded: Bool
         let revision: String
@@ -112,6 +113,7 @@ private struct ChangePrinter {
             database = change.database
             type = change.type?.rawValue
             value = change.value.map(JSONBytes.init)
+            omittedValueBytes = change.omittedValueBytes > 0 ? change.omittedValueBytes : nil
             expiresAt = change.expiresAt > 0 ? change.expiresAt : nil
             superseded = change.isSuperseded
             revision = String(change.revision)
@@ -148,8 +150,8 @@ private struct ChangePrinter {
         var columns = [event.kind, event.database == 0 ? name : "\(name) (database \(event.database))"]
         if let value = event.value {
             columns.append(shownText(value))
-        } else if let type = event.type, type != .string {
-            columns.append("(\(type.rawValue))")
+        } else if let type = event.type, type != .string || event.omittedValueBytes > 0 {
+            columns.append(placeholder(for: type, omitting: event.omittedValueBytes))
         } else if event.isSuperseded, !event.isRemoval {
             columns.append("(superseded)")
         }

@@ -62,7 +62,9 @@ struct PutCommand: AsyncParsableCommand {
         try await global.perform(changing: .keys) { session in
             let bytes: [UInt8] =
                 if file == nil, let value, value != "-" { Array(value.utf8) } else { try readInput(file ?? "-") }
-            try await session.client.put(key, bytes, timeToLive: ttl?.duration)
+            // Unlike `put`, `load` also stores a sparse bitmap that is longer than the default limit.
+            let expiry: KeyExpiry = ttl.map { .after($0.duration) } ?? .keep
+            try await session.client.load(key, type: .string, elements: [ValueElement(bytes)], expiry: expiry)
             try present(["bytes": bytes.count]) {
                 if isTerminal { write("OK\n") }
             }

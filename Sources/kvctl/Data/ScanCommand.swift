@@ -7,7 +7,10 @@ struct ScanCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "scan",
         abstract: "List keys in key order, a page at a time.",
-        discussion: "A collection is listed with its type, such as (hash), instead of its value."
+        discussion: """
+            A collection is listed with its type, such as (hash), instead of its value. A string of over 16 MiB is \
+            listed with its length.
+            """
     )
 
     @OptionGroup var global: GlobalOptions
@@ -26,6 +29,7 @@ struct ScanCommand: AsyncParsableCommand {
             /// The collection's type; nil for a string.
             let type: String?
             let value: JSONBytes?
+            let omittedValueBytes: Int?
             let version: String
             let expiresAt: UInt64?
         }
@@ -37,7 +41,8 @@ struct ScanCommand: AsyncParsableCommand {
         Payload.Row(
             key: JSONBytes(row.key),
             type: row.type == .string ? nil : row.type.rawValue,
-            value: keysOnly || row.type != .string ? nil : JSONBytes(row.value),
+            value: keysOnly || !row.hasValue ? nil : JSONBytes(row.value),
+            omittedValueBytes: row.omittedValueBytes > 0 ? row.omittedValueBytes : nil,
             version: String(row.version),
             expiresAt: row.expiresAt > 0 ? row.expiresAt : nil
         )
@@ -68,10 +73,16 @@ struct ScanCommand: AsyncParsableCommand {
             } while next != nil && rows.count < limit
             guard printsTable else { return try writeJSON(Payload(rows: rows.map(payload), cursor: next)) }
             for row in rows {
-                let value = row.type == .string ? shownText(row.value) : "(\(row.type.rawValue))"
+                let value =
+                    row.hasValue ? shownText(row.value) : placeholder(for: row.type, omitting: row.omittedValueBytes)
                 write(format.show(row.key) + (keysOnly ? "" : "\t" + value) + "\n")
             }
             if let next { write("more: --cursor \(next)\n", to: .standardError) }
         }
     }
+}
+
+/// The text that stands for a collection, or for a string that a listing leaves out.
+func placeholder(for type: KeyType, omitting byteCount: Int) -> String {
+    byteCount > 0 ? "(\(type.rawValue) of \(byteCount) bytes)" : "(\(type.rawValue))"
 }

@@ -1,7 +1,8 @@
 import KVBase
 import KVClient
+import KVInspection
 
-/// Lists keys and writes their records, in constant memory.
+/// Lists keys and writes their records, with at most one long string in memory.
 struct ExportRun {
     struct Summary: Encodable {
         /// Lines that were written.
@@ -86,7 +87,7 @@ struct ExportRun {
         var cursor: String?
         repeat {
             var page = try await client.scan(query, cursor: cursor)
-            page.rows.removeAll { !isKept(Database(of: $0.key)) }
+            page.rows.removeAll { !isKept(Database(of: $0.key)) || $0.key.isUploadKey }
             try await append(page.rows)
             try flush()
             cursor = page.cursor
@@ -98,15 +99,28 @@ struct ExportRun {
         var ahead: [Task<ValuePage?, any Error>] = []
         defer { for task in ahead { task.cancel() } }
         for row in rows {
-            if row.type == .string {
+            if row.hasValue {
                 writer.append(row, to: &lines)
+            } else if row.type == .string {
+                try await append(longString: row.key)
             } else if writesCollections {
                 while ahead.count < Self.readsAheadMax, let key = unread.popFirst() { ahead.append(readFirstPage(key)) }
                 if let first = try await ahead.removeFirst().value { try await append(row.key, first: first) }
             } else {
-                summary.skipped = (summary.skipped ?? [:]).merging([row.type.rawValue: 1], uniquingKeysWith: +)
+                skip(row.type)
             }
         }
+    }
+
+    private mutating func append(longString key: [UInt8]) async throws {
+        guard let page = try await client.page(ofLongString: key, consistency) else { return }
+        // A collection may have replaced the string since it was listed.
+        guard page.type == .string || writesCollections else { return skip(page.type) }
+        try await append(key, first: page)
+    }
+
+    private mutating func skip(_ type: KeyType) {
+        summary.skipped = (summary.skipped ?? [:]).merging([type.rawValue: 1], uniquingKeysWith: +)
     }
 
     private func readFirstPage(_ key: [UInt8]) -> Task<ValuePage?, any Error> {
@@ -122,7 +136,7 @@ struct ExportRun {
             switch step {
             case .gone: parts.retract(first.type, to: &lines)
             case .page(let page, _) where page.type == .string:
-                // A string has replaced the collection since it was listed.
+                // The string is long, or has replaced the collection since it was listed.
                 let value = page.elements.first?.member ?? []
                 writer.append(.init(key: key, value: value, expiresAt: page.expiresAt), to: &lines)
             case .page(let page, let isFirst):
@@ -141,7 +155,7 @@ struct ExportRun {
         // Each line feed ends one record, because both formats escape line feeds within records.
         summary.records += UInt64(lines.count { $0 == UInt8(ascii: "\n") })
         summary.bytes += UInt64(lines.count)
-        lines.removeAll(keepingCapacity: true)
+        lines.removeAll(keepingCapacity: lines.count <= Limits.valueBytesMax)
         bar.show(count: summary.records, position: summary.bytes)
     }
 }

@@ -21,10 +21,13 @@ struct UndoValue: Sendable {
     var byteCount: Int { payload.elements.reduce(key.count) { $0 + $1.byteCount + 64 } }
 
     func add(to demands: inout [Database: ClusterRoom.Demand]) {
+        let sizes = payload.elements.map {
+            payload.type == .string ? ValueLimits().countedBytes(of: $0.member) : $0.byteCount
+        }
         demands[Database(of: key), default: ClusterRoom.Demand()].addKey(
-            bytes: payload.elements.reduce(key.count) { $0 + $1.byteCount },
+            bytes: sizes.reduce(key.count, +),
             elements: payload.elements.count,
-            longestElementBytes: payload.elements.lazy.map(\.byteCount).max() ?? 0,
+            longestElementBytes: sizes.max() ?? 0,
             expires: expiresAt != 0
         )
     }
@@ -87,13 +90,14 @@ struct UndoWriter: Sendable {
 
     private func store(_ value: UndoValue, _ client: KVClient) async throws -> KeyWrite.Outcome {
         let (key, expiry) = (value.key, String(value.expiresAt))
-        guard value.payload.type != .string else {
+        let isString = value.payload.type == .string
+        if isString, SparseString(value.payload.elements[0].member) == nil {
             let options = (replaces ? [] : ["NX"]) + (value.expiresAt == 0 ? [] : ["PXAT", expiry])
             let reply = try await client.write("SET", key, [value.payload.elements[0].member] + words(options))
             return reply == .null ? .kept : .written
         }
-        // Some streams have no payload, and a payload can be over the limit of a value. Such values are staged.
-        if let payload = try? value.payload.encoded() {
+        // Some streams have no payload, and a payload or a sparse string can be over the limit. Such values are staged.
+        if !isString, let payload = try? value.payload.encoded() {
             let options = ["ABSTTL"] + (replaces ? ["REPLACE"] : [])
             do {
                 _ = try await client.write("RESTORE", key, words([expiry]) + [payload] + words(options))
@@ -115,7 +119,7 @@ struct UndoWriter: Sendable {
     }
 }
 
-/// A collection that is built under a temporary key, and then renamed.
+/// A value that is built under a temporary key, and then renamed.
 ///
 /// The temporary key has the slot of the real key, so the rename is atomic and takes constant time. Each transaction
 /// leaves that key with an expiry or removes it, so it never outlasts a killed undo for long.

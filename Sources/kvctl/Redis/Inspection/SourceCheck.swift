@@ -4,8 +4,6 @@ import KVRedisFormat
 
 /// Reads every key and the statistics of a Redis source, and asks the cluster what it would refuse.
 final class SourceCheck {
-    /// The default of `limits.value_bytes`.
-    private static let defaultValueBytesMax = 4 << 20
     private static let longKey = "its name is over the cluster's limits.key_bytes"
 
     private let source: RedisSource
@@ -16,7 +14,7 @@ final class SourceCheck {
     private var leftOut = LeftOut()
     private var demands: [Database: ClusterRoom.Demand] = [:]
     private var rights: WriteRights
-    private var valueBytesMax = SourceCheck.defaultValueBytesMax
+    private var limits = ValueLimits()
     /// The longest key that the cluster has accepted, and the shortest that it has refused.
     private var keyBytes = (accepted: 0, refused: Limits.keyBytesMax + 1)
 
@@ -58,7 +56,7 @@ final class SourceCheck {
         guard let limit = Int(reply?[field: setting]?.text ?? "") else {
             return report.note("The cluster refused CONFIG GET, so its limits.value_bytes is assumed to be the default")
         }
-        valueBytesMax = limit
+        limits = ValueLimits(stringBytesMax: limit)
     }
 
     /// Notes each master's settings, and returns how often each command has run on all of them.
@@ -112,13 +110,12 @@ final class SourceCheck {
             for element in part.elements {
                 // The other elements of a stream describe its consumer groups.
                 if part.type != .stream || StreamID(text: element.member[...]) != nil { elements += 1 }
-                bytes += element.byteCount
-                longest = max(longest, element.member.count, element.value.count)
+                let stored = part.type == .string ? limits.countedBytes(of: element.member) : element.member.count
+                bytes += stored + element.value.count
+                longest = max(longest, stored, element.value.count)
             }
         }
-        if longest > valueBytesMax {
-            reason = "a string or an element is over the cluster's limits.value_bytes of \(valueBytesMax)"
-        }
+        reason = limits.refusal(of: longest, in: type) ?? reason
         let typeName = type?.rawValue ?? "other"
         report.add(key: shown(name, in: database), in: database, type: typeName, elements: elements, bytes: bytes)
         let place = scope.place(of: name, in: database)

@@ -99,16 +99,23 @@ final class Verification {
         line.show(count: UInt64(report.keysCompared), position: 0)
     }
 
-    /// Compares stored keys; the strings among the `listed` rows need not be read from the cluster again.
+    /// Compares stored keys; the short strings among the `listed` rows need not be read from the cluster again.
     private func differences(
         in keys: [[UInt8]],
         listed: [ScanPage.Row] = []
     ) throws -> [(key: [UInt8], difference: Fingerprint.Difference)] {
         let horizon = wallClockMilliseconds() + Self.clockMargin
         var copies: [[UInt8]: Fingerprint] = [:]
-        for row in listed where row.type == .string {
+        for row in listed where row.hasValue {
             copies[row.key] = Fingerprint(.string, expiresAt: row.expiresAt, horizon: horizon)
             copies[row.key]?.add([ValueElement(row.value)])
+        }
+        // Each long string is held in memory whole, so they are read one at a time.
+        for key in listed.filter({ $0.omittedValueBytes > 0 }).map(\.key) {
+            copies[key] = try target.wait { client in
+                guard let first = try await client.page(ofLongString: key, .linearizable) else { return nil }
+                return try await Self.fingerprint(of: key, client, horizon: horizon, first: first)
+            }
         }
         let unread = keys.filter { copies[$0] == nil }
         let read = try target.map(unread, concurrencyMax: Self.collectionReadsMax) {
@@ -145,9 +152,14 @@ final class Verification {
         return Fingerprint.difference(source: original, target: copy, toleranceMilliseconds: expiryTolerance)
     }
 
-    private static func fingerprint(of key: [UInt8], _ client: KVClient, horizon: UInt64) async throws -> Fingerprint? {
+    private static func fingerprint(
+        of key: [UInt8],
+        _ client: KVClient,
+        horizon: UInt64,
+        first: ValuePage? = nil
+    ) async throws -> Fingerprint? {
         try await unlessRefused {
-            var pages = ValuePages(key: key, client, .linearizable)
+            var pages = ValuePages(key: key, client, .linearizable, first: first)
             var fingerprint: Fingerprint?
             while let step = try await pages.next() {
                 guard case .page(let page, let isFirst) = step else { return nil }

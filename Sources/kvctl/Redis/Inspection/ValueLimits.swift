@@ -1,0 +1,22 @@
+import KVBase
+import KVClient
+
+/// The cluster's limits for strings and elements, which both follow from `limits.value_bytes`.
+struct ValueLimits {
+    /// The limit that the cluster reports as `proto-max-bulk-len`.
+    var stringBytesMax = Limits.stringBytesDefault
+
+    /// The size of a string as the limit counts it; only the default limit leaves out pages of zeros.
+    func countedBytes(of string: [UInt8]) -> Int {
+        (stringBytesMax == Limits.stringBytesDefault ? SparseString(string)?.storedBytes : nil) ?? string.count
+    }
+
+    /// Why the cluster would refuse a string or an element of this size; nil if it would not.
+    ///
+    /// Elements also have a fixed limit of 16 MiB, which the RDB reader has applied already.
+    func refusal(of byteCount: Int, in type: KeyType?) -> String? {
+        guard byteCount > stringBytesMax else { return nil }
+        let subject = type == .string ? "a string" : "an element"
+        return "\(subject) is over the cluster's limits.value_bytes of \(stringBytesMax)"
+    }
+}
