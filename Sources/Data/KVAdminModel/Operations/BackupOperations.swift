@@ -7,7 +7,7 @@ package struct BackupOperations: Sendable {
     package let beginSnapshot = AdminOperation<Void, HeldSnapshot>(
         .post,
         "snapshots",
-        query: ["fence", "stale", "groups", "rounds", "splits", "etcd"],
+        query: ["fence", "stale", "groups", "rounds", "splits", "etcd", "strings"],
         right: .backup,
         isForwarded: false
     ) { _ in nil }
