@@ -24,7 +24,10 @@ extension KVClient {
         guard type != .string else {
             let string = elements[0].member
             guard string.count <= Limits.stringBytesMax else { throw .stringTooLong(string.count) }
-            return try await write(atomically: commands.storing(string, expiry: expiry), key: key)
+            // An explicit limit counts zeros too. It would fail the transaction halfway, but refuses a SET cleanly.
+            let isWhole = string.count > Limits.stringBytesDefault ? await hasExplicitStringLimit() : true
+            let limit = isWhole ? Limits.stringBytesMax : Limits.stringBytesDefault
+            return try await write(atomically: commands.storing(string, expiry: expiry, sparseOver: limit), key: key)
         }
         var parts = LoadCommands.parts(of: elements)[...]
         if mode == .replace {
@@ -36,6 +39,13 @@ extension KVClient {
         // Set the expiry in a separate request, because inside EXEC it would apply even to a key of the wrong type. If
         // the expiry time passed during the load, this also deletes the parts that were written afterwards.
         for command in commands.expiring(expiry) { _ = try await write(command, key: key) }
+    }
+
+    /// Returns false if the node does not tell, for example because the user may not run CONFIG.
+    private func hasExplicitStringLimit() async -> Bool {
+        let reply = try? await execute(["CONFIG", "GET", "proto-max-bulk-len"].map { Array($0.utf8) }, isRead: true)
+        guard case .array(let pair) = reply, let limit = pair.last?.bytes else { return false }
+        return limit != Array(String(Limits.stringBytesDefault).utf8)
     }
 }
 
