@@ -74,14 +74,22 @@ enum NetworkTargets {
         settings.inlineBytesMax = 64
         settings.argumentsMax = 64
         settings.commandBytesMax = 4096
-        var parser = RequestParser(settings, valueBytesMax: 1024)
+        var parser = RequestParser(settings, plainBytesMax: 16)
         var parsed = Parsed()
         var start = 0
         for end in ends {
             while start < end {
-                let step = stream.withUnsafeBytes { parser.parse(UnsafeRawBufferPointer(rebasing: $0[start..<end])) }
+                let step = stream.withUnsafeBytes { all in
+                    let bytes = UnsafeRawBufferPointer(rebasing: all[start..<end])
+                    var step = parser.parse(bytes)
+                    while case .longArgument(let argument) = step {
+                        step =
+                            argument.length > 1024 ? .oversized("too long") : parser.take(argument, in: bytes, after: 0)
+                    }
+                    return step
+                }
                 switch step {
-                case .incomplete: break
+                case .incomplete, .longArgument: break
                 case .malformed(let text):
                     parsed.problem = text
                     return parsed

@@ -81,10 +81,7 @@ struct ChangeCommands: CommandHandlers {
 
     fileprivate func readChanges(_ request: ChangesRequest) {
         let eventLoop = loop.eventLoop
-        let timer = ServiceTimer(
-            now: { eventLoop.now.uptimeNanoseconds / 1_000_000 },
-            after: { delay, body in eventLoop.scheduleTask(in: .milliseconds(Int64(delay)), body) }
-        )
+        let timer = loop.timer
         let follower = ChangeFollower(service, request.query, timer: timer)
         let waits = request.waitMilliseconds != 0
         session.blocking.begin { sequence in

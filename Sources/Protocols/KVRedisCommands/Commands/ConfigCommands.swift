@@ -129,7 +129,7 @@ struct ConfigCommands: CommandHandlers {
             (ReplicaMinimum.setting, String(shared.oversight.replicas.count)),
             ("maxmemory-samples", "5"),
             ("port", info.localPort), ("replicaof", ""), ("slaveof", ""),
-            ("proto-max-bulk-len", String(shared.limits.valueBytesMax)), ("save", ""),
+            ("proto-max-bulk-len", String(shared.limits.stringBytesMax)), ("save", ""),
             ("slowlog-log-slower-than", String(shared.slowLog.thresholdMicroseconds)),
             ("slowlog-max-len", String(shared.slowLog.lengthMax)),
             ("tcp-keepalive", String(shared.settings.keepAliveDelay.components.seconds)),

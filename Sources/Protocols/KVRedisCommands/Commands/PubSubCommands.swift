@@ -78,7 +78,7 @@ struct PubSubCommands: CommandHandlers {
         try session.subscriber.checkLength(ofChannel: arguments[1])
         // A user with ACL selectors needs no check here, because the channel was checked before the handler ran.
         guard service.mayWrite(arguments[1]) || service.permit != nil else { throw .channelDenied }
-        let limit = shared.limits.valueBytesMax
+        let limit = shared.limits.messageBytesMax
         guard arguments[2].count <= limit else {
             throw .line("ERR the message has \(arguments[2].count) bytes, but the limit is \(limit); send less")
         }

@@ -144,7 +144,7 @@ struct StringCommands: CommandHandlers {
 
     fileprivate func get(_ arguments: Arguments) throws(RESPError) {
         let key = try key(arguments, 1)
-        batch.get(key, tag: expect(.value, .read), consistency: consistency)
+        batch.get(key, tag: expect(.value, .read), consistency: consistency, inParts: !session.destination.isCapturing)
     }
 
     fileprivate func set(_ arguments: Arguments) throws(RESPError) {
@@ -204,10 +204,8 @@ struct StringCommands: CommandHandlers {
 
     /// GETEX key [EX s | PX ms | EXAT s | PXAT ms | PERSIST].
     fileprivate func getAndExpire(_ arguments: Arguments) throws(RESPError) {
+        guard arguments.count > 2 else { return try get(arguments) }
         let key = try key(arguments, 1)
-        guard arguments.count > 2 else {
-            return batch.get(key, tag: expect(.value, .read), consistency: consistency)
-        }
         let options = try WriteOptions(arguments, from: 2, of: .getex)
         let expiry: Expiry
         do throws(RESPError) {
@@ -269,8 +267,14 @@ struct StringCommands: CommandHandlers {
 
     fileprivate func getRange(_ arguments: Arguments) throws(RESPError) {
         let key = try key(arguments, 1)
+        let range = (try arguments.integer(2), try arguments.integer(3))
+        if session.pipeline.hasLongStrings {
+            let tag = expect(.result, .read)
+            return batch.collection(.getRange, count: 3, tag: tag, consistency: consistency) { arguments[$0 + 1] }
+        }
+        // Older nodes lack that command, so the whole value is read and then cut here.
         let detail = Aggregate(parts: 1, keepsValues: false)
-        detail.range = (try arguments.integer(2), try arguments.integer(3))
+        detail.range = range
         batch.get(key, tag: expect(.range, .read, detail), consistency: consistency)
     }
 
@@ -281,8 +285,10 @@ struct StringCommands: CommandHandlers {
         let bytes = arguments[3]
         // An empty value writes nothing, whatever the offset; the reply is the current length.
         if bytes.isEmpty { return batch.setRange(key, at: 0, bytes, tag: expect(.number, .write)) }
-        let bytesMax = shared.limits.valueBytesMax
-        guard offset <= bytesMax, Int(offset) + bytes.count <= bytesMax else {
+        let (limits, length) = (shared.limits, session.uploads.length(ofReference: bytes) ?? bytes.count)
+        // The rules never go below 16 MiB, but a lower `limits.value_bytes` has always bounded SETRANGE.
+        let bytesMax = limits.strings.countsLength ? limits.stringBytesMax : limits.strings.lengthMax
+        guard offset <= bytesMax, Int(offset) + length <= bytesMax else {
             throw .line("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
         }
         batch.setRange(key, at: UInt64(offset), bytes, tag: expect(.number, .write))

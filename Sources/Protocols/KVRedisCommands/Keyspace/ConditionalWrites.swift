@@ -18,6 +18,12 @@ struct ConditionalWrites: CommandHandlers {
         _ options: WriteOptions,
         _ expiry: Expiry
     ) throws(RESPError) {
+        if let length = session.uploads.length(ofReference: arguments[2]) {
+            throw .line(
+                "ERR a value of \(length) bytes is over the limit of \(shared.limits.valueBytesMax) for SET with"
+                    + " \(arguments.text(index).uppercased()); use WATCH and MULTI instead"
+            )
+        }
         var words = expiry.words
         if options.condition != .none { words.append(options.condition == .absent ? "NX" : "XX") }
         if options.returnsPrevious { words.append("GET") }

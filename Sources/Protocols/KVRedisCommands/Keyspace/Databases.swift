@@ -27,6 +27,19 @@ struct Databases: CommandHandlers {
 
     var hasTentativeSelection: Bool { state.tentativeSelection != nil }
 
+    /// The database in which the next command will run, given the SELECT commands that wait for EXEC.
+    var selectedAfterQueue: Database {
+        (session.transaction.queue?.commands ?? []).reduce(database) { selected(after: $1, in: $0) }
+    }
+
+    /// The database that is selected once a queued command has run in `database`.
+    func selected(after queued: CommandQueue.Queued, in database: Database) -> Database {
+        guard shared.table.commands[queued.index].name == "select" else { return database }
+        var chosen: Database?
+        queued.withArguments { chosen = try? namedDatabase($0, 1, refusal: "") }
+        return chosen ?? database
+    }
+
     /// Runs the handler of a command in the selected database.
     @inline(__always)
     func invoke(_ index: Int, _ arguments: Arguments) throws(RESPError) {

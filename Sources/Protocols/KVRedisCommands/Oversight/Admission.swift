@@ -78,15 +78,17 @@ struct Admission: SessionPart {
     }
 
     /// Refuses a command that would add data above a limit, and returns whether the command was refused.
+    ///
+    /// `uploadBytes` is the length of a value that is not among the arguments.
     @inline(never)
-    func isRefusedByDataLimit(_ index: Int, _ arguments: Arguments) -> Bool {
+    func isRefusedByDataLimit(_ index: Int, _ arguments: Arguments, uploadBytes: Int = 0) -> Bool {
         let target = target(of: index, arguments)
         if let refusal = growthRefusal(index, arguments, in: target) {
             session.dispatcher.reject(index, refusal.text)
             return true
         }
         // A value that can never fit would be evicted right after it was acknowledged.
-        let longest = arguments.ranges.dropFirst().reduce(0) { max($0, $1.count) }
+        let longest = arguments.ranges.dropFirst().reduce(uploadBytes) { max($0, $1.count) }
         guard let limit = shared.oversight.dataLimit.ruleLimit(below: longest, in: target), mayGrow(index, arguments)
         else { return false }
         shared.dataLimitRefusals.add()

@@ -8,11 +8,13 @@ enum MonitorLine {
     static let argumentBytesMax = 16 << 10
     private static let hexDigits = Array("0123456789abcdef".utf8)
 
+    /// Formats a line; `uploadLength` recognizes the references to uploads, which contain a secret.
     static func make(
         _ arguments: Arguments,
         at milliseconds: UInt64,
         _ database: Database,
-        from source: String
+        from source: String,
+        uploadLength: (UnsafeRawBufferPointer) -> Int?
     ) -> [UInt8] {
         let fraction = String(1_000 + milliseconds % 1_000).dropFirst()
         var line = Array("+\(milliseconds / 1_000).\(fraction)000 [\(database.number) \(source)]".utf8)
@@ -26,6 +28,8 @@ enum MonitorLine {
             line += " \"".utf8
             if secrets.contains(index) {
                 line += "(redacted)".utf8
+            } else if let length = uploadLength(arguments[index]) {
+                line += "... (\(length) more bytes)".utf8
             } else {
                 for byte in arguments[index].prefix(room) { append(byte, to: &line) }
                 if arguments[index].count > room { line += "... (\(arguments[index].count - room) more bytes)".utf8 }

@@ -53,11 +53,8 @@ struct Monitoring: SessionPart {
         var database = database
         if shared.table.commands[index].name == "exec", let queue = session.transaction.queue, !queue.isRefused {
             for queued in queue.commands {
-                queued.withArguments { arguments in
-                    show(queued.index, arguments, in: database, from: info.remoteAddress)
-                    guard shared.table.commands[queued.index].name == "select" else { return }
-                    database = (try? session.databases.namedDatabase(arguments, 1, refusal: "")) ?? database
-                }
+                queued.withArguments { show(queued.index, $0, in: database, from: info.remoteAddress) }
+                database = session.databases.selected(after: queued, in: database)
             }
         }
         show(index, arguments, in: database, from: info.remoteAddress)
@@ -83,6 +80,8 @@ struct Monitoring: SessionPart {
         {
             return nil
         }
-        return MonitorLine.make(arguments, at: shared.settings.now(), database, from: source)
+        return MonitorLine.make(arguments, at: shared.settings.now(), database, from: source) {
+            session.uploads.length(ofReference: $0)
+        }
     }
 }

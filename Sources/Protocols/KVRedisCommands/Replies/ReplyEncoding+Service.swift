@@ -178,14 +178,7 @@ extension Aggregate {
 
     /// The bytes of `value` in `range`, by the rules of GETRANGE.
     func slice(of value: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
-        let count = Int64(value.count)
-        let none = UnsafeRawBufferPointer(start: nil, count: 0)
-        if range.start < 0, range.end < 0, range.start > range.end { return none }
-        // The count is added only to negative offsets, so the sums cannot overflow.
-        let start = max(0, range.start < 0 ? range.start + count : range.start)
-        let end = min(count - 1, max(0, range.end < 0 ? range.end + count : range.end))
-        guard count > 0, start <= end else { return none }
-        return UnsafeRawBufferPointer(rebasing: value[Int(start)...Int(end)])
+        UnsafeRawBufferPointer(rebasing: value[byteRange(from: range.start, through: range.end, length: value.count)])
     }
 
     /// Records the reply to one part; the first failure becomes the command's error.

@@ -182,6 +182,7 @@ struct ReplyQueue: SessionPart {
         let slot = state.pending[sequence]
         session.pipeline.countAnswered(slot.access)
         if slot.hasAggregate { return aggregate(tag, reply) }
+        if reply.outcome == .opened { return openDownload(sequence, reply) }
         if slot.source != nil {
             if reply.outcome == .result, reply.integer != 0 { return holdPart(sequence, reply) }
             state.longReplies.commandCount -= 1
@@ -348,9 +349,10 @@ struct ReplyQueue: SessionPart {
     private func continueLongReply() {
         let sequence = state.pending.head
         guard session.backlog.isWritable, let part = state.longReplies.take(sequence) else { return }
+        if let download = part.download { return send(part.bytes, andContinue: download, of: sequence) }
         let slot = state.pending[sequence]
         guard part.next != 0, let source = slot.source else {
-            state.longReplies.commandCount -= 1
+            if slot.source != nil { state.longReplies.commandCount -= 1 }
             return emit(sequence, slot, .ok) { $0.writeImmutableBuffer(part.bytes) }
         }
         if !slot.isSilent { state.output.writeImmutableBuffer(part.bytes) }
@@ -368,6 +370,50 @@ struct ReplyQueue: SessionPart {
         switch result {
         case .success(let part): part.lend { holdPart(sequence, $0) }
         case .failure(let error): abandonReply(because: error.message)
+        }
+    }
+
+    /// Takes the reply that has opened a long string; no bytes are fetched until all earlier replies are sent.
+    @inline(never)
+    private func openDownload(_ sequence: UInt64, _ reply: borrowing Reply) {
+        let slot = state.pending[sequence]
+        guard !slot.isSilent else { return emit(sequence, slot, .ok) { _ in } }
+        let opened = OwnedReply(copying: reply)
+        guard let download = ValueDownload(opened, from: service, consistency: consistency, timer: loop.timer) else {
+            return emit(sequence, slot, .failed) { $0.writeError("ERR internal: a long value cannot be opened") }
+        }
+        state.longReplies.hold(LongReplies.Part(bytes: ByteBuffer(), download: download), for: sequence)
+        session.markDirty()
+    }
+
+    private func send(_ bytes: ByteBuffer, andContinue download: ValueDownload, of sequence: UInt64) {
+        state.output.writeImmutableBuffer(bytes)
+        session.markDirty()
+        download.next { [isFirst = bytes.readableBytes == 0] result in
+            loop.eventLoop.executeFairly { receive(result, from: download, of: sequence, isFirst: isFirst) }
+        }
+    }
+
+    private func receive(
+        _ result: Result<ArraySlice<UInt8>, ServiceError>,
+        from download: ValueDownload,
+        of sequence: UInt64,
+        isFirst: Bool
+    ) {
+        guard !session.isClosed else { return }
+        switch result {
+        case .failure(let error):
+            shared.reject(error)
+            guard isFirst else { return abandonReply(because: error.message) }
+            emit(sequence, state.pending[sequence], .failed) { $0.writeError(error.respLine) }
+        case .success(let bytes):
+            var part = LongReplies.Part(bytes: ByteBuffer(), download: download.isFinished ? nil : download)
+            // The head waits for the first part, so that an error can still be the reply.
+            if isFirst { part.bytes.writeString("$\(download.count)\r\n") }
+            bytes.withUnsafeBytes { _ = part.bytes.writeBytes($0) }
+            if download.isFinished { part.bytes.writeStaticString("\r\n") }
+            state.longReplies.hold(part, for: sequence)
+            session.markDirty()
         }
     }
 

@@ -328,6 +328,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private func translate(_ index: Int, _ arguments: Arguments, isRESP3: Bool) -> Capture {
         if exchange(&hasTranslated, with: true) { dropTranslation(keepingAtMost: 1 << 20) }
         session.isRESP3 = isRESP3
+        session.pipeline.followFeatureLevel()
         let capture = buffers.capture
         session.destination.run(index, arguments, capture)
         return capture

@@ -69,6 +69,14 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
         return cachedNow
     }
 
+    /// The event loop's own clock and timer, which the simulator controls.
+    var timer: ServiceTimer {
+        ServiceTimer(
+            now: { [eventLoop] in eventLoop.now.uptimeNanoseconds / 1_000_000 },
+            after: { [eventLoop] delay, body in eventLoop.scheduleTask(in: .milliseconds(Int64(delay)), body) }
+        )
+    }
+
     var isCurrent: Bool { eventLoop.inEventLoop }
 
     func execute(_ job: @escaping @Sendable () -> Void) { eventLoop.executeFairly(job) }

@@ -67,6 +67,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     let pipelineState: Pipeline.State
     let repliesState: ReplyQueue.State
     var dispatcherState = Dispatcher.State()
+    var uploadsState = Uploads.State()
     var destinationState = Destination.State()
     var transactionState = Transaction.State()
     var databasesState = Databases.State()
@@ -196,6 +197,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
             pushes.releasePushes()
         }
         replies.flushTurn()
+        if uploads.areHeld { uploads.releaseAnswered() }
         pipeline.startLoneCommand()
         if reader.isPaused, !isClosing, pipeline.mayResume { reader.resume() }
         if isClosed { return }
@@ -288,6 +290,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         blocking.interrupt(nil)
         replies.discardReplies()
         transaction.reset()
+        uploads.releaseAll()
         memory.countInput()
         memory.charge()
         statistics.noteAnswers(now: NIODeadline.now().uptimeNanoseconds)

@@ -26,6 +26,7 @@ extension SessionPart {
 extension RedisSession {
     var reader: CommandReader { CommandReader(session: self) }
     var dispatcher: Dispatcher { Dispatcher(session: self) }
+    var uploads: Uploads { Uploads(session: self) }
     var pipeline: Pipeline { Pipeline(session: self) }
     var destination: Destination { Destination(session: self) }
     var replies: ReplyQueue { ReplyQueue(session: self) }

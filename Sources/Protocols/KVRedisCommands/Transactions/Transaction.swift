@@ -35,7 +35,10 @@ struct Transaction: CommandHandlers {
     func markRefused() { state.queue?.isRefused = true }
 
     /// Drops the queued commands and the watched keys.
-    func reset() { state = State() }
+    func reset() {
+        state = State()
+        if session.uploads.areHeld { session.uploads.noteEndOfTransaction() }
+    }
 
     func noteVersions(_ aggregate: Aggregate) { state.watch.take(aggregate) }
 

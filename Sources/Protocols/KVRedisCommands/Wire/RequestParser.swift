@@ -1,6 +1,13 @@
 import KVBase
 import KVRequests
 
+/// An argument that is too long to be buffered without a look at its command; its bytes may not have arrived yet.
+struct LongArgument: Equatable {
+    /// The offset of the argument's first byte in the parser's input.
+    let start: Int
+    let length: Int
+}
+
 /// An incremental parser of commands: arrays of bulk strings, and inline commands.
 ///
 /// Each call gets all bytes from the start of the current command, and resumes where the last call stopped. The parser
@@ -19,6 +26,10 @@ struct RequestParser {
         ///
         /// Call `skipCommand` to continue after it.
         case oversized(String)
+        /// The next argument is longer than `plainBytesMax`.
+        ///
+        /// Continue with `take`, `skipCommand`, or `expect` after reading the argument elsewhere.
+        case longArgument(LongArgument)
         /// The next `size` bytes belong to a command that is being skipped.
         case skipped(size: Int)
     }
@@ -29,8 +40,10 @@ struct RequestParser {
     private static let skippedArgumentsMax = 64 << 20
     private static let remedy = "raise limits.atomic_bytes, or send it in parts"
 
-    /// The maximum size of one argument, in bytes.
-    let bulkBytesMax: Int
+    static let lacksLineEnd = "expected CRLF after a bulk string"
+
+    /// The longest argument that any command may have in the input buffer, in bytes.
+    let plainBytesMax: Int
     let argumentsMax: Int
     let commandBytesMax: Int
     let inlineBytesMax: Int
@@ -50,15 +63,20 @@ struct RequestParser {
     /// that.
     private var skipping: (bytes: Int, arguments: Int)?
 
-    init(_ settings: RESPSettings, valueBytesMax: Int) {
-        bulkBytesMax = valueBytesMax
+    init(_ settings: RESPSettings, plainBytesMax: Int) {
+        self.plainBytesMax = plainBytesMax
         argumentsMax = settings.argumentsMax
         commandBytesMax = settings.commandBytesMax
         inlineBytesMax = settings.inlineBytesMax
     }
 
+    /// The number of the command's arguments that `withArguments` has so far.
+    var parsedCount: Int { rangeCount }
+    var unparsedCount: Int { argumentCount - rangeCount }
+
     /// Calls `body` with the arguments of the command that was found in `bytes`.
     @inline(__always)
+    @discardableResult
     func withArguments<Result>(in bytes: UnsafeRawBufferPointer, _ body: (Arguments) -> Result) -> Result? {
         storedRanges.withUnsafeBufferPointer { stored in
             guard rangeCount > 0, let base = bytes.baseAddress ?? UnsafeRawPointer(bitPattern: 1) else { return nil }
@@ -77,9 +95,18 @@ struct RequestParser {
     }
 
     /// Drops an oversized command as it arrives, so that it takes no memory.
-    mutating func skipCommand() {
-        skipping = (position, argumentCount - rangeCount)
+    mutating func skipCommand() { skip(bytes: position, arguments: unparsedCount) }
+
+    /// Drops the rest of a command: the bytes up to the end of an argument, and then whole arguments.
+    mutating func skip(bytes: Int, arguments: Int) {
+        skipping = bytes + arguments > 0 ? (bytes, arguments) : nil
         reset()
+    }
+
+    /// Prepares for the last arguments of a command whose beginning has left the input.
+    mutating func expect(arguments count: Int) {
+        reset()
+        argumentCount = count
     }
 
     /// Continues parsing; `bytes` must begin at the start of the current command.
@@ -103,6 +130,23 @@ struct RequestParser {
                 }
             }
         }
+        return parseArguments(bytes, endMax: commandBytesMax)
+    }
+
+    /// Continues a command whose argument count is known; `heldBytes` of the command have left the input.
+    @inline(never)
+    mutating func parseArguments(_ bytes: UnsafeRawBufferPointer, after heldBytes: Int) -> Step {
+        parseArguments(bytes, endMax: commandBytesMax - heldBytes)
+    }
+
+    /// Accepts a long argument like a short one, and continues; it is reported again until all of it has arrived.
+    mutating func take(_ argument: LongArgument, in bytes: UnsafeRawBufferPointer, after heldBytes: Int) -> Step {
+        take(argument.length, from: argument.start, in: bytes, endMax: commandBytesMax - heldBytes)
+            ?? parseArguments(bytes, after: heldBytes)
+    }
+
+    @inline(__always)
+    private mutating func parseArguments(_ bytes: UnsafeRawBufferPointer, endMax: Int) -> Step {
         while rangeCount < argumentCount {
             guard position < bytes.count else { return .incomplete }
             guard bytes[position] == UInt8(ascii: "$") else {
@@ -113,37 +157,38 @@ struct RequestParser {
             case .malformed(let text): return .malformed(text.description)
             case .number(let length, let start):
                 guard let length, length >= 0 else { return .malformed("invalid bulk length") }
-                guard length <= bulkBytesMax else { return refusal(ofLength: length) }
-                // The sum cannot overflow, because `start` is at most the number of bytes received, and `length` is at
-                // most `bulkBytesMax`.
-                let end = start &+ length &+ 2
-                guard end <= commandBytesMax else {
-                    return .oversized("the command exceeds the limit of \(commandBytesMax) bytes; \(Self.remedy)")
-                }
-                guard end <= bytes.count else { return .incomplete }
-                guard bytes[end - 2] == UInt8(ascii: "\r"), bytes[end - 1] == UInt8(ascii: "\n") else {
-                    return .malformed("expected CRLF after a bulk string")
-                }
-                let range = ArgumentRange(offset: start, count: length)
-                if rangeCount < storedRanges.count {
-                    storedRanges[rangeCount] = range
-                } else {
-                    storedRanges.append(range)
-                }
-                rangeCount &+= 1
-                position = end
+                guard length <= plainBytesMax else { return Self.report(LongArgument(start: start, length: length)) }
+                if let step = take(length, from: start, in: bytes, endMax: endMax) { return step }
             }
         }
         return .command(size: position)
     }
 
-    @inline(never)
-    private func refusal(ofLength length: Int) -> Step {
-        guard length <= Self.skippedBytesMax else {
-            return .malformed("invalid bulk length: an argument may have at most \(bulkBytesMax) bytes")
+    /// Records an argument and returns nil, or returns the reason why that is not possible.
+    @inline(__always)
+    private mutating func take(_ length: Int, from start: Int, in bytes: UnsafeRawBufferPointer, endMax: Int) -> Step? {
+        // The sum cannot overflow, because `start` is at most the number of bytes received, and `length` is at most
+        // `skippedBytesMax`.
+        let end = start &+ length &+ 2
+        guard end <= endMax else {
+            return .oversized("the command exceeds the limit of \(commandBytesMax) bytes; \(Self.remedy)")
         }
-        let remedy = length <= Limits.valueBytesMax ? "raise that setting, or split the value" : "split the value"
-        return .oversized("an argument of \(length) bytes is over limits.value_bytes (\(bulkBytesMax)); \(remedy)")
+        guard end <= bytes.count else { return .incomplete }
+        guard bytes[end - 2] == UInt8(ascii: "\r"), bytes[end - 1] == UInt8(ascii: "\n") else {
+            return .malformed(Self.lacksLineEnd)
+        }
+        let range = ArgumentRange(offset: start, count: length)
+        if rangeCount < storedRanges.count { storedRanges[rangeCount] = range } else { storedRanges.append(range) }
+        rangeCount &+= 1
+        position = end
+        return nil
+    }
+
+    @inline(never)
+    private static func report(_ argument: LongArgument) -> Step {
+        argument.length <= skippedBytesMax
+            ? .longArgument(argument)
+            : .malformed("invalid bulk length: an argument may have at most \(skippedBytesMax) bytes")
     }
 
     @inline(never)
@@ -166,7 +211,7 @@ struct RequestParser {
         // commands.
         for (index, byte) in [(rest.bytes - 2, UInt8(ascii: "\r")), (rest.bytes - 1, UInt8(ascii: "\n"))]
         where (0..<size).contains(index) && bytes[index] != byte {
-            return .malformed("expected CRLF after a bulk string")
+            return .malformed(Self.lacksLineEnd)
         }
         rest.bytes -= size
         skipping = rest == (0, 0) ? nil : rest

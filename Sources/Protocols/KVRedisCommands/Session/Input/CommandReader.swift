@@ -1,4 +1,6 @@
 import KVAccess
+import KVBase
+import KVRequests
 import NIOCore
 
 /// Buffers a client's input, parses it, and passes each complete command to the `Dispatcher`.
@@ -11,6 +13,9 @@ struct CommandReader: SessionPart {
         fileprivate var input = ByteBuffer()
         /// The size of the transport's buffer while commands run directly from there.
         fileprivate var borrowedBytes = 0
+        /// The command with a long argument that is being read, and the memory that it holds outside `input`.
+        fileprivate var longCommand: LongCommand?
+        fileprivate var longCommandBytes = 0
         fileprivate var isProcessing = false
         fileprivate var isPaused = false
         /// Whether the client must back off because the node was overloaded.
@@ -19,7 +24,8 @@ struct CommandReader: SessionPart {
         fileprivate var partSince: UInt64?
 
         init(_ shared: RESPShared) {
-            parser = RequestParser(shared.settings, valueBytesMax: shared.limits.valueBytesMax)
+            let plainBytesMax = min(shared.limits.valueBytesMax, shared.limits.strings.pageSize.wholeTransferBytesMax)
+            parser = RequestParser(shared.settings, plainBytesMax: plainBytesMax)
         }
     }
 
@@ -31,8 +37,8 @@ struct CommandReader: SessionPart {
     var isPaused: Bool { state.isPaused }
     var isProcessing: Bool { state.isProcessing }
     var inputHasEnded: Bool { state.inputHasEnded }
-    var inputBytes: Int { state.input.readableBytes + state.borrowedBytes }
-    var inputCapacity: Int { state.input.capacity + state.borrowedBytes }
+    var inputBytes: Int { state.input.readableBytes + state.borrowedBytes + state.longCommandBytes }
+    var inputCapacity: Int { state.input.capacity + state.borrowedBytes + state.longCommandBytes }
     /// When an incomplete command began to arrive, in nanoseconds of uptime; nil if there is none.
     var partSince: UInt64? { state.partSince }
 
@@ -53,7 +59,10 @@ struct CommandReader: SessionPart {
 
     func noteEndOfInput() { state.inputHasEnded = true }
 
-    func discardInput() { (state.input, state.borrowedBytes) = (ByteBuffer(), 0) }
+    func discardInput() {
+        (state.input, state.borrowedBytes, state.longCommandBytes) = (ByteBuffer(), 0, 0)
+        state.longCommand.take()?.cancel()
+    }
 
     func resume() {
         state.isPaused = false
@@ -99,7 +108,13 @@ struct CommandReader: SessionPart {
     ) -> (consumed: Int, end: RequestParser.Step) {
         state.isProcessing = true
         session.dispatcher.beginBurst()
+        session.pipeline.followFeatureLevel()
         var consumed = 0
+        if state.longCommand != nil, !session.isClosing {
+            let (count, end) = readLongCommand(all, with: &parser)
+            if let end { return (count, end) }
+            consumed = count
+        }
         while !session.isClosing {
             guard session.pipeline.hasRoom(isAtEnd: consumed == all.count) else {
                 state.isPaused = true
@@ -115,6 +130,11 @@ struct CommandReader: SessionPart {
             case .oversized(let reason):
                 (size, isTaken) = (0, session.dispatcher.refuseOversized(reason))
                 if isTaken { parser.skipCommand() }
+            case .longArgument:
+                let (count, end) = readLongCommand(bytes, with: &parser)
+                consumed += count
+                if let end { return (consumed, end) }
+                continue
             case .skipped(let count): (size, isTaken) = (count, true)
             case .command(let count):
                 size = count
@@ -134,10 +154,34 @@ struct CommandReader: SessionPart {
         return (consumed, .incomplete)
     }
 
+    /// Begins or continues a command with a long argument; `end` is nil if further commands may follow now.
+    @inline(never)
+    private func readLongCommand(
+        _ bytes: UnsafeRawBufferPointer,
+        with parser: inout RequestParser
+    ) -> (consumed: Int, end: RequestParser.Step?) {
+        let command = state.longCommand.take() ?? LongCommand()
+        state.longCommandBytes = 0
+        let (consumed, progress) = command.read(bytes, with: &parser, for: session)
+        switch progress {
+        case .ended:
+            session.pipeline.submitIfFull()
+            return (consumed, nil)
+        case .malformed(let text):
+            command.cancel()
+            return (consumed, .malformed(text))
+        case .waits: state.isPaused = true
+        case .needsInput: break
+        }
+        (state.longCommand, state.longCommandBytes) = (command, command.byteCount)
+        return (consumed, .incomplete)
+    }
+
     private func endProcessing(at end: RequestParser.Step, hasProgressed: Bool) {
         defer { state.isProcessing = false }
         if hasProgressed || state.partSince == nil {
-            state.partSince = state.input.readableBytes > 0 ? session.dispatcher.current.startedAt : nil
+            let isIncomplete = state.input.readableBytes > 0 || state.longCommandBytes > 0
+            state.partSince = isIncomplete ? session.dispatcher.current.startedAt : nil
         }
         if case .malformed(let text) = end { session.dispatcher.refuse("Protocol error: \(text)") }
         if state.input.readableBytes > shared.settings.unauthenticatedBytesMax, !state.isPaused, !session.isClosing,

@@ -123,12 +123,49 @@ struct Dispatcher: SessionPart {
         }
         state.current.command = CommandTable.Index(shared.table.commands.count)
         session.transaction.markRefused()
-        if state.replyMode == .on {
+        obeyingReplyMode {
             session.destination.replyError("ERR \(reason)")
-        } else if state.replyMode == .skip {
-            state.replyMode = .on
+            return true
         }
         return true
+    }
+
+    /// Rejects a command whose remaining bytes will be skipped.
+    func rejectUnread(_ index: Int, _ line: String) {
+        obeyingReplyMode {
+            reject(index, line)
+            return true
+        }
+    }
+
+    /// Applies the checks of `dispatch` to a command whose long value has not arrived.
+    ///
+    /// - Returns: true if the command was refused, false if it must wait, and nil if its value may be stored.
+    func restrainUpload(_ value: AnnouncedValue, _ arguments: Arguments) -> Bool? {
+        guard let outer = session.table.find(arguments[0]) else {
+            preconditionFailure("an unknown command has a value")
+        }
+        let (index, inner) = (value.place.command, arguments.dropping(value.place.namePosition))
+        return obeyingReplyMode {
+            if session.authorization.refuses(outer, session.table.entries[outer], arguments) { return true }
+            if outer != index, session.authorization.refuses(index, session.table.entries[index], inner) { return true }
+            if session.subscriber.isListening, session.subscriber.refuses(outer) { return true }
+            if shared.oversight.restraints.isAny, let isTaken = session.admission.restrain(index, inner) {
+                return isTaken
+            }
+            guard session.admission.hasDataLimit else { return nil }
+            return session.admission.isRefusedByDataLimit(index, inner, uploadBytes: value.length) ? true : nil
+        }
+    }
+
+    /// Runs a check of a command that is not dispatched; the check returns true if it has answered the command.
+    @discardableResult
+    private func obeyingReplyMode(_ check: () -> Bool?) -> Bool? {
+        state.isSilent = state.replyMode != .on
+        defer { state.isSilent = false }
+        let isAnswered = check()
+        if isAnswered == true, state.replyMode == .skip { state.replyMode = .on }
+        return isAnswered
     }
 
     /// Records the subcommand for CLIENT LIST, and returns an error if it is unknown or has the wrong arity.

@@ -232,7 +232,8 @@ struct Destination: SessionPart {
         capture.isInSession = stamp != nil
         capture.onlyReads = batch.onlyReads(from: first)
         capture.changesNothing = stamp == nil && capture.onlyReads
-        let route = batch.atomicRoute(from: first, in: service.shardLayout, memberBytesMax: shared.limits.valueBytesMax)
+        let memberBytesMax = shared.limits.usualValueBytesMax
+        let route = batch.atomicRoute(from: first, in: service.shardLayout, memberBytesMax: memberBytesMax)
         guard route != .chain else {
             let tag = expect(parts: batch.chainLength(from: first), .chain, .write)
             session.replies[aggregateOf: tag >> 20]?.capture = capture
@@ -288,18 +289,21 @@ struct Destination: SessionPart {
 
     /// Adds the writes of MSET or DEL.
     ///
-    /// If they are too large for one batch, they are sent as a transaction instead.
+    /// If they are too large for one batch, they are sent as a transaction instead. So are writes of uploaded values,
+    /// because a lost upload must fail all of them.
     func addJoinedWrites(of arguments: Arguments, _ add: () -> Void) throws(RESPError) {
         let bytes = arguments.ranges.reduce(0) { $0 + $1.count }
         // Each request adds under 128 bytes of overhead, so a short command is known to fit without encoding it first.
-        guard state.capture == nil, bytes + 128 * arguments.count > Limits.batchBytesMax else { return add() }
+        guard state.capture == nil, bytes + 128 * arguments.count > Limits.batchBytesMax || session.uploads.areHeld
+        else { return add() }
         let (first, whole) = (batch.items.count, Capture())
         whole.isSingle = true
         state.capture = whole
         add()
         state.capture = nil
         let isLong = batch.outgrowsJoining(from: first)
-        if isLong, bytes <= shared.settings.argumentBytesMax {
+        let hasUpload = (0..<arguments.count).contains { session.uploads.length(ofReference: arguments[$0]) != nil }
+        if isLong || hasUpload, bytes <= shared.settings.argumentBytesMax {
             return try submitCapture(whole, from: first, in: nil, mayBeView: false)
         }
         batch.removeItems(from: first)

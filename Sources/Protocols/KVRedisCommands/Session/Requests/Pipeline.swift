@@ -35,10 +35,13 @@ struct Pipeline: SessionPart {
         fileprivate var loneCommand: LoneCommand?
         /// The number of commands that wait in `DividedChains`.
         fileprivate var refusedChainCount = 0
+        /// Whether the cluster has reached `FeatureLevel.longStrings`; the level never falls.
+        fileprivate var hasLongStrings = false
 
         init(_ shared: RESPShared) {
             window = PipelineWindow(shared.pipelineBytes)
             batch.redirects = shared.settings.isRedirecting
+            batch.strings = StringPolicy(shared.limits.strings, featureLevel: 0)
         }
     }
 
@@ -60,6 +63,20 @@ struct Pipeline: SessionPart {
     var sendsMuch: Bool { state.sendsMuch }
     var hasWritesInFlight: Bool { state.submitted.writes + state.batched.writes > 0 }
     private var hasReadsInFlight: Bool { state.submitted.reads + state.batched.reads > 0 }
+
+    var hasLongStrings: Bool { state.hasLongStrings }
+
+    /// Activates the batch's policy for strings once the feature level allows that.
+    @inline(__always)
+    func followFeatureLevel() { if !state.hasLongStrings { checkFeatureLevel() } }
+
+    @inline(never)
+    private func checkFeatureLevel() {
+        guard shared.service.featureLevel >= FeatureLevel.longStrings else { return }
+        var policy = shared.service.stringPolicy
+        policy.uploadOwner = state.batch.strings?.uploadOwner ?? 0
+        (state.batch.strings, state.hasLongStrings) = (policy, true)
+    }
 
     /// Whether enough requests were answered for a paused client to continue.
     var mayResume: Bool { state.requestsInFlight <= countMax / 2 || session.replies.isEmpty }
@@ -245,8 +262,10 @@ struct Pipeline: SessionPart {
         state.loggedReadCount < Self.loggedReadsMax && !state.batch.joins && consistency != .stale
             && entry.flags.isDisjoint(with: [.transaction, .mayBeLong, .blocking]) && entry.firstKey == 1
             && (entry.lastKey == 1 || arguments.count == 2) && entry.accepts(argumentCount: arguments.count)
-            // A transaction's reply must have room for a value of the maximum size, plus framing.
-            && shared.limits.valueBytesMax <= SessionLimits.transactionReplyBytesMax / 2
+            // A logged read returns its value whole, so it is a bad way to read a value that was just uploaded.
+            && !session.uploads.areHeld
+            // A transaction's reply must have room for a usual value, plus framing.
+            && shared.limits.usualValueBytesMax <= SessionLimits.transactionReplyBytesMax / 2
     }
 
     // MARK: Requests outside the batch
@@ -286,4 +305,11 @@ struct Pipeline: SessionPart {
         }
         service.submit(batch, to: sink)
     }
+}
+
+extension RequestLimits {
+    /// The longest value for which the quick routes leave room: `limits.value_bytes` if it is set, and otherwise 4 MiB.
+    ///
+    /// A longer value on such a route relies on the leader's allowance, which `limits.atomic_bytes` sets.
+    var usualValueBytesMax: Int { messageBytesMax }
 }

@@ -1,0 +1,177 @@
+import KVAccess
+import KVBase
+import KVRequests
+import KVService
+
+/// Reads the rest of a command that has a long argument, and runs it.
+///
+/// A string's long value leaves the input as it arrives, and goes to an upload. The command then runs with the upload's
+/// reference in place of the value. Other long arguments stay in the input.
+final class LongCommand {
+    enum Progress {
+        /// The command has run, or was refused; the parser is ready for the bytes that follow.
+        case ended
+        case needsInput
+        /// The reader must pause, and try again in a later turn.
+        case waits
+        case malformed(String)
+    }
+
+    /// The arguments that have left the input; the parser has those that follow.
+    private var words = CommandQueue.Queued(index: 0, bytes: [], ranges: [])
+    /// The value that is arriving, and the number of arguments after it.
+    private var incoming: (value: IncomingValue, argumentsAfter: Int)?
+    private var uploads: [ValueUpload] = []
+    /// The value of a SET whose options are not known yet, and the position of the command's name.
+    private var copy: (bytes: [UInt8], namePosition: Int)?
+
+    /// The memory that the command holds outside the input.
+    var byteCount: Int { words.bytes.count + (incoming?.value.byteCount ?? 0) + (copy?.bytes.count ?? 0) }
+
+    /// Stops storing the value that is arriving.
+    func cancel() { incoming?.value.upload.cancel() }
+
+    /// Continues with `all`, which begins at the first byte that no earlier call has consumed.
+    func read(
+        _ all: UnsafeRawBufferPointer,
+        with parser: inout RequestParser,
+        for session: RedisSession
+    ) -> (consumed: Int, progress: Progress) {
+        var consumed = 0
+        while true {
+            let bytes = UnsafeRawBufferPointer(rebasing: all[consumed...])
+            let (count, progress) =
+                incoming == nil ? readArguments(bytes, &parser, session) : readValue(bytes, &parser, session)
+            consumed += count
+            if let progress { return (consumed, progress) }
+        }
+    }
+
+    private func readValue(
+        _ bytes: UnsafeRawBufferPointer,
+        _ parser: inout RequestParser,
+        _ session: RedisSession
+    ) -> (Int, Progress?) {
+        guard let (value, argumentsAfter) = incoming else { preconditionFailure("no value is arriving") }
+        let (count, status) = value.take(bytes, for: session)
+        switch status {
+        case .needsInput: return (count, .needsInput)
+        case .waits: return (count, .waits)
+        case .lacksLineEnd: return (count, .malformed(RequestParser.lacksLineEnd))
+        case .failed(let error):
+            let moved = session.replies.moved(error)
+            if moved == nil { session.shared.reject(error) }
+            session.dispatcher.rejectUnread(words.index, (moved ?? error).respLine)
+            parser.skip(bytes: value.unreadBytes, arguments: argumentsAfter)
+            return (count, .ended)
+        case .stored:
+            words.append(value.upload.reference)
+            uploads.append(value.upload)
+            if let bytes = value.copy { copy?.bytes = bytes }
+            incoming = nil
+            parser.expect(arguments: argumentsAfter)
+            return (count, nil)
+        }
+    }
+
+    private func readArguments(
+        _ bytes: UnsafeRawBufferPointer,
+        _ parser: inout RequestParser,
+        _ session: RedisSession
+    ) -> (Int, Progress?) {
+        var step = parser.parseArguments(bytes, after: words.bytes.count)
+        while case .longArgument(let argument) = step {
+            switch route(argument, bytes, parser, session) {
+            case .buffer: step = parser.take(argument, in: bytes, after: words.bytes.count)
+            case .refuse(let reason): step = .oversized(reason)
+            case .upload(let place): return beginUpload(of: argument, at: place, bytes, &parser, session)
+            }
+        }
+        switch step {
+        case .incomplete: return (0, .needsInput)
+        case .malformed(let text): return (0, .malformed(text))
+        case .oversized(let reason):
+            guard session.dispatcher.refuseOversized(reason) else { return (0, .waits) }
+            parser.skipCommand()
+            return (0, .ended)
+        case .command(let size):
+            guard run(bytes, parser, session) else { return (0, .waits) }
+            parser.reset()
+            return (size, .ended)
+        case .inlineCommand, .skipped, .longArgument: preconditionFailure("the parser has left its command")
+        }
+    }
+
+    private func route(
+        _ argument: LongArgument,
+        _ bytes: UnsafeRawBufferPointer,
+        _ parser: borrowing RequestParser,
+        _ session: RedisSession
+    ) -> ArgumentRoute {
+        var head: [[UInt8]] = []
+        func add(_ arguments: Arguments) {
+            let count = min(arguments.count, ArgumentRoute.headCount - head.count)
+            head += (0..<count).map { Array(arguments[$0].prefix(64)) }
+        }
+        words.withArguments(add)
+        parser.withArguments(in: bytes, add)
+        // Before a login, the limit on buffered input ends the connection.
+        let policy = session.service.isLocked ? nil : session.service.stringPolicy
+        let position = words.ranges.count + parser.parsedCount
+        return ArgumentRoute(length: argument.length, at: position, after: head, session.shared, policy: policy)
+    }
+
+    /// The words so far, followed by those in the parser.
+    private func joined(_ bytes: UnsafeRawBufferPointer, _ parser: borrowing RequestParser) -> CommandQueue.Queued {
+        var all = words
+        parser.withArguments(in: bytes) { for index in 0..<$0.count { all.append($0[index]) } }
+        return all
+    }
+
+    private func beginUpload(
+        of argument: LongArgument,
+        at place: ArgumentRoute.ValuePlace,
+        _ bytes: UnsafeRawBufferPointer,
+        _ parser: inout RequestParser,
+        _ session: RedisSession
+    ) -> (Int, Progress?) {
+        let (before, argumentsAfter) = (joined(bytes, parser), parser.unparsedCount - 1)
+        let announced = AnnouncedValue(length: argument.length, place, after: before, argumentsAfter: argumentsAfter)
+        switch session.uploads.begin(announced) {
+        case .waits: return (0, .waits)
+        case .refused:
+            parser.skipCommand()
+            return (0, .ended)
+        case .admitted(let value):
+            (words, incoming) = (before, (value, argumentsAfter))
+            words.index = place.command
+            if value.copy != nil { copy = ([], place.namePosition) }
+            return (argument.start, nil)
+        }
+    }
+
+    /// Returns false if the command must wait.
+    private func run(
+        _ bytes: UnsafeRawBufferPointer,
+        _ parser: borrowing RequestParser,
+        _ session: RedisSession
+    ) -> Bool {
+        guard !uploads.isEmpty else { return parser.withArguments(in: bytes, session.dispatcher.execute) ?? true }
+        var (command, isTaken) = (joined(bytes, parser), false)
+        if let (value, name) = copy, Self.compares(command, namedAt: name) {
+            command.ranges[name + 2] = ArgumentRange(offset: command.bytes.count, count: value.count)
+            command.bytes += value
+        }
+        command.withArguments { arguments in
+            isTaken = session.uploads.lend(uploads) { session.dispatcher.execute(arguments) }
+        }
+        return isTaken
+    }
+
+    /// Whether a SET has an option such as IFEQ, with which it cannot take over an upload.
+    private static func compares(_ command: CommandQueue.Queued, namedAt position: Int) -> Bool {
+        var options: WriteOptions?
+        command.withArguments { options = try? WriteOptions($0.dropping(position), from: 3, of: .set) }
+        return options?.comparison != nil
+    }
+}
