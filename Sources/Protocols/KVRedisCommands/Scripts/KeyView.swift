@@ -3,8 +3,8 @@ import KVRequests
 
 /// Why a script's run was interrupted when it accessed a key.
 enum ScriptInterruption: Error, Equatable {
-    /// The script must move to the leader, because this key is a collection, is in another slot, or exceeds the key
-    /// limit.
+    /// The script must move to the leader, because this key is a collection or a long string, is in another slot, or
+    /// exceeds the key limit.
     case needsLeader([UInt8])
     /// A Redis Cluster client has accessed keys in more than one slot.
     case crossSlot
@@ -69,11 +69,13 @@ struct KeyView: ScriptKeys {
     private(set) var hasGuessed = false
     private let slot: Slot?
     private var countMax: Int
+    private let strings: StringPolicy
 
     /// Creates an empty view.
     ///
     /// Unread keys in `slot` are assumed to be absent, up to a total of `countMax` keys.
-    init(time: UInt64, slot: Slot?, countMax: Int) {
+    init(time: UInt64, slot: Slot?, countMax: Int, strings: StringPolicy) {
+        self.strings = strings
         self.time = time
         self.slot = slot
         self.countMax = countMax
@@ -90,6 +92,11 @@ struct KeyView: ScriptKeys {
     /// From now on, accessing an unread key moves the script to the leader.
     mutating func stopGuessing() { countMax = 0 }
 
+    /// Whether the reply to a read of a key shows a string that should not be copied to a view.
+    func isTooLong(_ reply: OwnedReply) -> Bool {
+        reply.outcome == .opened || strings.prefersUpload(ofLength: reply.value?.count ?? 0)
+    }
+
     /// Records the result of reading a key.
     mutating func learn(_ key: [UInt8], _ reply: OwnedReply) {
         guard reply.outcome == .found, let bytes = reply.value else {
@@ -105,6 +112,7 @@ struct KeyView: ScriptKeys {
     func commit(to batch: inout RequestBatch) -> Int? {
         // A read of a single key is already atomic, so it needs no check.
         guard hasGuessed || entries.count > 1 || entries.values.contains(where: \.isChanged) else { return nil }
+        batch.strings = strings
         for (key, entry) in entries { key.withUnsafeBytes { batch.check($0, .version(entry.version), tag: 0) } }
         var count = 0
         for (key, entry) in entries where entry.isChanged {
@@ -139,6 +147,7 @@ struct KeyView: ScriptKeys {
     mutating func serve(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) throws {
         let request = try Request(bytes, from: .logged)
         switch request.body {
+        case .collection(let call) where call.command == .getRange: try answerRange(call, of: request, body)
         case .collection, .across: throw ScriptInterruption.needsLeader(Array(request.key))
         case .get, .head: answer(try read(request), withValue: request.operation == .get, body)
         case .rename(let destination, let options):
@@ -179,10 +188,39 @@ struct KeyView: ScriptKeys {
         }
     }
 
+    private mutating func answerRange(
+        _ call: CollectionRequest,
+        of request: Request,
+        _ body: (borrowing Reply) -> Void
+    ) throws(ScriptInterruption) {
+        let (row, bounds) = (try read(request), call.arguments.dropFirst().map { decimal($0) ?? 0 })
+        var tokens: [UInt8] = []
+        (row?.bytes ?? []).withUnsafeBytes { bytes in
+            let range = byteRange(from: bounds[0], through: bounds[1], length: bytes.count)
+            tokens.append(token: .bytes(UnsafeRawBufferPointer(rebasing: bytes[range])))
+        }
+        handledBytes += tokens.count
+        // The version only shows that the key exists.
+        tokens.withUnsafeBytes { body(Reply(.result, version: row == nil ? 0 : 1, value: $0)) }
+    }
+
+    /// Whether a write would store pages; a view could only rewrite the whole string.
+    private func storesPages(_ request: Request, over row: Row?) -> Bool {
+        guard let rules = request.strings else { return false }
+        let length = row?.bytes.count ?? 0
+        return switch request.body {
+        case .append(let bytes): length + bytes.count > rules.pageSize.editedInRowBytesMax
+        case .setRange(let offset, let bytes):
+            max(length, Int(offset) + bytes.count) > rules.pageSize.editedInRowBytesMax
+        default: true
+        }
+    }
+
     private mutating func write(_ request: Request, _ body: (borrowing Reply) -> Void) throws(ScriptInterruption) {
         let key = Array(request.key)
         var entry = try entry(key)
         let before = entry.row
+        if storesPages(request, over: before) { throw .needsLeader(key) }
         (before?.bytes ?? []).withUnsafeBytes { bytes in
             let stored = before.map { StoredValue(version: entry.version, expiresAt: $0.expiresAt, bytes: bytes) }
             let decision = Decision(request, row: stored, time: time)

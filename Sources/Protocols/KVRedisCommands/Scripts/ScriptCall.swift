@@ -138,13 +138,21 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
     // MARK: At this node
 
     private func emptyView() -> KeyView {
-        KeyView(time: session.shared.settings.now(), slot: slot, countMax: ScriptPlacement.keysMax)
+        KeyView(
+            time: session.shared.settings.now(),
+            slot: slot,
+            countMax: ScriptPlacement.keysMax,
+            strings: session.service.stringPolicy
+        )
     }
 
     /// Runs the script on the current values of these keys.
     private func read(_ keys: [[UInt8]]) {
         var batch = RequestBatch()
-        for (index, key) in keys.enumerated() { key.withUnsafeBytes { batch.get($0, tag: UInt64(index)) } }
+        batch.strings = session.service.stringPolicy
+        for (index, key) in keys.enumerated() {
+            key.withUnsafeBytes { batch.get($0, tag: UInt64(index), inParts: keys.count == 1) }
+        }
         // Read all keys from one snapshot. Inconsistent reads would normally be detected at commit, but a script that
         // fails never reaches the commit.
         batch.joinLast(keys.count)
@@ -153,6 +161,7 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
         let budget = session.shared.settings.replies
         let bytesMax = isUpgraded ? budget.map { $0.bytesMax / 4 } : nil
         submit(batch, bytesMax: bytesMax ?? .max) { [self, empty = emptyView()] replies in
+            if replies.contains(where: empty.isTooLong) { return moveToLeader(placement.moveForLongString()) }
             var view = empty
             for (key, reply) in zip(keys, replies) { view.learn(key, reply) }
             run(view, charge: budget?.charge(for: replies))

@@ -73,7 +73,7 @@ struct ScriptPlacement {
     private(set) var writesHere = true
 
     /// The feature level that the script has turned out to need; 0 if any level will do.
-    var featureLevel: UInt8 { upgradeTries > 0 ? ScriptUpgrade.level : 0 }
+    private(set) var featureLevel: UInt8 = 0
 
     init(keyCount: Int) { self.keyCount = keyCount }
 
@@ -124,12 +124,12 @@ struct ScriptPlacement {
     /// Decides whether a failed request moves the script to the leader; nil if the script should fail instead.
     mutating func move(after error: ServiceError) -> Move? {
         if error == GatheringSink.overflow { return moveByPreference() }
-        if error == ScriptUpgrade.refusal, upgradeTries < Self.upgradeTriesMax {
-            upgradeTries += 1
+        if let level = ScriptUpgrade.level(askedBy: error), upgradeTries < Self.upgradeTriesMax {
+            (upgradeTries, featureLevel) = (upgradeTries + 1, max(featureLevel, level))
             return lastMove ?? move(isPreference: false)
         }
-        // A script that uses collections can run only on the leader.
-        guard error.code == .wrongType, !isAtLeader, keyCount > 0 else { return nil }
+        // A script that uses collections, or a string that is too long to read, can run only on the leader.
+        guard error.code == .wrongType || error.needsAllowance, !isAtLeader, keyCount > 0 else { return nil }
         return move(isPreference: false)
     }
 
@@ -137,6 +137,9 @@ struct ScriptPlacement {
     mutating func move(forChangedBytes count: Int) -> Move? {
         count > (writesHere ? Limits.valueBytesMax : 0) ? moveByPreference() : nil
     }
+
+    /// Moves a script that names a long string, because the leader reads only the pages that the script needs.
+    mutating func moveForLongString() -> Move { move(isPreference: false) }
 
     mutating func moveByPreference() -> Move { move(isPreference: true) }
 

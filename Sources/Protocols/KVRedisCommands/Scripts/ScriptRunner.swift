@@ -104,10 +104,10 @@ final class ScriptRunner: ProgramRunner {
         // In the next two cases the run will be repeated, so its statistics and `ScriptTraces` are dropped.
         case .answer(let answer, _) where answer.count > program.answerBytesMax ?? .max: return outcome
         case .interrupted(.undone(let error)):
-            if error == ScriptUpgrade.refusal {
+            if let level = ScriptUpgrade.level(askedBy: error) {
                 keys.failRequest(with: error)
                 keys.unlessDiscarded { [shared, eventLoop = loop.eventLoop] in
-                    eventLoop.execute { ScriptUpgrade.request(from: shared.service) }
+                    eventLoop.execute { ScriptUpgrade.request(level, from: shared.service) }
                 }
             }
             return outcome
@@ -180,7 +180,7 @@ struct LeaderKeys: ScriptKeys {
     }
 
     mutating func serve(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) throws {
-        if checksRequests, try !admits(Request(bytes, from: .logged)) {
+        if checksRequests || featureLevel < FeatureLevel.longStrings, try !admits(Request(bytes, from: .logged)) {
             return body(.failed(ClientSession.deniedError))
         }
         var receipt = Receipt()
@@ -201,16 +201,16 @@ struct LeaderKeys: ScriptKeys {
         try settle(receipt)
     }
 
-    /// Whether `admits` can refuse anything.
-    private var checksRequests: Bool { session != nil || isOfOneSlot || featureLevel < ScriptUpgrade.level }
+    /// Whether `admits` can refuse a request that has no rules for strings.
+    private var checksRequests: Bool { session != nil || isOfOneSlot || featureLevel < FeatureLevel.installations }
 
     /// Returns whether the user may make the request, and throws if the script must stop.
     private mutating func admits(_ request: Request) throws(ScriptInterruption) -> Bool {
         slot = slot ?? request.slot
         if isOfOneSlot, request.slot != slot || request.operation == .across { throw .crossSlot }
         if session?.mayDo(request) == false { return false }
-        if ScriptUpgrade.isNeeded(for: request, at: featureLevel) { throw .undone(ScriptUpgrade.refusal) }
-        return true
+        guard let level = ScriptUpgrade.level(neededBy: request, at: featureLevel) else { return true }
+        throw .undone(ScriptUpgrade.refusal(needing: level))
     }
 
     /// The parts of a reply that concern the whole script.
