@@ -77,6 +77,8 @@ package struct RESPSettings: Sendable {
     ///
     /// A client that pushes the total over this limit is disconnected.
     package var outputBytesTotalMax = 512 << 20
+    /// The longest reply that is built whole, as for MGET or EXEC; the limits on unread replies leave room for it.
+    package var wholeReplyBytesMax = 0
     /// The buffer budget shared by all of the node's listeners; nil if only this listener's limits apply.
     package var buffers: ByteBudget?
     /// The node's memory for replies; nil if replies never wait for memory.
@@ -140,5 +142,12 @@ package struct RESPSettings: Sendable {
         argumentsMax = max(argumentsMax, bytes / MemoryLayout<ArgumentRange>.size)
         commandBytesMax = max(commandBytesMax, 2 * bytes)
         inputBytesTotalMax = max(inputBytesTotalMax, 4 * bytes)
+        wholeReplyBytesMax = max(wholeReplyBytesMax, bytes + turnOutputBytesMax)
+        outputBytesMax = max(outputBytesMax, wholeReplyBytesMax)
     }
+}
+
+extension Int {
+    /// This limit on a command's bytes, plus room for a key and framing if it barely admits the longest element.
+    var withRoomForElement: Int { self < Limits.valueBytesMax ? self : Swift.max(self, Limits.batchBytesMax) }
 }

@@ -145,7 +145,10 @@ package final class RESPShared: Sendable {
         // If there is a reply budget, the connections count unread replies against that budget. This keeps the buffer
         // budget free for incoming requests.
         unreadBytes = ByteBudget(
-            bytesMax: min(settings.outputBytesTotalMax, settings.replies?.unread.bytesMax ?? .max),
+            bytesMax: max(
+                settings.wholeReplyBytesMax,
+                min(settings.outputBytesTotalMax, settings.replies?.unread.bytesMax ?? .max)
+            ),
             partOf: settings.replies == nil ? settings.buffers : nil
         )
         pipelineBytes = settings.replies.map { ByteBudget(bytesMax: $0.bytesMax) }

@@ -97,8 +97,8 @@ struct CollectionCommands: CommandHandlers {
         let sizes = arguments.ranges.dropFirst().lazy.map(\.count)
         if command == .xadd || command == .xaddWithPolicy {
             // All fields of a stream's entry are stored as one value.
-            try requireFit(sizes)
-        } else if Self.encodedSize(sizes) > shared.settings.argumentBytesMax {
+            try requireFit(sizes.dropFirst())
+        } else if Self.encodedSize(sizes) > shared.settings.argumentBytesMax.withRoomForElement {
             throw .overAtomicBytes("the command", shared.settings.argumentBytesMax)
         }
         guard command.keyLayout != .first else {

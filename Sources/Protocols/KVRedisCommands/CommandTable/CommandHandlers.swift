@@ -117,9 +117,10 @@ extension CommandHandlers {
         return true
     }
 
-    /// Throws unless arguments of these sizes fit into a log entry.
+    /// Throws unless arguments of these sizes fit into a log entry, and into one reply.
     func requireFit(_ sizes: some Sequence<Int>) throws(RESPError) {
-        guard Self.encodedSize(sizes) <= Limits.valueBytesMax else {
+        // An element of the full size needs a little more for its field's name, an id and the lengths.
+        guard Self.encodedSize(sizes) <= Limits.valueBytesMax + 2_048 else {
             throw .line("ERR the command has over \(Limits.valueBytesMax) bytes of arguments: split it into several")
         }
     }

@@ -88,14 +88,10 @@ struct DumpCommands: CommandHandlers {
         let key = try key(arguments, 1)
         let options = try RestoreOptions(arguments)
         let detail = Aggregate(parts: 1, keepsValues: false)
-        let load: CollectionLoad
+        let (expiry, payload): (Expiry, DumpPayload)
         do throws(RESPError) {
-            let expiry = try restoredExpiry(arguments, options)
-            load = CollectionLoad(
-                try payload(arguments[3]),
-                mode: options.replaces ? .replace : .create,
-                expiry: expiry
-            )
+            expiry = try restoredExpiry(arguments, options)
+            payload = try self.payload(arguments[3])
         } catch {
             guard !options.replaces else { throw error }
             // The TTL or the payload is invalid. Look up the key anyway, because Redis reports BUSYKEY instead if the
@@ -103,6 +99,10 @@ struct DumpCommands: CommandHandlers {
             detail.convert = { reply, output, _ in output.writeError(reply.outcome == .found ? busyKey : error.text) }
             return batch.head(key, tag: expect(.converted, .read, detail), consistency: consistency)
         }
+        if payload.type == .string, let value = payload.elements.first?.member, value.count > Limits.valueBytesMax {
+            return value.withUnsafeBytes { restoreLongString(key, $0, expiry, replaces: options.replaces) }
+        }
+        let load = CollectionLoad(payload, mode: options.replaces ? .replace : .create, expiry: expiry)
         detail.convert = { reply, output, _ in
             do throws(ServiceError) {
                 if try CollectionResult(reply) == .null { output.writeError(busyKey) } else { output.writeSimple("OK") }
@@ -111,6 +111,24 @@ struct DumpCommands: CommandHandlers {
             }
         }
         batch.collection(load.command, load.arguments(key: Array(key)), tag: expect(.converted, .write, detail))
+        session.destination.sendLastIfLong()
+    }
+
+    /// Restores a string that is too long for an argument of a command on collections.
+    private func restoreLongString(
+        _ key: UnsafeRawBufferPointer,
+        _ value: UnsafeRawBufferPointer,
+        _ expiry: Expiry,
+        replaces: Bool
+    ) {
+        let (first, detail) = (batch.items.count, Aggregate(parts: 1, keepsValues: false))
+        detail.convert = { reply, output, _ in
+            if reply.outcome == .conditionFailed { output.writeError(busyKey) } else { output.writeSimple("OK") }
+        }
+        if !replaces { batch.check(key, .absent, tag: 0) }
+        batch.put(key, value, tag: 0, expiry: expiry)
+        // The leader executor takes a put only inside a transaction. Joining cannot fail, because there is one key.
+        _ = batch.joinAsTransaction(from: first, flags: .allOrNothing, tag: expect(.converted, .write, detail))
         session.destination.sendLastIfLong()
     }
 
@@ -137,9 +155,8 @@ struct DumpCommands: CommandHandlers {
             }
         }
         // Check the decoded sizes, because a short payload can decompress to a long string.
-        let (longest, limit) = (
-            payload.elements.lazy.map { max($0.member.count, $0.value.count) }.max() ?? 0, shared.limits.valueBytesMax
-        )
+        let longest = payload.elements.lazy.map { max($0.member.count, $0.value.count) }.max() ?? 0
+        let limit = payload.type == .string ? shared.limits.stringBytesMax : shared.limits.valueBytesMax
         guard longest <= limit else {
             throw .line("ERR value of \(longest) bytes is over the limit of \(limit); see limits.value_bytes")
         }

@@ -350,6 +350,10 @@ struct GenericCommands: CommandHandlers {
             batch.collection(.encoding, count: 1, tag: expect(.result, .read), consistency: consistency) { _ in key }
         } else if arguments.matches(1, "ENCODING") {
             batch.get(key, tag: expect(.encoding, .read), consistency: consistency)
+        } else if arguments.matches(1, "REFCOUNT"), session.pipeline.hasLongStrings {
+            // Five bytes tell a shared integer from any other string.
+            let words = [Array(key), Array("0".utf8), Array("4".utf8)]
+            batch.collection(.getRange, words, tag: expect(.references, .read), consistency: consistency)
         } else if arguments.matches(1, "REFCOUNT") {
             batch.get(key, tag: expect(.references, .read), consistency: consistency)
         } else {

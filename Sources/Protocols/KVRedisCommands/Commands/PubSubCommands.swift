@@ -80,7 +80,9 @@ struct PubSubCommands: CommandHandlers {
         guard service.mayWrite(arguments[1]) || service.permit != nil else { throw .channelDenied }
         let limit = shared.limits.messageBytesMax
         guard arguments[2].count <= limit else {
-            throw .line("ERR the message has \(arguments[2].count) bytes, but the limit is \(limit); send less")
+            let remedy =
+                arguments[2].count <= Limits.valueBytesMax ? "raise limits.value_bytes, or send less" : "send less"
+            throw .line("ERR the message has \(arguments[2].count) bytes, but the limit is \(limit); \(remedy)")
         }
     }
 

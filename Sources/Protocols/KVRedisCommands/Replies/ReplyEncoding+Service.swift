@@ -1,3 +1,4 @@
+import KVBase
 import KVRequests
 import KVTelemetry
 import NIOCore
@@ -21,6 +22,7 @@ extension ByteBuffer {
     mutating func write(_ reply: borrowing Reply, as shape: ReplyShape, isRESP3: Bool, now: @Sendable () -> UInt64) {
         guard reply.outcome != .failed else { return writeFailure(reply, as: shape) }
         if reply.outcome == .result {
+            if shape == .references { return writeReferences(ofRangeIn: reply, isRESP3: isRESP3) }
             let hasMore = reply.integer != 0
             return writeResult(reply.value ?? .empty, hasMore: hasMore, as: shape, isRESP3: isRESP3, now: now)
         }
@@ -70,6 +72,16 @@ extension ByteBuffer {
     private mutating func writeFailure(_ reply: borrowing Reply, as shape: ReplyShape) {
         let isCollection = shape == .references && reply.error?.code == .wrongType
         if isCollection { writeNumber(1) } else { writeError(reply.errorLine) }
+    }
+
+    /// Answers OBJECT REFCOUNT from the first bytes of a string.
+    @inline(never)
+    private mutating func writeReferences(ofRangeIn reply: borrowing Reply, isRESP3: Bool) {
+        var reader = ByteReader(reply.value ?? .empty)
+        guard case .bytes(let start) = try? reader.readToken(), !start.isEmpty || reply.version != 0 else {
+            return writeNull(isRESP3: isRESP3)
+        }
+        writeNumber(references(start))
     }
 
     /// Writes a reply whose shape needs parameters from `detail`.

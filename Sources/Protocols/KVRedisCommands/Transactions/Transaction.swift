@@ -146,7 +146,7 @@ struct Transaction: CommandHandlers {
             }
         }
         let bytes = (state.queue?.byteCount ?? 0) + CommandQueue.size(arguments)
-        guard bytes <= shared.settings.queuedBytesMax else {
+        guard bytes <= shared.settings.queuedBytesMax.withRoomForElement else {
             markRefused()
             return session.destination.replyError(
                 RESPError.overAtomicBytes("the transaction", shared.settings.queuedBytesMax).text
