@@ -2,6 +2,7 @@ import KVBase
 import KVConfiguration
 import KVFakeService
 import KVFakeStream
+import KVRequests
 import KVTelemetry
 import Logging
 import NIOCore
@@ -19,7 +20,8 @@ enum SessionTargets {
 
     /// Sends the input to a Redis server, which must run or refuse each command without trapping.
     static func converse(_ bytes: UnsafeRawBufferPointer) {
-        let service = FakeService()
+        // Without an explicit limit, a few bytes of input could ask for a reply of 512 MiB.
+        let service = FakeService(limits: KVRequests.RequestLimits(valueBytesMax: Limits.valueBytesDefault))
         service.startChanges()
         let loop = EmbeddedEventLoop()
         let stream = FakeStream(on: loop)

@@ -26,8 +26,9 @@ extension FakeService.State: CollectionRows {
     ) throws -> FakeReply {
         var context = context
         if isInParts { context.partBytes = partBytes }
+        context.strings = request.strings
         var reply = store(try CollectionEngine.run(collection, in: request.slot, on: self, context))
-        if reply.outcome == .result, let row = row(of: Bytes(request.key)) {
+        if reply.outcome == .result || reply.outcome == .opened, let row = row(of: Bytes(request.key)) {
             (reply.version, reply.expiresAt, reply.type) = (row.version, row.expiresAt, row.kind.type)
         }
         return reply
@@ -61,7 +62,7 @@ extension FakeService.State: CollectionRows {
             guard let rest = outcome.rest else { return FakeReply(outcome: .result, value: result) }
             lastListing += 1
             listings[lastListing] = rest
-            return FakeReply(outcome: .result, integer: lastListing, value: result)
+            return FakeReply(outcome: outcome.isOpened ? .opened : .result, integer: lastListing, value: result)
         }
     }
 

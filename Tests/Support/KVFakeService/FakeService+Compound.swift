@@ -81,7 +81,8 @@ extension FakeService.State {
         var bytes: [UInt8] = []
         for (place, request) in requests.enumerated() {
             var reply = request.operation == .check ? FakeReply(outcome: .done) : serve(request)
-            if isAllOrNothing, reply.outcome == .failed || reply.outcome == .conditionFailed {
+            let hasLostUpload = request.upload != nil && reply.error?.code == .conflict
+            if hasLostUpload || isAllOrNothing && (reply.outcome == .failed || reply.outcome == .conditionFailed) {
                 self = before
                 reply.integer = Int64(place)
                 return reply

@@ -33,18 +33,23 @@ extension FakeService.State {
             case .collection(let collection):
                 return try serve(collection, request, isInParts: isInParts && !collection.command.isWrite)
             case .readOn(let number): return try readOn(number)
-            default: return serve(request)
+            default: return serve(request, isInParts: isInParts)
             }
         } catch {
             return failure(.internalError, "\(error)")
         }
     }
 
-    mutating func serve(_ request: Request) -> FakeReply {
+    mutating func serve(_ request: Request, isInParts: Bool = false) -> FakeReply {
         if request.operation.isCompound || request.operation == .collectionRead { return serveCompound(request) }
+        do {
+            if let reply = try serveLongString(request, isInParts: isInParts) { return reply }
+        } catch {
+            return failure(.internalError, "\(error)")
+        }
         let key = Array(request.key)
         if self.row(of: key[...]) == nil { rows[key] = nil }
-        let row = rows[key]
+        let row = rows[key].map { request.flags.contains(.returnPrevious) ? whole($0, of: key) : $0 }
         let takesAnyType = [.head, .put, .delete, .expire].contains(request.operation)
         if let row, row.kind.type != .string, !takesAnyType || request.flags.contains(.returnPrevious) {
             return FakeReply(outcome: .failed, error: .wrongType)
@@ -88,7 +93,7 @@ extension FakeService.State {
             revision += 1
             return FakeReply(outcome: .done, value: request.flags.contains(.returnPrevious) ? row.value : nil)
         case .expire(let expiry, let rule):
-            var reply = expire(key, row, moment(expiry, row), rule)
+            var reply = expire(key, rows[key], moment(expiry, row), rule)
             if request.flags.contains(.returnPrevious) { reply.value = row?.value }
             return reply
         case .setRange(let offset, let bytes):
@@ -152,7 +157,7 @@ extension FakeService.State {
         )
     }
 
-    private func moment(_ expiry: Expiry, _ row: FakeService.Stored?) -> UInt64 {
+    func moment(_ expiry: Expiry, _ row: FakeService.Stored?) -> UInt64 {
         switch expiry {
         case .none: 0
         case .keep: row?.expiresAt ?? 0
@@ -200,7 +205,7 @@ extension FakeService.State {
             rows[key].map {
                 ScanPage.Row(
                     key: key,
-                    value: request.keysOnly || $0.kind.type != .string ? [] : $0.value,
+                    value: request.keysOnly || $0.kind.type != .string ? [] : whole($0, of: key).value,
                     version: $0.version,
                     expiresAt: $0.expiresAt,
                     type: $0.kind.type

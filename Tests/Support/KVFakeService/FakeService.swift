@@ -165,7 +165,9 @@ package final class FakeService: KeyValueService {
     /// The number of requests that a real node would log.
     package var writeCount: Int { state.withLock { $0.writes } }
 
-    package func value(_ key: String) -> [UInt8]? { state.withLock { $0.rows[Array(key.utf8)]?.value } }
+    package func value(_ key: String) -> [UInt8]? {
+        state.withLock { state in state.rows[Array(key.utf8)].map { state.whole($0, of: Array(key.utf8)).value } }
+    }
 
     // MARK: The service's side
 

@@ -52,6 +52,14 @@ import Testing
         "-NOPERM User u has no permissions to run the '\(name)' command"
     }
 
+    @Test(arguments: ["SET b", "MSET a 1 b", "MSETEX 2 a 1 b", "KV.SESSION DO 1 1 1 SET b", "APPEND a"])
+    func `a long value is refused before it arrives`(start: String) throws {
+        let client = try user("~a +@all -append")
+        #expect(try harness.send(announceLongValue(after: start), on: client.channel).hasPrefix("-NOPERM "))
+        #expect(try harness.send([UInt8](repeating: 0x61, count: 600_000), on: client.channel) == "")
+        #expect(harness.service.uploadCount == 0)
+    }
+
     @Test func `the last rule that covers a command decides`() throws {
         let client = try user("~* +@read -@hash +hlen +client -client|id +config|get")
         #expect(try client.ask("GET a;HLEN h;CLIENT GETNAME") == "$-1 :0 $-1")

@@ -98,7 +98,7 @@ import Testing
         ("GETRANGE none 0 -1", "$0\r\n\r\n"),
         ("GETRANGE none 0 x", "-ERR value is not an integer or out of range\r\n"),
         ("SETRANGE k -1 x", "-ERR offset is out of range\r\n"),
-        ("SETRANGE k 536870911 x", "-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n"),
+        ("SETRANGE k 536870912 x", "-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n"),
         ("SETRANGE k 2 xy", ":4\r\n"),
         ("INCRBYFLOAT n 10.50", "$4\r\n10.5\r\n"),
         ("INCRBYFLOAT n x", "-ERR value is not a valid float\r\n"),

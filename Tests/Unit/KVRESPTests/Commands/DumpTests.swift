@@ -13,7 +13,7 @@ struct DumpTests {
 
     private let harness: RESPHarness
 
-    init() throws { harness = try RESPHarness() }
+    init() throws { harness = try RESPHarness(limits: RequestLimits(valueBytesMax: 4 << 20)) }
 
     private func call(_ line: String) throws -> String { try harness.send(encode(line: line)) }
 

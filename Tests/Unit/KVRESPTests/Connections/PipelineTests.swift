@@ -306,7 +306,7 @@ import Testing
         ("*1\r\n+OK\r\n", "expected '$', got '+'"), ("*1\r\n*1\r\n", "expected '$', got '*'"),
         ("*1\r\n\u{1}", "expected '$', got '\\x1'"), ("*1\r\n$-1\r\n", "invalid bulk length"),
         ("*1\r\n$x\r\n", "invalid bulk length"),
-        ("*1\r\n$99999999999\r\n", "invalid bulk length: an argument may have at most 4194304 bytes"),
+        ("*1\r\n$99999999999\r\n", "invalid bulk length: an argument may have at most 536870912 bytes"),
         ("*1\r\n$007\r\n", "invalid bulk length"), ("*1\r\n$4\r\nPINGxx", "expected CRLF after a bulk string"),
         ("set \"a\r\n", "unbalanced quotes in request"), ("set 'a'b\r\n", "unbalanced quotes in request"),
         (String(repeating: "a", count: 65_536), "too big inline request"),

@@ -17,11 +17,12 @@ import Testing
     private func withClient(
         deadline: Duration = .seconds(30),
         keepsHalf: Bool = false,
+        limits: RequestLimits = RequestLimits(),
         change: (inout RESPSettings) -> Void = { _ in },
         _ body: (FakeService, RESPServer, Client) async throws -> Void
     ) async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
-        let service = FakeService()
+        let service = FakeService(limits: limits)
         var settings = RESPSettings(node: NodeID(1), softwareVersion: "0.1.0") { service.now }
         settings.stopDeadline = deadline
         change(&settings)
@@ -95,8 +96,8 @@ import Testing
     @Test func `a value over the limit that is sent whole is answered with the reason, not with a reset`()
         async throws
     {
-        try await withClient { service, _, client in
-            let count = service.requestLimits.valueBytesMax + 1
+        try await withClient(limits: RequestLimits(valueBytesMax: 4 << 20)) { service, _, client in
+            let count = service.requestLimits.stringBytesMax + 1
             let command = Array("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$\(count)\r\n".utf8)
             client.send(command + [UInt8](repeating: 0x61, count: count) + [0x0d, 0x0a])
             client.send(encode(line: "PING"))

@@ -34,6 +34,10 @@ final class DataLimitTests {
         #expect(try client.connection.session.shared.dataLimitRefusals.value == 1)
     }
 
+    @Test func `a long value is refused before it arrives`() throws {
+        #expect(try harness.send(announceLongValue(after: "SET k")).hasPrefix("-OOM "))
+    }
+
     @Test func `reads and removals go on, and writes resume after the next measurement`() throws {
         #expect(try client.ask("GET big; LPOP jobs; EXPIRE big 9; DEL big") == "0123456789 a :1 :1")
         #expect(try client.ask("SET k 0123456789").hasPrefix("-OOM "))
