@@ -51,6 +51,8 @@ extension [ShardChanges] {
     private static let valueFlag: UInt8 = 1
     private static let supersededFlag: UInt8 = 2
     private static let slotsFlag: UInt8 = 4
+    /// Only strings of `FeatureLevel.longStrings` are left out, so an older node never receives this flag.
+    private static let omittedFlag: UInt8 = 8
     private static let noType: UInt8 = 0xff
 
     package var encoded: [UInt8] {
@@ -69,6 +71,7 @@ extension [ShardChanges] {
         var flags = event.isSuperseded ? supersededFlag : 0
         if event.value != nil { flags |= valueFlag }
         if event.slots != nil { flags |= slotsFlag }
+        if event.omittedValueBytes > 0 { flags |= omittedFlag }
         bytes.append(flags)
         bytes.append(event.kind.rawValue)
         bytes.append(event.type?.rawValue ?? noType)
@@ -82,6 +85,7 @@ extension [ShardChanges] {
             bytes.append(varint: UInt64(slots.lowerBound))
             bytes.append(varint: UInt64(slots.upperBound - slots.lowerBound))
         }
+        if event.omittedValueBytes > 0 { bytes.append(varint: UInt64(event.omittedValueBytes)) }
     }
 
     private static func read(_ reader: inout ByteReader) throws(DecodingError) -> [ShardChanges] {
@@ -103,7 +107,8 @@ extension [ShardChanges] {
     private static func readEvent(_ reader: inout ByteReader, of shard: ShardID) throws(DecodingError) -> ChangeEvent {
         let (flags, kind, type) = (try reader.readByte(), try reader.readByte(), try reader.readByte())
         guard let database = Database(try reader.readByte()), let kind = KeyEvent(rawValue: kind),
-            type == noType || ValueType(rawValue: type) != nil, flags <= valueFlag | supersededFlag | slotsFlag
+            type == noType || ValueType(rawValue: type) != nil,
+            flags <= valueFlag | supersededFlag | slotsFlag | omittedFlag
         else { throw .invalid(offset: reader.offset, what: "an event's flags, kind, type or database") }
         let (revision, time, expiresAt) = (try reader.readVarint(), try reader.readVarint(), try reader.readVarint())
         var event = ChangeEvent(
@@ -122,11 +127,19 @@ extension [ShardChanges] {
             let first = Int(try reader.readVarint(as: UInt16.self))
             event.slots = first...(first + Int(try reader.readVarint(as: UInt16.self)))
         }
+        if flags & omittedFlag != 0 { event.omittedValueBytes = try reader.readOmittedLength() }
         return event
     }
 }
 
 extension ByteReader {
+    /// Reads the length of a value that an event or a scan's row leaves out.
+    mutating func readOmittedLength() throws(DecodingError) -> Int {
+        let length = try readVarint(as: UInt32.self)
+        guard length > 0 else { throw .invalid(offset: offset - 1, what: "an empty value that is left out") }
+        return Int(length)
+    }
+
     fileprivate mutating func readNames() throws(DecodingError) -> [[UInt8]] {
         var names: [[UInt8]] = []
         for _ in 0..<(try readVarint(as: UInt16.self)) { names.append(Array(try readLengthPrefixed())) }

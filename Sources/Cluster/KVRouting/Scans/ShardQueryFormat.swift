@@ -82,6 +82,10 @@ extension ShardQuery {
 extension ShardFindings {
     /// This value in the `hasMore` byte means that per-database counts follow instead of rows.
     private static let censusMark: UInt8 = 2
+    /// This value in a row's type byte means a string that is left out; its length follows.
+    ///
+    /// Only strings of `FeatureLevel.longStrings` are left out, so an older node never receives it.
+    private static let omittedMark: UInt8 = 128
 
     /// The answer in its wire format.
     ///
@@ -104,7 +108,8 @@ extension ShardFindings {
             bytes.append(lengthPrefixed: row.value)
             bytes.append(varint: row.version)
             bytes.append(varint: row.expiresAt)
-            bytes.append(row.type.rawValue)
+            bytes.append(row.omittedValueBytes > 0 ? Self.omittedMark : row.type.rawValue)
+            if row.omittedValueBytes > 0 { bytes.append(varint: UInt64(row.omittedValueBytes)) }
         }
         return bytes
     }
@@ -126,13 +131,20 @@ extension ShardFindings {
             guard findings.page.rows.count < ScanRequest.limitMax else {
                 throw .invalid(offset: reader.offset, what: "more than \(ScanRequest.limitMax) rows")
             }
-            let row = ScanPage.Row(
+            var row = ScanPage.Row(
                 key: Array(try reader.readLengthPrefixed()),
                 value: Array(try reader.readLengthPrefixed()),
                 version: try reader.readVarint(),
-                expiresAt: try reader.readVarint(),
-                type: try reader.readValueType()
+                expiresAt: try reader.readVarint()
             )
+            let number = try reader.readByte()
+            if number == omittedMark {
+                row.omittedValueBytes = try reader.readOmittedLength()
+            } else if let type = ValueType(rawValue: number) {
+                row.type = type
+            } else {
+                throw .invalid(offset: reader.offset - 1, what: "type \(number)")
+            }
             findings.page.rows.append(row)
         }
         return findings
@@ -151,12 +163,6 @@ extension ByteReader {
             census.add(count, toDatabase: number)
         }
         return census
-    }
-
-    fileprivate mutating func readValueType() throws(DecodingError) -> ValueType {
-        let number = try readByte()
-        guard let type = ValueType(rawValue: number) else { throw .invalid(offset: offset - 1, what: "type \(number)") }
-        return type
     }
 
     fileprivate mutating func readShards() throws(DecodingError) -> [ShardID] {

@@ -19,8 +19,10 @@ package struct ChangeEvent: Sendable, Equatable {
     /// The key's string value after the change.
     ///
     /// It is nil if the key does not hold a string, if a later change has superseded this event, or if the query did
-    /// not ask for values.
+    /// not ask for values. It is also nil if `omittedValueBytes` is not 0.
     package var value: [UInt8]?
+    /// The length of a string that is left out because it exceeds `Limits.valueBytesMax`; otherwise 0.
+    package var omittedValueBytes = 0
     /// When the key expires, in milliseconds since 1970.
     ///
     /// It is 0 if the key never expires, the event is superseded, or the query wants no values.

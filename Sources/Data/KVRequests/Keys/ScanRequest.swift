@@ -47,8 +47,10 @@ package struct ScanPage: Sendable, Equatable {
     package struct Row: Sendable, Equatable {
         /// The user's key.
         package var key: [UInt8]
-        /// The key's value; empty if the key holds a collection or the request set `keysOnly`.
+        /// The key's value; empty if the key holds a collection, the value is left out, or the request set `keysOnly`.
         package var value: [UInt8]
+        /// The length of a string that is left out because it exceeds `Limits.valueBytesMax`; otherwise 0.
+        package var omittedValueBytes = 0
         package var version: UInt64
         /// When the key expires, in milliseconds since 1970; 0 for never.
         package var expiresAt: UInt64

@@ -26,6 +26,11 @@ package struct UploadedValue {
         guard key.starts(with: Self.keyStart), length <= Limits.stringBytesMax else { return nil }
     }
 
+    /// Whether a stored key is the temporary key of an upload.
+    package static func isTemporary(_ key: UnsafeRawBufferPointer) -> Bool {
+        key.count == keyBytes && key.starts(with: keyStart)
+    }
+
     /// The key for the upload `number` of the client with the secret `owner`.
     package static func key(owner: UInt64, number: UInt64, in slot: Slot) -> [UInt8] {
         slot.key(startingWith: keyStart + digits(of: owner) + digits(of: number))

@@ -1,4 +1,5 @@
 package import KVBase
+import KVCollections
 package import KVRequests
 import KVStorage
 
@@ -127,18 +128,24 @@ package struct PinnedHistory<Store: RowStore>: Sendable {
     /// An expired value is included too, since its removal will follow as a separate event.
     private func addValue(of key: UnsafeRawBufferPointer, to event: inout ChangeEvent) throws(ApplyError) {
         var damage: DecodingError?
+        var paged: KeyRow?
         event.isSuperseded = true
         _ = try pinned.reader.withRow(key, false) { row in
             do throws(DecodingError) {
                 let stored = try StoredValue(row)
                 guard stored.version == event.revision else { return }
                 (event.isSuperseded, event.expiresAt) = (false, pinned.shownExpiry(of: stored))
-                if stored.kind.type == .string { event.value = Array(stored.bytes) }
+                if stored.kind.isPagedString {
+                    paged = KeyRow(stored)
+                } else if stored.kind.type == .string {
+                    event.value = Array(stored.bytes)
+                }
             } catch {
                 damage = error
             }
         }
         if let damage { throw .damagedRow(pinned.shard, damage) }
+        if let paged { (event.value, event.omittedValueBytes) = try pinned.listedValue(of: key, paged: paged) }
     }
 }
 

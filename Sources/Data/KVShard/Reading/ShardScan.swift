@@ -37,13 +37,34 @@ extension [UInt8] {
     }
 }
 
+extension StoredValue {
+    /// The number of bytes that listing the value would read from a string's pages.
+    fileprivate var listedPagedBytes: Int {
+        guard kind.isPagedString, let header = try? StringHeader(bytes) else { return 0 }
+        return header.length <= Limits.valueBytesMax ? header.length : 0
+    }
+}
+
 extension PinnedShard {
-    /// The bytes of a string; empty for a collection.
-    fileprivate func value(of key: UnsafeRawBufferPointer, _ stored: StoredValue) throws(ApplyError) -> [UInt8] {
-        guard stored.kind.isPagedString else { return stored.kind.type == .string ? Array(stored.bytes) : [] }
+    /// The bytes of a string, or only its length if it is too long to be listed; neither for a collection.
+    fileprivate func listedValue(
+        of key: UnsafeRawBufferPointer,
+        _ stored: StoredValue
+    ) throws(ApplyError) -> (bytes: [UInt8]?, omittedBytes: Int) {
+        guard stored.kind.isPagedString else { return (stored.kind.type == .string ? Array(stored.bytes) : nil, 0) }
+        return try listedValue(of: key, paged: KeyRow(stored))
+    }
+
+    /// The bytes of a string in pages, or only its length if it does not fit into a message between nodes.
+    func listedValue(
+        of key: UnsafeRawBufferPointer,
+        paged row: KeyRow
+    ) throws(ApplyError) -> (bytes: [UInt8]?, omittedBytes: Int) {
         do {
-            let contents = try reader.contents(ofString: key, stored)
-            return try contents.read(0..<contents.length)
+            let rows = ReadRows(reader, CommandContext(time: 0), memoryOnly: false)
+            let contents = try StringContents(Bytes(key), row, on: rows)
+            guard contents.length <= Limits.valueBytesMax else { return (nil, contents.length) }
+            return (try contents.read(0..<contents.length), 0)
         } catch {
             throw ApplyError(error, in: shard)
         }
@@ -67,14 +88,15 @@ package struct ScanClock: Sendable {
 
     package init(now: UInt64) { self.now = now }
 
-    /// Whether a row is expired by its group's logged time.
+    /// Whether a row is expired by its group's logged time, or belongs to an upload, which is not a key yet.
     fileprivate mutating func hides<Store: RowStore>(
         _ stored: StoredValue,
         at userKey: UnsafeRawBufferPointer,
         of shard: PinnedShard<Store>
     ) -> Bool {
         guard stored.expiresAt != 0 || stored.kind.lastFieldExpiry != 0 else { return false }
-        if stored.isExpired(at: shard.loggedTime) { return true }
+        // Every upload has an expiry.
+        if stored.isExpired(at: shard.loggedTime) || UploadedValue.isTemporary(userKey) { return true }
         if now > 0, stored.isExpired(at: now + shard.millisecondsAhead), overdue[shard.shard] == nil {
             overdue[shard.shard] = [UInt8](userKey)
         }
@@ -111,19 +133,23 @@ package enum ShardScan {
         while let (position, userKey) = queue.popNearest() {
             let stored = try walks[position].row()
             if !clock.hides(stored, at: userKey, of: shards[position]) {
-                guard page.rows.count < limit, bytes < ScanRequest.pageBytesMax else {
+                // A string in pages may be several times as long as a page, so it does not join rows that it would overfill.
+                let isFull = bytes + (request.keysOnly ? 0 : stored.listedPagedBytes) >= ScanRequest.pageBytesMax
+                guard page.rows.isEmpty || (page.rows.count < limit && !isFull) else {
                     page.hasMore = true
                     break
                 }
                 let key = [UInt8](userKey)
-                let value = request.keysOnly ? [] : try shards[position].value(of: userKey, stored)
-                let row = ScanPage.Row(
+                let (value, omittedBytes) =
+                    request.keysOnly ? (nil, 0) : try shards[position].listedValue(of: userKey, stored)
+                var row = ScanPage.Row(
                     key: key,
-                    value: value,
+                    value: value ?? [],
                     version: stored.version,
                     expiresAt: shards[position].shownExpiry(of: stored),
                     type: stored.kind.type
                 )
+                row.omittedValueBytes = omittedBytes
                 bytes += row.pageBytes
                 page.rows.append(row)
             }

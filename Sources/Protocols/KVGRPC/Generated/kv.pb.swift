@@ -1393,7 +1393,7 @@ nonisolated struct Kv_V1_ScanResponse: Sendable {
 
     var key: Data = Data()
 
-    /// Empty for a collection.
+    /// Empty for a collection, and if omitted_value_bytes is not 0.
     var value: Data = Data()
 
     var version: UInt64 = 0
@@ -1402,6 +1402,9 @@ nonisolated struct Kv_V1_ScanResponse: Sendable {
     var expiresAtMilliseconds: UInt64 = 0
 
     var type: Kv_V1_ValueType = .string
+
+    /// The length of a string that is left out because it has over 16 MiB; otherwise 0.
+    var omittedValueBytes: UInt64 = 0
 
     var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1514,6 +1517,9 @@ nonisolated struct Kv_V1_WatchResponse: Sendable {
     var hasSlots: Bool {self._slots != nil}
     /// Clears the value of `slots`. Subsequent reads from it will return its default value.
     mutating func clearSlots() {self._slots = nil}
+
+    /// The length of a string that is left out because it has over 16 MiB; otherwise 0.
+    var omittedValueBytes: UInt64 = 0
 
     var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -4237,7 +4243,7 @@ nonisolated extension Kv_V1_ScanResponse: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension Kv_V1_ScanResponse.Row: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = Kv_V1_ScanResponse.protoMessageName + ".Row"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}value\0\u{1}version\0\u{3}expires_at_milliseconds\0\u{1}type\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}value\0\u{1}version\0\u{3}expires_at_milliseconds\0\u{1}type\0\u{3}omitted_value_bytes\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4250,6 +4256,7 @@ nonisolated extension Kv_V1_ScanResponse.Row: SwiftProtobuf.Message, SwiftProtob
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.expiresAtMilliseconds) }()
       case 5: try { try decoder.decodeSingularEnumField(value: &self.type) }()
+      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.omittedValueBytes) }()
       default: break
       }
     }
@@ -4271,6 +4278,9 @@ nonisolated extension Kv_V1_ScanResponse.Row: SwiftProtobuf.Message, SwiftProtob
     if self.type != .string {
       try visitor.visitSingularEnumField(value: self.type, fieldNumber: 5)
     }
+    if self.omittedValueBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.omittedValueBytes, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4280,6 +4290,7 @@ nonisolated extension Kv_V1_ScanResponse.Row: SwiftProtobuf.Message, SwiftProtob
     if lhs.version != rhs.version {return false}
     if lhs.expiresAtMilliseconds != rhs.expiresAtMilliseconds {return false}
     if lhs.type != rhs.type {return false}
+    if lhs.omittedValueBytes != rhs.omittedValueBytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4386,7 +4397,7 @@ nonisolated extension Kv_V1_WatchResponse: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension Kv_V1_WatchResponse.Event: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = Kv_V1_WatchResponse.protoMessageName + ".Event"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{1}key\0\u{1}removed\0\u{1}type\0\u{1}value\0\u{1}superseded\0\u{1}revision\0\u{1}shard\0\u{3}time_milliseconds\0\u{3}expires_at_milliseconds\0\u{1}database\0\u{1}slots\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{1}key\0\u{1}removed\0\u{1}type\0\u{1}value\0\u{1}superseded\0\u{1}revision\0\u{1}shard\0\u{3}time_milliseconds\0\u{3}expires_at_milliseconds\0\u{1}database\0\u{1}slots\0\u{3}omitted_value_bytes\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4406,6 +4417,7 @@ nonisolated extension Kv_V1_WatchResponse.Event: SwiftProtobuf.Message, SwiftPro
       case 10: try { try decoder.decodeSingularUInt64Field(value: &self.expiresAtMilliseconds) }()
       case 11: try { try decoder.decodeSingularUInt32Field(value: &self.database) }()
       case 12: try { try decoder.decodeSingularMessageField(value: &self._slots) }()
+      case 13: try { try decoder.decodeSingularUInt64Field(value: &self.omittedValueBytes) }()
       default: break
       }
     }
@@ -4452,6 +4464,9 @@ nonisolated extension Kv_V1_WatchResponse.Event: SwiftProtobuf.Message, SwiftPro
     try { if let v = self._slots {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 12)
     } }()
+    if self.omittedValueBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.omittedValueBytes, fieldNumber: 13)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4468,6 +4483,7 @@ nonisolated extension Kv_V1_WatchResponse.Event: SwiftProtobuf.Message, SwiftPro
     if lhs.expiresAtMilliseconds != rhs.expiresAtMilliseconds {return false}
     if lhs.database != rhs.database {return false}
     if lhs._slots != rhs._slots {return false}
+    if lhs.omittedValueBytes != rhs.omittedValueBytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -90,6 +90,7 @@ extension Kv_V1_WatchResponse.Event {
         removed = event.isRemoval
         if let type = event.type { self.type = Kv_V1_ValueType(type) }
         if let value = event.value { self.value = Data(value) }
+        omittedValueBytes = UInt64(event.omittedValueBytes)
         superseded = event.isSuperseded
         revision = event.revision
         shard = UInt32(event.shard.rawValue)

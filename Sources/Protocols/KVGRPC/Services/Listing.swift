@@ -92,6 +92,7 @@ struct Listing: Sendable {
             var sent = Kv_V1_ScanResponse.Row()
             sent.key = Data(row.key)
             if !row.value.isEmpty { sent.value = Data(row.value) }
+            sent.omittedValueBytes = UInt64(row.omittedValueBytes)
             sent.type = Kv_V1_ValueType(row.type)
             sent.version = row.version
             sent.expiresAtMilliseconds = row.expiresAt

@@ -10,6 +10,7 @@ extension ChangeEvent {
         json.bytes("key", key)
         if let type { json.field("type", type.name) } else { json.null("type") }
         if let value { json.bytes("value", value) }
+        if omittedValueBytes > 0 { json.field("omittedValueBytes", omittedValueBytes) }
         if isSuperseded { json.field("superseded", true) }
         json.field("revision", String(revision))
         json.field("shard", shard.rawValue)

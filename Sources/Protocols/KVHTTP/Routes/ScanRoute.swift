@@ -70,6 +70,8 @@ extension HTTPCall {
                     $0.bytes("key", row.key)
                     if row.type != .string {
                         $0.field("type", row.type.name)
+                    } else if row.omittedValueBytes > 0 {
+                        $0.field("omittedValueBytes", row.omittedValueBytes)
                     } else if !request.keysOnly {
                         $0.bytes("value", row.value)
                     }

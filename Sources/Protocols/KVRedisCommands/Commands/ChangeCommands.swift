@@ -125,7 +125,7 @@ extension ByteBuffer {
     }
 
     private mutating func write(_ event: ChangeEvent, isRESP3: Bool) {
-        writeArrayHead(11)
+        writeArrayHead(event.omittedValueBytes > 0 ? 12 : 11)
         writeBulk(event.kind.name)
         event.key.withUnsafeBytes { writeBulk($0) }
         if let value = event.value { value.withUnsafeBytes { writeBulk($0) } } else { writeNull(isRESP3: isRESP3) }
@@ -136,9 +136,13 @@ extension ByteBuffer {
         writeNumber(Int64(clamping: event.expiresAt))
         writeNumber(event.isSuperseded ? 1 : 0)
         writeNumber(Int64(event.database.number))
-        guard let slots = event.slots else { return writeNull(isRESP3: isRESP3) }
-        writeArrayHead(2)
-        writeNumber(Int64(slots.lowerBound))
-        writeNumber(Int64(slots.upperBound))
+        if let slots = event.slots {
+            writeArrayHead(2)
+            writeNumber(Int64(slots.lowerBound))
+            writeNumber(Int64(slots.upperBound))
+        } else {
+            writeNull(isRESP3: isRESP3)
+        }
+        if event.omittedValueBytes > 0 { writeNumber(Int64(event.omittedValueBytes)) }
     }
 }
