@@ -54,7 +54,14 @@ package final class GRPCListener: Sendable {
             settings,
             unread: settings.makeUnreadBudget(),
             unfinished: server.unfinished,
-            messageBytesMax: max(4 << 20, sizes.valueBytesMax + sizes.keyBytesMax + (64 << 10))
+            messageBytesMax: max(4 << 20, sizes.valueBytesMax + sizes.keyBytesMax + (64 << 10)),
+            describeExcess: { length, bytesMax in
+                let advice =
+                    sizes.valueBytesMax < sizes.stringBytesMax
+                    ? "gRPC carries values of up to \(sizes.valueBytesMax) bytes, so \(ServiceError.longValueAdvice)"
+                    : "see limits.value_bytes"
+                return "a message of \(length) bytes is over the limit of \(bytesMax); \(advice)"
+            }
         )
         server.logger.info("serving gRPC", metadata: .keys([.address: "\(socket.address)"]))
         onListening(socket.address)

@@ -23,7 +23,7 @@ final class PlainUnaryCall: CallHandler, ReplySink, @unchecked Sendable {
     private var deadline: Scheduled<Void>?
     private var isAnswered = false
     /// Determines how the reply is converted to a message.
-    private var plan = Asked.get
+    private var plan = Asked.get(.linearizable)
 
     init(
         _ call: PlainCall,
@@ -42,7 +42,7 @@ final class PlainUnaryCall: CallHandler, ReplySink, @unchecked Sendable {
 
     func inputArrived() {
         guard stream.isInputOver || stream.hasSecondMessage else { return stream.awaitInput() }
-        var batch = RequestBatch()
+        var batch = server.makeBatch()
         // Invalid input is passed to grpc-swift, which reports the error.
         guard !stream.hasSecondMessage, let message = stream.firstMessage,
             let asked = request(Array(buffer: message), &batch)
@@ -93,6 +93,7 @@ final class PlainUnaryCall: CallHandler, ReplySink, @unchecked Sendable {
     func keep(_ charge: ReplyCharge, for tag: UInt64) { self.charge.withLock { $0 = charge } }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+        if reply.outcome == .opened { return server.wholeValues.fetch(reply, plan, from: session, to: self, tag: tag) }
         let result: Result<[UInt8], GRPCFailure>
         do throws(GRPCFailure) {
             result = .success(try plan.message(reply))

@@ -39,7 +39,7 @@ package final class CallLimits: Sendable {
         messageBytesMax: Int,
         hasResumableStreams: Bool = false,
         describeExcess: @escaping @Sendable (Int, Int) -> String = {
-            "a message of \($0) bytes is over the limit of \($1); see limits.value_bytes"
+            "a message of \($0) bytes is over the limit of \($1)"
         }
     ) {
         (self.settings, self.unread, self.unfinished) = (settings, unread, unfinished)

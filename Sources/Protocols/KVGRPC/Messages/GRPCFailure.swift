@@ -4,6 +4,15 @@ import KVBase
 import KVRequests
 import SwiftProtobuf
 
+extension ServiceError {
+    static let longValueAdvice = "use HTTP or the Redis protocol for a longer string"
+
+    static func tooLongForGRPC(_ length: Int) -> ServiceError {
+        let text = "the value has \(length) bytes, but gRPC carries at most \(Limits.valueBytesMax)"
+        return ServiceError(.tooLarge, "\(text); \(longValueAdvice)")
+    }
+}
+
 /// A call's error, with a gRPC status, a machine-readable reason and a human-readable message.
 struct GRPCFailure: Error, Equatable {
     /// The delay that clients are advised to wait before a retry.

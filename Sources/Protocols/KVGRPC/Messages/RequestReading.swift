@@ -5,7 +5,7 @@ import KVRequests
 
 /// The kind of a request, with the details needed to build its response.
 enum Asked: Sendable {
-    case get
+    case get(Consistency)
     case put
     case delete
     case increment
@@ -50,16 +50,26 @@ struct RequestReader: Sendable {
     let limits: RequestLimits
 
     func add(_ message: Kv_V1_GetRequest, to batch: inout RequestBatch, tag: UInt64) throws(GRPCFailure) -> Asked {
+        try add(message, to: &batch, tag: tag, inParts: true)
+    }
+
+    /// With `inParts`, the reply may only open a long string, for `WholeValues`.
+    private func add(
+        _ message: Kv_V1_GetRequest,
+        to batch: inout RequestBatch,
+        tag: UInt64,
+        inParts: Bool
+    ) throws(GRPCFailure) -> Asked {
         try check(key: message.key)
         let consistency = try consistency(message.consistency)
         message.key.withUnsafeBytes { key in
             if message.withoutValue {
                 batch.head(key, tag: tag, consistency: consistency)
             } else {
-                batch.get(key, tag: tag, consistency: consistency)
+                batch.get(key, tag: tag, consistency: consistency, inParts: inParts)
             }
         }
-        return .get
+        return .get(consistency)
     }
 
     func add(_ message: Kv_V1_PutRequest, to batch: inout RequestBatch, tag: UInt64) throws(GRPCFailure) -> Asked {
@@ -155,7 +165,7 @@ struct RequestReader: Sendable {
         switch message.kind {
         case .get(let get):
             try checkInBatch(get.consistency)
-            return try add(get, to: &batch, tag: tag)
+            return try add(get, to: &batch, tag: tag, inParts: false)
         case .readElements(let get):
             try checkInBatch(get.consistency)
             return try add(get, to: &batch, tag: tag)
@@ -260,6 +270,7 @@ struct RequestReader: Sendable {
 
     func check(value: Data) throws(GRPCFailure) {
         guard value.count <= limits.valueBytesMax else {
+            guard value.count > limits.stringBytesMax else { throw GRPCFailure(.tooLongForGRPC(value.count)) }
             throw GRPCFailure(
                 ServiceError(
                     .tooLarge,

@@ -1,3 +1,4 @@
+import KVAccess
 import KVRequests
 import Synchronization
 
@@ -13,15 +14,27 @@ final class AnswerSink<Answer: Sendable>: ReplySink {
     private let state = Mutex(State.idle)
     /// The memory reserved for the pending reply.
     private let charge = Mutex<ReplyCharge?>(nil)
-    private let make: @Sendable (borrowing Reply) throws(GRPCFailure) -> Answer
+    private let asked: Asked
+    private let session: ClientSession
+    private let wholeValues: WholeValues
+    private let make: @Sendable (borrowing Reply, Asked) throws(GRPCFailure) -> Answer
 
-    init(_ make: @escaping @Sendable (borrowing Reply) throws(GRPCFailure) -> Answer) { self.make = make }
+    init(
+        _ asked: Asked,
+        _ session: ClientSession,
+        _ wholeValues: WholeValues,
+        _ make: @escaping @Sendable (borrowing Reply, Asked) throws(GRPCFailure) -> Answer
+    ) {
+        (self.asked, self.session, self.wholeValues) = (asked, session, wholeValues)
+        self.make = make
+    }
 
     func keep(_ charge: ReplyCharge, for tag: UInt64) { self.charge.withLock { $0 = charge } }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+        if reply.outcome == .opened { return wholeValues.fetch(reply, asked, from: session, to: self, tag: tag) }
         do throws(GRPCFailure) {
-            end(.success(try make(reply)))
+            end(.success(try make(reply, asked)))
         } catch {
             end(.failure(error))
         }

@@ -17,7 +17,8 @@ extension GRPCServerContext {
             bytesMax: Self.answerBytesMax,
             of: unread,
             metrics,
-            slowCalls(of: session)
+            slowCalls(of: session),
+            wholeValues: wholeValues
         )
     }
 
@@ -107,6 +108,10 @@ struct PipelineInput {
     /// Submits requests; the caller must have checked that the sink has room for them.
     mutating func submit(_ calls: ArraySlice<Kv_V1_PipelineRequest.Call>) {
         let now = NIODeadline.now()
+        // The feature level never falls, so an active policy stays valid.
+        if batch.strings?.isActive != true {
+            batch.strings = StringPolicy(reader.limits.strings, featureLevel: session.featureLevel)
+        }
         var noted: [(tag: UInt64, PipelineSink.InFlight)] = []
         noted.reserveCapacity(calls.count)
         for call in calls {

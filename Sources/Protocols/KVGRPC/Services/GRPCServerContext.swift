@@ -23,6 +23,7 @@ final class GRPCServerContext: Sendable {
     let unread: ByteBudget
     /// The budget for partly received messages, shared by all clients.
     let unfinished: ByteBudget
+    let wholeValues = WholeValues()
 
     init(
         _ service: any KeyValueService,
@@ -39,6 +40,13 @@ final class GRPCServerContext: Sendable {
         unread = ByteBudget(bytesMax: settings.unreadBytesMax, partOf: settings.replies?.unread ?? settings.buffers)
         unfinished = ByteBudget(bytesMax: settings.unfinishedBytesMax, partOf: settings.buffers)
         reader = RequestReader(limits: service.requestLimits)
+    }
+
+    /// An empty batch whose writes may store long strings.
+    func makeBatch() -> RequestBatch {
+        var batch = RequestBatch()
+        batch.strings = StringPolicy(reader.limits.strings, featureLevel: service.featureLevel)
+        return batch
     }
 
     // MARK: Calls with one answer
@@ -109,7 +117,7 @@ final class GRPCServerContext: Sendable {
         _ make: @escaping @Sendable (borrowing Reply, Asked) throws(GRPCFailure) -> Answer
     ) async -> ServerResponse<Answer> {
         await serve(method, request.metadata, context) { call throws(GRPCFailure) in
-            var batch = RequestBatch()
+            var batch = makeBatch()
             batch.redirects = try call.redirects
             let safety = try call.safety
             let asked = try add(request.message, &batch, 0)
@@ -119,7 +127,7 @@ final class GRPCServerContext: Sendable {
                 }
                 safety.apply(to: &batch, of: call.session.name)
             }
-            let sink = AnswerSink<Answer> { (reply: borrowing Reply) throws(GRPCFailure) in try make(reply, asked) }
+            let sink = AnswerSink<Answer>(asked, call.session, wholeValues, make)
             call.session.submit(batch, to: sink)
             // The sink holds the memory reservation for the answer.
             defer { withExtendedLifetime(sink) {} }

@@ -54,9 +54,18 @@ final class PipelineSink: ReplySink {
     private let all: ByteBudget
     private let metrics: GRPCMetrics
     private let slowCalls: SlowCalls
+    private let wholeValues: WholeValues
     private let state = Mutex(State())
 
-    init(countMax: Int, bytesMax: Int, of all: ByteBudget, _ metrics: GRPCMetrics, _ slowCalls: SlowCalls) {
+    init(
+        countMax: Int,
+        bytesMax: Int,
+        of all: ByteBudget,
+        _ metrics: GRPCMetrics,
+        _ slowCalls: SlowCalls,
+        wholeValues: WholeValues
+    ) {
+        self.wholeValues = wholeValues
         self.countMax = countMax
         self.bytesMax = bytesMax
         self.all = all
@@ -141,6 +150,9 @@ final class PipelineSink: ReplySink {
     func keep(_ charge: ReplyCharge, for tag: UInt64) { state.withLock { $0.underWay[tag]?.charge = charge } }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+        if reply.outcome == .opened, let asked = state.withLock({ $0.isUnread ? nil : $0.underWay[tag]?.asked }) {
+            return wholeValues.fetch(reply, asked, from: slowCalls.session, to: self, tag: tag)
+        }
         let (taken, isUnread) = state.withLock { ($0.underWay.removeValue(forKey: tag), $0.isUnread) }
         guard let request = taken else { return }
         var answer = Kv_V1_PipelineResponse.Answer()
