@@ -55,7 +55,7 @@ struct OpenAPITests {
                 "GET /v1/kv/{key}", "HEAD /v1/kv/{key}", "PUT /v1/kv/{key}", "DELETE /v1/kv/{key}",
                 "POST /v1/kv/{key}/increment", "GET /v1/collections/{key}", "PUT /v1/collections/{key}",
                 "POST /v1/collections/{key}", "DELETE /v1/collections/{key}", "DELETE /v1/session/{session}",
-                "POST /v1/session/{session}/keep",
+                "POST /v1/session/{session}/keep", "POST /v1/kv/{key}/append",
             ]
             let served = rows + fixed + patterns
             #expect(Set(served).subtracting(described) == [], "describe these in openapi.json")

@@ -20,6 +20,8 @@ package struct HTTPCall: Sendable {
     package internal(set) var user = "default"
     /// Whether the client may see operational details.
     var isKnown = true
+    /// The reply with which the fast path has opened this request's long string.
+    var opened: OwnedReply?
 
     /// The store, with the client's permissions.
     package var service: any KeyValueService { session ?? server.service }

@@ -21,6 +21,7 @@ final class HTTPServerContext: Sendable {
     let crossOrigin: CrossOrigin
     /// The memory budget for request bodies that are being read.
     let bodies: ByteBudget
+    let openedStrings = OpenedStrings()
     let logger: Logger
 
     init(
@@ -57,10 +58,19 @@ final class HTTPServerContext: Sendable {
     ) {
         guard settings.slowNanoseconds > 0, nanoseconds >= settings.slowNanoseconds else { return }
         switch endpoint {
-        case .key, .increment, .scan, .collection, .collectionByQuery, .batch, .session, .query:
+        case .key, .increment, .append, .scan, .collection, .collectionByQuery, .batch, .session, .query:
             session.noteSlow(.http, "\(method) \(endpoint.label)", key: key(), nanoseconds: nanoseconds)
         default: break
         }
+    }
+
+    /// Records why a response ended before its length, since the client cannot be told.
+    func noteCutShort(_ requestID: String, by error: ServiceError) {
+        metrics.reject(error.code.rawValue)
+        guard settings.live.slowLines.admit() else { return }
+        var metadata = Logger.Metadata.keys([.requestID: requestID])
+        metadata["error"] = "\(error.message)"
+        logger.notice("a long value was not sent to its end", metadata: metadata)
     }
 
     /// Logs slow requests and internal errors with their request id.

@@ -1,4 +1,5 @@
 import HTTPTypes
+import KVRequests
 import NIOCore
 import NIOHTTPTypes
 
@@ -12,14 +13,18 @@ final class ContinueHandler: ChannelInboundHandler, RemovableChannelHandler, Sen
     typealias InboundOut = HTTPRequestPart
     typealias OutboundOut = HTTPResponsePart
 
-    private let bytesMax: Int
+    private let limits: RequestLimits
 
-    init(bytesMax: Int) { self.bytesMax = bytesMax }
+    init(_ limits: RequestLimits) { self.limits = limits }
+
+    private func bytesMax(of head: HTTPRequest) -> Int {
+        head.path?.hasPrefix("/v1/kv/") == true ? limits.stringBytesMax : limits.valueBytesMax
+    }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if case .head(let head) = Self.unwrapInboundIn(data),
             head.headerFields[.expect]?.lowercased() == "100-continue",
-            head.headerFields[.contentLength].flatMap({ Int($0) }).map({ (1...bytesMax).contains($0) })
+            head.headerFields[.contentLength].flatMap({ Int($0) }).map({ (1...bytesMax(of: head)).contains($0) })
                 ?? (head.headerFields[.transferEncoding] != nil)
         {
             context.writeAndFlush(Self.wrapOutboundOut(.head(HTTPResponse(status: .continue))), promise: nil)

@@ -61,6 +61,9 @@ final class IdleConnection: ChannelDuplexHandler {
         unanswered += 1
     }
 
+    /// Undoes `requestCame`, because the request will pass through this handler after all.
+    func requestWasPassedOn() { unanswered -= 1 }
+
     /// Records that the oldest pending response was written; `hasLeft` completes once it is sent.
     func answerLeaves(_ hasLeft: EventLoopPromise<Void>) {
         leaving += 1

@@ -72,9 +72,9 @@ struct PlainRequest {
         }
         // A missing or repeated `Host` takes the normal path, where `HostField` reports the error.
         guard hosts == 1 else { return nil }
-        guard operation == .put ? (0...limits.valueBytesMax).contains(length ?? -1) : (length ?? 0) == 0 else {
-            return nil
-        }
+        // A longer value may have to be uploaded.
+        let bytesMax = min(limits.valueBytesMax, limits.strings.pageSize.wholeTransferBytesMax)
+        guard operation == .put ? (0...bytesMax).contains(length ?? -1) : (length ?? 0) == 0 else { return nil }
     }
 
     private static func key(_ uri: String) -> [UInt8]? {

@@ -1,6 +1,7 @@
 import KVAccess
 import KVBase
 import KVRequests
+import KVService
 import KVTelemetry
 import NIOCore
 import NIOHTTP1
@@ -12,7 +13,8 @@ import Synchronization
 /// handlers, so it must notify `IdleConnection` and `StalledReader` itself.
 ///
 /// A request is handled here only if it arrived in one read and no other request is in flight. The handler thus never
-/// has to wait for a slow body or to put responses in order. Further input is held until the response is written.
+/// has to wait for a slow body or to put responses in order. Further input is held until the response is written. A GET
+/// that finds a long string is passed on too, together with its reply.
 ///
 /// SENDABLE: only the channel's event loop uses the state, except for `request`, which is constant while a reply is
 /// pending.
@@ -38,6 +40,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
 
     private let server: HTTPServerContext
     private let session: ClientSession
+    private let limits: RequestLimits
     private let eventLoop: any EventLoop
     private let decoder: RequestDecoder
     private let stalledReader: StalledReader
@@ -48,7 +51,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
     /// Bytes written to this context bypass the encoder.
     private var encoder: ChannelHandlerContext?
 
-    /// The parts of an incomplete request.
+    /// The parts of an incomplete request, or the head of a GET that is being served.
     private var gathered: [HTTPServerRequestPart] = []
     /// The request that is being received or served.
     private var request: PlainRequest?
@@ -80,6 +83,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         self.stalledReader = stalledReader
         self.idleConnection = idleConnection
         eventLoop = channel.eventLoop
+        limits = server.service.requestLimits
         session = ClientSession(
             server.service,
             server.authenticator?.control,
@@ -94,6 +98,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
+        _ = server.openedStrings.take(for: context.channel)
         self.context = nil
         encoder = nil
     }
@@ -138,7 +143,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         switch part {
         case .head(let head):
             if passed == 0, !isLast, !server.settings.servesMetricsOnly, context.channel.isWritable,
-                let found = PlainRequest(head, session.requestLimits), isProven(found)
+                let found = PlainRequest(head, limits), isProven(found)
             {
                 request = found
                 gathered.append(part)
@@ -199,14 +204,18 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         isServing = true
         startedAt = .now()
         idleConnection.requestCame()
+        // The feature level never falls, so an active policy stays valid.
+        if batch.strings?.isActive != true {
+            batch.strings = StringPolicy(limits.strings, featureLevel: server.service.featureLevel)
+        }
         request.key.withUnsafeBytes { key in
             switch request.operation {
-            case .get: batch.get(key, tag: 0)
+            case .get: batch.get(key, tag: 0, inParts: true)
             case .put: withBody { batch.put(key, $0, tag: 0) }
             case .delete: batch.delete(key, tag: 0)
             }
         }
-        gathered.removeAll(keepingCapacity: true)
+        if request.operation != .get { gathered.removeAll(keepingCapacity: true) }
         session.submit(batch, to: self)
         batch.removeAll(keepingAtMost: Self.keptBytesMax)
     }
@@ -224,6 +233,10 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
         guard let request else { preconditionFailure("received a reply without a matching request") }
+        guard reply.outcome != .opened else {
+            let opened = OwnedReply(copying: reply)
+            return eventLoop.execute { [self] in passOn(opened) }
+        }
         let requestID = request.requestID ?? RequestID.make()
         let answer = PlainAnswer(reply, to: request, server, requestID: requestID)
         if eventLoop.inEventLoop {
@@ -233,12 +246,26 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         }
     }
 
+    /// Lets Hummingbird answer the current GET, because only it can send a response in parts.
+    private func passOn(_ opened: OwnedReply) {
+        charge.withLock { $0 = nil }
+        isServing = false
+        guard let context else { return }
+        server.openedStrings.keep(opened, for: context.channel)
+        idleConnection.requestWasPassedOn()
+        gathered.append(.end(nil))
+        passGathered(context)
+        context.fireChannelReadComplete()
+        release(context)
+    }
+
     private func send(_ answer: PlainAnswer, _ request: PlainRequest, _ requestID: String) {
         let elapsed = UInt64(max(0, (NIODeadline.now() - startedAt).nanoseconds))
         server.metrics.record(.key, request.operation.method, answer.status, nanoseconds: elapsed)
         server.noteIfSlow(request.operation.method, .key, session, elapsed, key: KeyStart(request.key))
         server.logIfNotable(request.operation.method, .key, answer.status, requestID, elapsed)
         self.request = nil
+        if request.operation == .get { gathered.removeAll(keepingCapacity: true) }
         charge.withLock { $0 = nil }
         isServing = false
         guard let context, let encoder else { return }

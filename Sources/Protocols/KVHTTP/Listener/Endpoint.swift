@@ -4,6 +4,7 @@
 package struct Endpoint: Hashable, Sendable {
     static let key = Endpoint("/v1/kv/{key}")
     static let increment = Endpoint("/v1/kv/{key}/increment")
+    static let append = Endpoint("/v1/kv/{key}/append")
     static let scan = Endpoint("/v1/kv")
     static let collection = Endpoint("/v1/collections/{key}")
     static let collectionByQuery = Endpoint("/v1/collections")

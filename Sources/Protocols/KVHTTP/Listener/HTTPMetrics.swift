@@ -69,7 +69,7 @@ final class HTTPMetrics: Sendable {
     private func operation(_ endpoint: Endpoint, _ method: HTTPRequest.Method) -> String? {
         switch (endpoint, method) {
         case (.key, .get), (.key, .head): "get"
-        case (.key, .put): "put"
+        case (.key, .put), (.append, .post): "put"
         case (.key, .delete): "delete"
         case (.increment, .post): "increment"
         case (.scan, .get): "scan"

@@ -16,7 +16,7 @@ package struct HTTPSettings: Sendable {
     package var silenceTimeout: Duration = .seconds(75)
     /// How long to wait for the rest of a request's head or for its next part; capped by `idleTimeout`.
     package var requestTimeout: Duration = .seconds(60)
-    /// How long a request's body may take to arrive.
+    /// How long a request's body may take to arrive; for a string that is uploaded, each MiB of it.
     package var bodyTimeout: Duration {
         get { live.inputTimeout }
         set { live.inputTimeout = newValue }

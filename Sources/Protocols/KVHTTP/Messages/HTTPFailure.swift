@@ -60,6 +60,13 @@ package struct HTTPFailure: Error {
         closesConnection = length > 0 || request.headers[.transferEncoding] != nil
     }
 
+    /// The same failure, for a request whose body was not read to its end.
+    var closingConnection: HTTPFailure {
+        var failure = self
+        failure.closesConnection = true
+        return failure
+    }
+
     static let wrongTypeRemedy = "; GET /v1/collections/{key} shows the key's type and elements"
 
     private static func status(of code: ServiceError.Code) -> HTTPResponse.Status {

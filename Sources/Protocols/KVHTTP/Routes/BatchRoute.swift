@@ -3,6 +3,7 @@ import Hummingbird
 import KVBase
 import KVJSON
 import KVRequests
+import KVService
 
 // POST /v1/batch: conditions and operations on keys of one slot, applied atomically.
 //
@@ -14,7 +15,7 @@ import KVRequests
 extension HTTPCall {
     func batch() async throws(HTTPFailure) -> Response {
         try target.check([])
-        let plan = try BatchPlan(try JSONValue(try await readBody()), service.requestLimits)
+        let plan = try BatchPlan(try JSONValue(try await readBody()), service.requestLimits, service.stringPolicy)
         let reply = try await write { $0 = plan.batch($0) }
         if reply.outcome == .conditionFailed { throw plan.failure(reply) }
         let results = reply.transactionReplies(from: plan.conditionCount)
@@ -83,7 +84,8 @@ private struct BatchPlan {
     private(set) var collections: [Int: CollectionOperation] = [:]
     private var requests = RequestBatch()
 
-    init(_ json: JSONValue, _ limits: RequestLimits) throws(HTTPFailure) {
+    init(_ json: JSONValue, _ limits: RequestLimits, _ strings: StringPolicy) throws(HTTPFailure) {
+        requests.strings = strings
         guard case .object(let members) = json else { throw .badRequest("a batch must be a JSON object") }
         for name in members.keys.ordered() where name != "conditions" && name != "operations" {
             throw .badRequest("unknown field '\(name)'; allowed: conditions, operations")

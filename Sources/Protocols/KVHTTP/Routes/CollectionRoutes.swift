@@ -77,15 +77,13 @@ extension HTTPCall {
         if condition: Condition
     ) async throws(HTTPFailure) -> CollectionAnswer {
         let reply = try await write { batch in
-            if condition != .none { key.withUnsafeBytes { batch.check($0, condition, tag: 0) } }
-            batch.collection(operation.command, operation.arguments, tag: 0)
-            // Both requests have the same key, so they can be joined.
-            if condition != .none { _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0) }
+            key.withUnsafeBytes { key in
+                batch.add(if: condition, holdsFor: key) {
+                    $0.collection(operation.command, operation.arguments, tag: 0)
+                }
+            }
         }
-        guard condition != .none else { return try CollectionAnswer(reply, to: operation) }
-        guard reply.outcome != .conditionFailed else { throw preconditionFailed(reply) }
-        guard let result = reply.transactionReplies(from: 1).first else { throw .sequenceReused }
-        return try CollectionAnswer(result, to: operation)
+        return try CollectionAnswer(result(of: reply, if: condition), to: operation)
     }
 
     private func bodyFields() async throws(HTTPFailure) -> RequestFields {

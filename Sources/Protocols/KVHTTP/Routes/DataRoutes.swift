@@ -67,7 +67,6 @@ extension HTTPCall {
             }
             return .text("OK\n")
         }
-        let reply = try await read { batch in key.withUnsafeBytes { batch.get($0, tag: 0) } }
-        return try found(reply)
+        return try await value(of: key, .linearizable)
     }
 }

@@ -8,12 +8,13 @@ import NIOCore
 extension HTTPCall {
     /// Answers a request for `/v1/kv/` followed by `rest`.
     func answerKey(at rest: Substring) async throws(HTTPFailure) -> Response {
-        switch request.method {
+        let takesPost = rest.hasSuffix("/increment") || rest.hasSuffix("/append")
+        return switch request.method {
         case .get: try await get(key(rest))
         case .head: try await head(key(rest))
         case .put: try await put(key(rest))
         case .delete: try await delete(key(rest))
-        default: throw .notAllowed("GET, HEAD, PUT, DELETE" + (rest.hasSuffix("/increment") ? ", POST" : ""))
+        default: throw .notAllowed("GET, HEAD, PUT, DELETE" + (takesPost ? ", POST" : ""))
         }
     }
 
@@ -32,22 +33,45 @@ extension HTTPCall {
 
     private func get(_ key: [UInt8]) async throws(HTTPFailure) -> Response {
         try target.check(["consistency"])
-        let consistency = try consistency(target)
-        let reply = try await read { batch in key.withUnsafeBytes { batch.get($0, tag: 0, consistency: consistency) } }
-        return try found(reply)
+        return try await value(of: key, try consistency(target))
     }
 
-    /// Responds with the value, or with 304 if the client already has this version.
-    func found(_ reply: OwnedReply) throws(HTTPFailure) -> Response {
-        guard reply.outcome == .found else { throw .noSuchKey }
+    /// Responds with the key's value, or with 304 if the client already has this version.
+    func value(of key: [UInt8], _ consistency: Consistency) async throws(HTTPFailure) -> Response {
+        let reply =
+            if let opened {
+                opened
+            } else {
+                try await read { batch in
+                    key.withUnsafeBytes { batch.get($0, tag: 0, consistency: consistency, inParts: true) }
+                }
+            }
+        guard reply.outcome == .found || reply.outcome == .opened else { throw .noSuchKey }
         if let status = try unsent(reply.version, request.headers) {
             return Response(status: status, headers: [.eTag: entityTag(reply.version)])
         }
-        return Response(
-            status: .ok,
-            headers: headers(reply),
-            body: ResponseBody(byteBuffer: ByteBuffer(bytes: reply.value ?? []))
-        )
+        let body =
+            reply.outcome == .opened
+            ? try parts(of: reply, consistency) : ResponseBody(byteBuffer: ByteBuffer(bytes: reply.value ?? []))
+        return Response(status: .ok, headers: headers(reply), body: body)
+    }
+
+    /// A body that fetches each part of a long string once the client has room for it.
+    ///
+    /// If a part cannot be read, the connection closes, so the client gets fewer bytes than `Content-Length` says.
+    private func parts(of reply: OwnedReply, _ consistency: Consistency) throws(HTTPFailure) -> ResponseBody {
+        guard let download = ValueDownload(reply, from: service, consistency: consistency) else {
+            throw HTTPFailure(ServiceError(.internalError, "the reply for a long value cannot be decoded"))
+        }
+        return ResponseBody(contentLength: download.count) { [server, requestID] writer in
+            do {
+                while let part = try await download.next() { try await writer.write(ByteBuffer(bytes: part)) }
+            } catch let error as ServiceError {
+                server.noteCutShort(requestID, by: error)
+                throw error
+            }
+            try await writer.finish(nil)
+        }
     }
 
     private func head(_ key: [UInt8]) async throws(HTTPFailure) -> Response {
@@ -73,14 +97,9 @@ extension HTTPCall {
         let condition = try condition(request.headers)
         let expiry = try expiry(target)
         let returnsPrevious = try returnsPrevious()
-        let value = try await readBody()
         let flags: RequestFlags = returnsPrevious ? .returnPrevious : []
-        let reply = try await write { batch in
-            key.withUnsafeBytes { key in
-                value.withUnsafeBytes {
-                    batch.put(key, $0, tag: 0, condition: condition, expiry: expiry, flags: flags)
-                }
-            }
+        let reply = try await write(bodyTo: key) { batch, key, value in
+            batch.put(key, value, tag: 0, condition: condition, expiry: expiry, flags: flags)
         }
         guard reply.outcome != .conditionFailed else { throw preconditionFailed(reply) }
         // The key is known to be new in two cases: the condition required it to be absent, or the client asked for the
@@ -91,6 +110,21 @@ extension HTTPCall {
             if returnsPrevious { $0.previous(reply.value) }
         }
         response.headers[.eTag] = entityTag(reply.version)
+        return response
+    }
+
+    func append(_ key: [UInt8]) async throws(HTTPFailure) -> Response {
+        try target.check([])
+        let condition = try condition(request.headers)
+        let reply = try await write(bodyTo: key) { batch, key, suffix in
+            batch.add(if: condition, holdsFor: key) { $0.append(key, suffix, tag: 0) }
+        }
+        let result = try result(of: reply, if: condition)
+        var response = Response.json {
+            $0.field("length", result.integer)
+            $0.field("version", String(result.version))
+        }
+        response.headers[.eTag] = entityTag(result.version)
         return response
     }
 
@@ -148,11 +182,30 @@ extension HTTPCall {
         return headers
     }
 
-    func preconditionFailed(_ reply: OwnedReply) -> HTTPFailure {
+    /// The reply to a write that was added with `RequestBatch.add(if:holdsFor:_:)`.
+    func result(of reply: OwnedReply, if condition: Condition) throws(HTTPFailure) -> OwnedReply {
+        guard condition != .none else { return reply }
+        guard reply.outcome != .conditionFailed else { throw preconditionFailed(reply) }
+        guard let result = reply.transactionReplies(from: 1).first else { throw .sequenceReused }
+        return result
+    }
+
+    private func preconditionFailed(_ reply: OwnedReply) -> HTTPFailure {
         let now = reply.version == 0 ? "the key is absent" : "the key has version \(reply.version)"
         var failure = HTTPFailure(.preconditionFailed, "precondition_failed", "nothing was changed: \(now)")
         if reply.version != 0 { failure.headers.append((.eTag, entityTag(reply.version))) }
         return failure
+    }
+}
+
+extension RequestBatch {
+    /// Adds a write to `key` that has no condition of its own; `condition` is checked in the same transaction.
+    mutating func add(if condition: Condition, holdsFor key: UnsafeRawBufferPointer, _ fill: (inout Self) -> Void) {
+        guard condition != .none else { return fill(&self) }
+        check(key, condition, tag: 0)
+        fill(&self)
+        // Both requests have the same key, so they can be joined.
+        _ = joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
     }
 }
 

@@ -3,6 +3,7 @@ import Hummingbird
 import KVAccess
 import KVBase
 import KVRequests
+import KVService
 
 // Submits one HTTP request to the service, honouring its retry and redirect headers.
 
@@ -10,7 +11,7 @@ extension HTTPCall {
     /// Sends a read.
     func read(_ fill: (inout RequestBatch) -> Void) async throws(HTTPFailure) -> OwnedReply {
         var batch = RequestBatch()
-        batch.redirects = try wantsRedirect()
+        (batch.redirects, batch.strings) = (try wantsRedirect(), service.stringPolicy)
         fill(&batch)
         return try await send(batch)
     }
@@ -19,10 +20,32 @@ extension HTTPCall {
     func write(_ fill: (inout RequestBatch) -> Void) async throws(HTTPFailure) -> OwnedReply {
         let safety = try RetrySafety(request.headers)
         var batch = RequestBatch()
-        batch.redirects = try wantsRedirect()
+        (batch.redirects, batch.strings) = (try wantsRedirect(), service.stringPolicy)
         fill(&batch)
         safety.apply(to: &batch, of: user)
         return try await send(batch)
+    }
+
+    /// Reads the body as a string for `key`, and sends the write that `fill` makes of it.
+    func write(
+        bodyTo key: [UInt8],
+        _ fill: (inout RequestBatch, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Void
+    ) async throws(HTTPFailure) -> OwnedReply {
+        // Refuse invalid headers before a long value is stored for nothing.
+        _ = (try RetrySafety(request.headers), try wantsRedirect())
+        let body = try await readValue(for: key)
+        defer { withExtendedLifetime(body) {} }
+        return try await write { batch in
+            let value: [UInt8]
+            switch body {
+            case .whole(let bytes): value = bytes
+            case .uploaded(let upload, let owner):
+                // The leader has the value already, so a redirect would only make the client send it again.
+                (value, batch.redirects) = (upload.reference, false)
+                batch.strings?.uploadOwner = owner
+            }
+            key.withUnsafeBytes { key in value.withUnsafeBytes { fill(&batch, key, $0) } }
+        }
     }
 
     private func send(_ batch: RequestBatch) async throws(HTTPFailure) -> OwnedReply {

@@ -35,6 +35,10 @@ extension HTTPCall {
     /// Runs the route that matches the request's path and method, and sets `endpoint` for the metrics.
     package func route(_ endpoint: inout Endpoint) async throws(HTTPFailure) -> Response {
         if let rest = path(below: "/v1/kv/") {
+            if request.method == .post, rest.hasSuffix("/append") {
+                endpoint = .append
+                return try await append(key(rest.dropLast("/append".count)))
+            }
             let increments = request.method == .post && rest.hasSuffix("/increment")
             endpoint = increments ? .increment : .key
             return try await increments ? increment(key(rest.dropLast("/increment".count))) : answerKey(at: rest)

@@ -56,7 +56,7 @@ struct ClientChannel: ServerChildChannel {
             stalledReader, ChangeConnection(on: channel.eventLoop), idleConnection, ConnectionPersistence(),
             HostField(),
             HTTP1ToHTTPServerCodec(secure: false),
-            ContinueHandler(bytesMax: server.service.requestLimits.valueBytesMax),
+            ContinueHandler(server.service.requestLimits),
             LingeringClose(patience: TimeAmount(settings.lingerTimeout)),
             ConnectionCounter(server.registry), MalformedRequest(server.metrics),
             HTTPConnectionStateHandler(logger: logger),

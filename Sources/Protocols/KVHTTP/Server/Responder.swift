@@ -52,6 +52,8 @@ struct Responder: HTTPResponder {
         _ requestID: String,
         _ endpoint: inout Endpoint
     ) async throws(HTTPFailure) -> Response {
+        // Take it before anything can fail, so that it is never left for a later request.
+        let opened = server.openedStrings.take(for: channel)
         if let response = server.crossOrigin.preflight(request) { return response }
         // Access checks use the same parsed path as routing, so that a client cannot bypass them by encoding the URL
         // differently.
@@ -74,6 +76,7 @@ struct Responder: HTTPResponder {
         let isHead = request.method == .head && !path.hasPrefix("/v1/kv/")
         let routed = isHead ? request.asking(.get) : request
         var call = HTTPCall(server: server, request: routed, target: target, requestID: requestID, channel: channel)
+        call.opened = opened
         try await logIn(&call, session, path: path)
         let response: Response
         if let plugin = server.plugin, path.hasPrefix("/admin/") {
