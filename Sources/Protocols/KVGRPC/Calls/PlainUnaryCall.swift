@@ -43,8 +43,9 @@ final class PlainUnaryCall: CallHandler, ReplySink, @unchecked Sendable {
     func inputArrived() {
         guard stream.isInputOver || stream.hasSecondMessage else { return stream.awaitInput() }
         var batch = server.makeBatch()
-        // Invalid input is passed to grpc-swift, which reports the error.
+        // Invalid input is passed to grpc-swift, which reports the error. An upload needs a task too.
         guard !stream.hasSecondMessage, let message = stream.firstMessage,
+            batch.strings?.prefersUpload(ofLength: message.readableBytes) != true,
             let asked = request(Array(buffer: message), &batch)
         else { return opener.openTask(stream, headers) }
         stream.discardInput()

@@ -1,5 +1,7 @@
+import FoundationEssentials
 import GRPCCore
 import KVRequests
+import KVService
 
 // The methods of kv.v1.KV.
 
@@ -17,9 +19,28 @@ extension GRPCServerContext: Kv_V1_KV.ServiceProtocol {
         request: ServerRequest<Kv_V1_PutRequest>,
         context: ServerContext
     ) async throws -> ServerResponse<Kv_V1_PutResponse> {
-        await serveOne(.put, request, context, reader.add) { reply, _ throws(GRPCFailure) in
+        await serveOne(.put, request, context, reader.add, upload: upload) { reply, _ throws(GRPCFailure) in
             try Kv_V1_PutResponse(reply)
         }
+    }
+
+    /// Stores a long value in parts, so that no large log entry holds up its group, and puts a reference in its place.
+    private func upload(
+        _ message: inout Kv_V1_PutRequest,
+        for batch: inout RequestBatch,
+        _ call: OneCall
+    ) async throws -> ValueUpload? {
+        guard batch.strings?.prefersUpload(ofLength: message.value.count) == true else { return nil }
+        try reader.check(key: message.key)
+        try reader.check(value: message.value)
+        let owner = UInt64.random(in: 1 ... .max)
+        let upload = try message.key.withUnsafeBytes { try ValueUpload(for: $0, in: call.session, owner: owner) }
+        try await upload.write(message.value)
+        try await upload.finish()
+        // The leader has the value already, so a redirect would only make the client send it again.
+        (message.value, batch.redirects) = (Data(upload.reference), false)
+        batch.strings?.uploadOwner = owner
+        return upload
     }
 
     func delete(

@@ -109,18 +109,27 @@ final class GRPCServerContext: Sendable {
     }
 
     /// Runs a call that submits one request and waits for its answer.
+    ///
+    /// `upload` may store the message's value ahead of the request.
     func serveOne<Message, Answer: Sendable>(
         _ method: GRPCMethod,
         _ request: ServerRequest<Message>,
         _ context: ServerContext,
         _ add: (Message, inout RequestBatch, _ tag: UInt64) throws(GRPCFailure) -> Asked,
+        upload: ((inout Message, inout RequestBatch, OneCall) async throws -> ValueUpload?)? = nil,
         _ make: @escaping @Sendable (borrowing Reply, Asked) throws(GRPCFailure) -> Answer
     ) async -> ServerResponse<Answer> {
         await serve(method, request.metadata, context) { call throws(GRPCFailure) in
             var batch = makeBatch()
             batch.redirects = try call.redirects
             let safety = try call.safety
-            let asked = try add(request.message, &batch, 0)
+            var (message, uploaded) = (request.message, ValueUpload?.none)
+            do { uploaded = try await upload?(&message, &batch, call) } catch {
+                throw error as? GRPCFailure
+                    ?? GRPCFailure(error as? ServiceError ?? ServiceError(.internalError, "\(error)"))
+            }
+            defer { withExtendedLifetime(uploaded) {} }
+            let asked = try add(message, &batch, 0)
             if safety != .none {
                 guard asked.isWrite else {
                     throw .badRequest("sessions and idempotency-key are only allowed for writes")
