@@ -459,9 +459,10 @@ let tree: [[Module]] = [
             "KVGRPCTests",
             .test,
             [
-                "KVAccess", "KVBase", "KVFakeService", "KVGRPC", "KVListening", "KVRequests", "KVSimulation",
-                "KVTelemetry", "KVTestSupport", "GRPCCore", "GRPCNIOTransportHTTP2TransportServices", "GRPCProtobuf",
-                "Logging", "NIOCore", "NIOEmbedded", "NIOHPACK", "NIOHTTP2", "NIOPosix", "SwiftProtobuf",
+                "KVAccess", "KVBase", "KVFakeService", "KVGRPC", "KVListening", "KVRequests", "KVService",
+                "KVSimulation", "KVTelemetry", "KVTestSupport", "GRPCCore", "GRPCNIOTransportHTTP2TransportServices",
+                "GRPCProtobuf", "Logging", "NIOCore", "NIOEmbedded", "NIOHPACK", "NIOHTTP2", "NIOPosix",
+                "SwiftProtobuf",
             ]
         ),
         Module(

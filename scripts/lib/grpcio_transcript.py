@@ -81,7 +81,7 @@ def errors(node):
         kv.PutRequest(key=b"new", value=b"v", condition=kv.Condition(present=True)), timeout=SECONDS))
     node.Put(kv.PutRequest(key=b"word", value=b"x"), timeout=SECONDS)
     refused("Increment of what is no number", lambda: node.Increment(kv.IncrementRequest(key=b"word"), timeout=SECONDS))
-    refused("a message over the limit", lambda: node.Put(kv.PutRequest(key=b"k", value=b"v" * (8 << 20)), timeout=SECONDS))
+    refused("a message over the limit", lambda: node.Put(kv.PutRequest(key=b"k", value=b"v" * (17 << 20)), timeout=SECONDS))
     refused("a deadline that has passed", lambda: node.Get(kv.GetRequest(key=b"n"), timeout=-1))
 
 

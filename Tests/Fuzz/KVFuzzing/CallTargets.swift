@@ -57,6 +57,8 @@ enum CallTargets {
     private static func seeds() -> [[UInt8]] {
         let shards = [ShardID(1), ShardID(300)]
         let row = ScanPage.Row(key: [1, 2], value: [3], version: 4, expiresAt: 5)
+        var longRow = ScanPage.Row(key: [1, 3], value: [], version: 4, expiresAt: 0)
+        longRow.omittedValueBytes = 1 << 28
         var census = KeyCensus()
         census.add(KeyCensus.Count(expiresAt: 5_000), toDatabase: 3)
         return [
@@ -66,7 +68,7 @@ enum CallTargets {
             RelayedResponse(status: 200, contentType: "text/plain", body: [1]).encoded,
             LeaderClaims([GroupID(1): 2, GroupID(3): 400]).encoded,
             ShardQuery(scan: ScanRequest(start: [1], end: [2]), consistency: .linearizable, shards: shards).encoded,
-            ShardFindings(shards, page: ScanPage(rows: [row, row], hasMore: true)).encoded,
+            ShardFindings(shards, page: ScanPage(rows: [row, longRow], hasMore: true)).encoded,
             SentinelNotice(availability: .ready, master: NodeID(300), hasClients: true).encoded,
             messageSeed(), [7, 3, 7, 10, 20, 100, 5],
         ] + recoverySeeds() + placementSeeds() + waitSeeds() + standbySeeds() + ChangeFeedTargets.callSeeds()

@@ -22,7 +22,10 @@ enum ChangeFeedTargets {
     static func callSeeds() -> [[UInt8]] {
         let shard = ShardID(300)
         let filter = ChangeFilter(keys: [[1]], prefixes: [[2, 3]])
+        var long = ChangeEvent(shard: shard, revision: 4, key: [2], kind: .set, type: .string, time: 9)
+        long.omittedValueBytes = 1 << 28
         let events = [
+            long,
             ChangeEvent(shard: shard, revision: 5, key: [1], kind: .set, type: .string, time: 9, value: [4]),
             ChangeEvent(shard: shard, revision: 6, key: [], kind: .flush, type: nil, time: 9, slots: 4...9),
         ]

@@ -14,14 +14,15 @@ import Testing
     /// Sends `text` to a new server, and returns everything received until the server closes the connection.
     ///
     /// If `ends` is set, the client half-closes after sending.
-    private func exchange(
+    func exchange(
         _ text: String,
         ends: Bool = false,
         readsLate: Bool = false,
         limits: RequestLimits = RequestLimits(),
-        settings: HTTPSettings = HTTPSettings()
+        settings: HTTPSettings = HTTPSettings(),
+        service given: FakeService? = nil
     ) async throws -> (text: String, service: FakeService) {
-        let service = FakeService(limits: limits)
+        let service = given ?? FakeService(limits: limits)
         let (addresses, listening) = AsyncStream<SocketAddress>.makeStream()
         let server = HTTPServer(
             service: service,

@@ -33,7 +33,9 @@ extension HTTPCall {
         return reader.bytes
     }
 
-    /// Reads a string for `key`. A long one is stored while it arrives, and the timeout then applies to each piece.
+    /// Reads the body as a string for `key`.
+    ///
+    /// A long string is stored while it arrives, and the timeout then applies to each piece.
     ///
     /// - Throws: like `readBody`, and if the upload fails.
     func readValue(for key: [UInt8]) async throws(HTTPFailure) -> ValueBody {

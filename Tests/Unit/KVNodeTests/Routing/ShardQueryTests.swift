@@ -52,6 +52,22 @@ struct ShardQueryTests {
         #expect(counts[0].keys == 7 && counts[3] == KeyCensus.Count(keys: 1, expiring: 1, expirySeconds: 7))
     }
 
+    @Test func `a value that is left out is sent as its length`() throws {
+        var row = ScanPage.Row(key: [7], value: [], version: 2, expiresAt: 0)
+        row.omittedValueBytes = 1 << 28
+        let findings = ShardFindings([ShardID(1)], page: ScanPage(rows: [row], hasMore: false))
+        let start: [UInt8] = [1, 1, 0, 0, 1, 7, 0, 2, 0, 128]
+        #expect(findings.encoded == start + [128, 128, 128, 128, 1])
+        #expect(try ShardFindings(decoding: findings.encoded) == findings)
+        for bytes in [start, start + [0]] { #expect(throws: DecodingError.self) { try ShardFindings(decoding: bytes) } }
+
+        var event = ChangeEvent(shard: ShardID(1), revision: 2, key: [7], kind: .set, type: .string, time: 3)
+        event.omittedValueBytes = 1 << 28
+        let changes = [ShardChanges(shard: ShardID(1), floor: 0, newest: 2, through: 2, events: [event])]
+        #expect(changes.encoded == [1, 0, 2, 2, 0, 1, 8, 32, 0, 0, 2, 3, 0, 1, 7, 128, 128, 128, 128, 1])
+        #expect(try [ShardChanges](decoding: changes.encoded) == changes)
+    }
+
     @Test func `a row that would overflow the answer is left for the next page`() throws {
         var findings = part(1, 2)
         #expect(try ShardFindings(decoding: findings.encoded) == findings)

@@ -45,6 +45,14 @@ import Testing
         #expect(try harness.pipeline("KV.CHANGES \(position(3)) \(options)") == page(3))
     }
 
+    @Test func `a string that is left out has its length as a twelfth element`() throws {
+        var event = ChangeEvent(shard: ShardID(0), revision: 0, key: [97], kind: .set, type: .string, time: 5)
+        event.omittedValueBytes = 20_000_000
+        harness.service.tell(event)
+        let expected = "*12 $3 set $1 a $-1 $6 string :1 :0 :5 :0 :0 :0 $-1 :20000000"
+        #expect(try harness.pipeline("KV.CHANGES \(position(0))") == page(1, [expected]))
+    }
+
     @Test func `RESP3 has its own null, and a flush has its slots`() throws {
         try write("SET a 1", "DEL a")
         harness.service.tell(
