@@ -146,7 +146,8 @@ import Testing
         let (answer, service) = try await exchange(
             "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nConnection: \(connection)\r\nContent-Length: \(body.utf8.count)\r\n\r\n"
                 + body,
-            readsLate: true
+            readsLate: true,
+            limits: RequestLimits(valueBytesMax: 4 << 20)
         )
         #expect(answer.hasPrefix("HTTP/1.1 413 "), "\(answer)")
         #expect(service.counts.requests == 0)
@@ -156,7 +157,7 @@ import Testing
         var settings = HTTPSettings()
         settings.lingerTimeout = .milliseconds(20)
         let (answer, _) = try await exchange(
-            "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999\r\n\r\nab",
+            "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 999999999\r\n\r\nab",
             settings: settings
         )
         #expect(answer.hasPrefix("HTTP/1.1 413 "))
