@@ -16,6 +16,7 @@ from benchmark.sections import (
     regions,
     scale,
     splits,
+    strings,
     transactions,
 )
 
@@ -23,6 +24,7 @@ OVERVIEW = overview.MEASUREMENTS
 SECTIONS = {
     "cluster": [*cluster.MEASUREMENTS, equal_work.EQUAL_WORK, equal_work.EQUAL_WORK_WITH_TLS],
     "types": collection_types.MEASUREMENTS + messaging.MEASUREMENTS,
+    "strings": strings.MEASUREMENTS,
     "changes": changes.MEASUREMENTS,
     "eviction": eviction.MEASUREMENTS,
     "scale": scale.MEASUREMENTS,
