@@ -91,6 +91,8 @@ FRAMEWORKS = [
               packages="php-illuminate-queue php-illuminate-redis php-illuminate-events php-redis php-cli"),
     Framework("rspamd", None, ["python3 -m rspamd_app"], "Bayes classifier",
               "can lose the message that it is learning, because it ignores an error reply", 1, 0, packages="rspamd"),
+    Framework("ccache", None, ["python3 -m ccache_app"], "object files of up to 50 MiB", "compiles the file itself", 0, 0,
+              has_results=True, packages="ccache gcc"),
 ]
 SENTINEL_FRAMEWORKS = [
     Framework("redis-py", TESTS, ["-m redis_py_app", "-m redis_py_app worker"], "queue on the master, results from replicas",
@@ -116,7 +118,7 @@ def debian_version(package):
     if not shutil.which("dpkg-query"):
         return None
     done = subprocess.run(["dpkg-query", "-W", "-f", "${db:Status-Status} ${Version}", package], capture_output=True, text=True, check=False)
-    found = re.match(r"installed (?:\d+:)?([\d.]+)", done.stdout)
+    found = re.match(r"installed (?:\d+:)?(?:[\d.]+\+really)?([\d.]+)", done.stdout)
     return found and found[1]
 
 

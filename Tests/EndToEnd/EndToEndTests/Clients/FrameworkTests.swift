@@ -24,5 +24,16 @@ extension EndToEnd {
             #expect(rows.filter { $0.hasSuffix("passed") }.count == 2, "\(run.everything)")
             #expect(run.errors.contains("the leader"), "\(run.everything)")
         }
+
+        @Test(.thorough, .needs("ccache", "gcc", "python3"))
+        func `ccache shares objects of 50 MiB through three nodes, also after the leader is killed`() throws {
+            let run = try Command.run(
+                try #require(ForeignClients.systemPython),
+                ["scripts/apps", "ccache", "--one-group", "--seconds", "1", "--kill-every", "1"],
+                environment: Patience.variables().merging(["KVNODE": Programs.kvnode]) { $1 },
+                within: 400
+            )
+            #expect(try run.successfulText().hasSuffix("passed\n"), "\(run.everything)")
+        }
     }
 }
