@@ -81,6 +81,7 @@ nav:
           - design/sentinel.md
           - design/splits.md
           - design/standby.md
+          - design/strings.md
           - design/threats.md
           - design/transactions.md
       - Formats:
