@@ -23,8 +23,8 @@ package enum Simulation {
         if options.hasSites { return try SiteRun(seed: seed, options).run() }
         if options.upgrades { return try CollectionUpgradeRun(seed: seed, options).run() }
         if options.faults.contains(.placement) { return try PlacementRun(seed: seed, options).run() }
-        let run = SimulationRun(seed: seed, options.sessions ? SessionPlan(seed: seed).options(from: options) : options)
-        return try run.run()
+        let plan = options.sessions ? SessionPlan(seed: seed, hasLongStrings: options.strings) : nil
+        return try SimulationRun(seed: seed, plan?.options(from: options) ?? options).run()
     }
 }
 

@@ -57,7 +57,7 @@ package struct SimulationOptions: Sendable {
     package var arguments: String {
         if checksAtomicity { return "--atomicity" + (usesLoops ? " --loops" : "") }
         if hasSites { return "--sites" + (usesLoops ? " --loops" : "") }
-        if sessions { return "--sessions --nodes \(nodes) --operations \(operations)" }
+        if sessions { return "--\(strings ? "strings" : "sessions") --nodes \(nodes) --operations \(operations)" }
         if upgrades { return "--nodes \(nodes) --upgrade" }
         if let race { return "--race \(race.rawValue)" }
         if let splitRace { return "--split-race \(splitRace.rawValue)" }
@@ -113,6 +113,9 @@ package struct SimulationOptions: Sendable {
     /// Replaces all clients with those of `SessionWorkload`; each seed then chooses its own faults and limits.
     package mutating func useSessions() { (sessions, operations) = (true, 250) }
 
+    /// Like `useSessions`, but the clients concentrate on long strings, whose pages are small.
+    package mutating func useStrings() { (sessions, strings, operations) = (true, true, 150) }
+
     /// The number of founding nodes; `PlacementRun` chooses its own, up to 12.
     package var nodes = 3
     /// The number of extra hosts that may join if `membership` or `placement` is on.
@@ -134,6 +137,8 @@ package struct SimulationOptions: Sendable {
     package private(set) var transactions = false
     /// Whether the clients send RESP bytes to real Redis sessions.
     package private(set) var sessions = false
+    /// Whether those clients concentrate on long strings.
+    package private(set) var strings = false
     /// The seed's choices for a run with Redis sessions.
     var sessionPlan: SessionPlan?
     /// If set, the run is this fixed sequence of steps, without random faults.

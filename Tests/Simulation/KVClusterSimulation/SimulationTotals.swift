@@ -93,6 +93,7 @@ package struct SimulationTotals: Sendable {
     var eviction: [EvictionCount: Int] = [:]
     var etcd: [EtcdCount: Int] = [:]
     var sessions: [SessionCount: Int] = [:]
+    var strings: [StringCount: Int] = [:]
     var sites: [SiteCount: Int] = [:]
 
     package init() {}
@@ -158,6 +159,7 @@ package struct SimulationTotals: Sendable {
         changes.merge(other.changes, uniquingKeysWith: +)
         etcd.merge(other.etcd, uniquingKeysWith: +)
         sessions.merge(other.sessions, uniquingKeysWith: +)
+        strings.merge(other.strings, uniquingKeysWith: +)
         sites.merge(other.sites, uniquingKeysWith: +)
         eviction.merge(other.eviction, uniquingKeysWith: +)
     }
@@ -181,6 +183,16 @@ package struct SimulationTotals: Sendable {
     package var missingOfSessions: [String] {
         SessionCount.allCases.filter { $0 != .undecided && sessions[$0, default: 0] == 0 }.map(\.rawValue)
             + (moves == 0 ? ["shard moved"] : []) + (splits == 0 ? ["shard split"] : [])
+    }
+
+    /// The paths that runs with long strings never took.
+    package var missingOfStrings: [String] {
+        let faults = [
+            ("shard moved", moves), ("shard split", splits), ("snapshot installed", snapshots),
+            ("full disk", roomRefusals),
+        ]
+        return StringCount.allCases.filter { strings[$0, default: 0] == 0 }.map(\.rawValue)
+            + faults.filter { $0.1 == 0 }.map(\.0)
     }
 
     /// The expected events that never happened in runs with two sites.
@@ -290,7 +302,7 @@ package struct SimulationTotals: Sendable {
             ("nodes started anew after they stopped", restarts), ("nodes with a damaged log", refusals),
         ].map { "\($0.0): \($0.1)" }.joined(separator: "\n")
             + rows(placement) + rows(collections) + rows(applications) + rows(rounds) + rows(changes) + rows(eviction)
-            + rows(etcd) + rows(sessions) + rows(sites)
+            + rows(etcd) + rows(sessions) + rows(strings) + rows(sites)
     }
 
     private func rows<Event: CaseIterable & RawRepresentable<String>>(_ counts: [Event: Int]) -> String {

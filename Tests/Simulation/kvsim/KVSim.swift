@@ -29,7 +29,7 @@ struct KVSim: ParsableCommand {
 
     @Option(
         help:
-            "Run at least this many client operations for each seed (default: 1000; 100 with --transactions; 250 with --sessions)."
+            "Run at least this many client operations for each seed (default: 1000; 100 with --transactions; 250 with --sessions; 150 with --strings)."
     )
     var operations: Int?
 
@@ -89,6 +89,9 @@ struct KVSim: ParsableCommand {
 
     @Flag(help: "Send RESP bytes to real Redis sessions; the seed chooses the groups, the faults and the limits.")
     var sessions = false
+
+    @Flag(help: "Write, edit and read long strings with small pages, through Redis sessions as with --sessions.")
+    var strings = false
 
     @Flag(help: "Run groups on two loops, and read blocks from the page cache. Combine it with any scenario.")
     var loops = false
@@ -152,10 +155,12 @@ struct KVSim: ParsableCommand {
             throw ValidationError("--transactions needs at least two nodes, and excludes --upgrade and --atomicity")
         }
         let hasClients = collections || applications || transactions || changes || eviction || etcd || splits
-        if sessions, hasClients || loops || hasOtherScenario || placement || upgrade || atomicity || isRace {
-            throw ValidationError("--sessions chooses its clients and faults by seed; leave out the other scenarios")
+        if usesSessions, hasClients || loops || hasOtherScenario || placement || upgrade || atomicity || isRace {
+            throw ValidationError(
+                "--sessions and --strings choose their clients and faults by seed; leave out the other scenarios"
+            )
         }
-        let hasOtherRun = hasOtherScenario || placement || sessions || upgrade || atomicity || isRace
+        let hasOtherRun = hasOtherScenario || placement || usesSessions || upgrade || atomicity || isRace
         if sites, hasOtherRun || hasClients || nodes != 3 || operations != nil {
             throw ValidationError(
                 "--sites chooses its nodes, clients and faults by seed; only --loops combines with it"
@@ -169,8 +174,10 @@ struct KVSim: ParsableCommand {
 
     /// Whether each seed chooses its own scenario.
     private var isVaried: Bool {
-        !(hasOtherScenario || placement || sites || sessions || upgrade || atomicity || isRace || bug != nil)
+        !(hasOtherScenario || placement || sites || usesSessions || upgrade || atomicity || isRace || bug != nil)
     }
+
+    private var usesSessions: Bool { sessions || strings }
 
     private var isRace: Bool { race != nil || splitRace != nil || sleepRace != nil || etcdScenario != nil }
 
@@ -197,7 +204,7 @@ struct KVSim: ParsableCommand {
         var options = SimulationOptions()
         options.nodes = nodes
         options.operations = transactions ? 100 : 1_000
-        if sessions { options.useSessions() }
+        if strings { options.useStrings() } else if sessions { options.useSessions() }
         options.operations = operations ?? options.operations
         options.logsEvents = log
         options.collections = collections
@@ -262,8 +269,8 @@ struct KVSim: ParsableCommand {
             throw ExitCode(1)
         }
         if isVaried { for kind in 0..<UInt64(12) { faults.formUnion(varied(options, by: kind).faults) } }
-        var missing = upgrade || atomicity || isRace || sessions || sites ? [] : totals.missing(of: faults)
-        if sessions { missing += totals.missingOfSessions }
+        var missing = upgrade || atomicity || isRace || usesSessions || sites ? [] : totals.missing(of: faults)
+        if usesSessions { missing += strings ? totals.missingOfStrings : totals.missingOfSessions }
         if sites { missing += totals.missingOfSites }
         if options.collections { missing += totals.missingOfCollections }
         if transactions { missing += totals.missingOfRounds(with: isVaried ? .moves : faults) }
@@ -276,7 +283,7 @@ struct KVSim: ParsableCommand {
             print("the model could not judge \(totals.undecided) of \(totals.runs) histories")
             throw ExitCode(1)
         }
-        if !missing.isEmpty, seeds >= (isVaried || placement || sites ? 240 : sessions ? 100 : 20) {
+        if !missing.isEmpty, seeds >= (isVaried || placement || sites ? 240 : usesSessions ? 100 : 20) {
             print("these events never happened, so they were not tested: \(missing.joined(separator: ", "))")
             throw ExitCode(1)
         }

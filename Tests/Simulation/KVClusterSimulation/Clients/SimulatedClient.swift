@@ -298,7 +298,7 @@ final class SimulatedClient: ReplySink, @unchecked Sendable {
         case .absent: return .absent
         case .number: return .number(reply.integer, version: reply.version > 0 ? reply.version : nil)
         case .conditionFailed: return .conditionFailed(version: reply.version)
-        case .failed, .result: return nil
+        case .failed, .result, .opened: return nil
         }
     }
 }

@@ -36,6 +36,17 @@ enum CollectionAudit {
     /// Verifies every collection, and returns how many of them are spread over pages.
     static func verify(on hosts: [SimulatedCluster.Host]) throws -> Int { try inspect(hosts).spread }
 
+    /// The replica and the key of each string in pages, which is not verified.
+    static func pagedStrings(on hosts: [SimulatedCluster.Host]) throws -> [String] {
+        try tablets(of: hosts).flatMap { place, rows in
+            rows.collections.filter(\.row.kind.isPagedString).map { name(of: $0.key, at: place) }
+        }
+    }
+
+    private static func name(of key: [UInt8], at place: String) -> String {
+        "\(place), key \(String(decoding: key, as: UTF8.self))"
+    }
+
     private struct Findings {
         var packed = 0
         var spread = 0
@@ -44,35 +55,40 @@ enum CollectionAudit {
 
     private static func inspect(_ hosts: [SimulatedCluster.Host]) throws -> Findings {
         var findings = Findings()
+        for (place, rows) in try tablets(of: hosts) { try inspect(rows, at: place, &findings) }
+        return findings
+    }
+
+    private static func tablets(of hosts: [SimulatedCluster.Host]) throws -> [(place: String, rows: CopiedRows)] {
+        var tablets: [(place: String, rows: CopiedRows)] = []
         for host in hosts {
             for replica in host.node?.hostedReplicas ?? [] where replica.id != .controller {
                 for hosted in replica.tablets where !hosted.isReleased {
                     let place = "node \(host.id), group \(replica.id), shard \(hosted.shard)"
-                    let rows: CopiedRows
-                    do { rows = try CopiedRows(hosted.tablet) } catch {
+                    do { tablets.append((place, try CopiedRows(hosted.tablet))) } catch {
                         throw SimulationViolation("replicas can be read", "\(place): \(error)")
                     }
-                    try inspect(rows, at: place, &findings)
                 }
             }
         }
-        return findings
+        return tablets
     }
 
     private static func inspect(_ rows: CopiedRows, at place: String, _ findings: inout Findings) throws {
         var unused = Set(rows.pages.keys)
         for (key, row) in rows.collections {
             do { unused.subtract(try CollectionEngine.verify(row, of: key[...], on: rows)) } catch {
-                let details = "\(place), key \(String(decoding: key, as: UTF8.self)): \(error)"
+                let details = "\(name(of: key, at: place)): \(error)"
                 throw SimulationViolation("each collection agrees with its pages", details)
             }
+            guard !row.kind.isPagedString else { continue }
             if row.kind.isSpread { findings.spread += 1 } else { findings.packed += 1 }
         }
         findings.orphans += unused.sorted().map { (place, $0) }
     }
 }
 
-/// All rows of one tablet that belong to collections, including those that have expired.
+/// All rows of one tablet that belong to collections or to strings in pages, including those that have expired.
 private final class CopiedRows: CollectionRows {
     private(set) var collections: [(key: [UInt8], row: KeyRow)] = []
     private(set) var pages: [PageKey: [UInt8]] = [:]
@@ -84,7 +100,9 @@ private final class CopiedRows: CollectionRows {
             if cursor.key[0] == TabletRows.userPrefix {
                 let stored = try StoredValue(cursor.value)
                 let row = KeyRow(kind: stored.kind, expiresAt: stored.expiresAt, bytes: Array(stored.bytes))
-                if row.kind.type != .string { collections.append((Array(cursor.key.dropFirst()), row)) }
+                if row.kind.type != .string || row.kind.isPagedString {
+                    collections.append((Array(cursor.key.dropFirst()), row))
+                }
             } else if let key = PageKey(rowKey: cursor.key) {
                 pages[key] = Array(cursor.value)
             } else {

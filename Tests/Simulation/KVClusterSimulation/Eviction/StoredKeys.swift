@@ -44,7 +44,7 @@ struct StoredKeys {
             if cursor.key[0] == TabletRows.userPrefix {
                 let (key, row) = (Array(cursor.key.dropFirst()), try StoredValue(cursor.value))
                 if row.kind.isSpread {
-                    let id = try CollectionFormat.summary(ofSpread: row.bytes).id
+                    let id = try CollectionFormat.id(ofSpread: row.bytes)
                     owners[PageKey(slot: Slot(key: key), id: id, part: .head)] = keys.count
                 }
                 let name = String(decoding: Database.name(of: key), as: UTF8.self)

@@ -95,6 +95,8 @@ extension PlantedBug {
         case .logsWhatMayExceedLimit, .readOvertakesWatch, .partsUseStaleSeed, .flushIsOvertaken,
             .repeatsReadOutOfOrder:
             if !options.sessions { options.useSessions() }
+        case .readsStringWithoutSnapshot, .uploadKeepsHead, .resumesChangedString:
+            if !options.strings { options.useStrings() }
         default: break
         }
     }

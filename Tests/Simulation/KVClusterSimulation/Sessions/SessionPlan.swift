@@ -2,6 +2,7 @@ import KVBase
 import KVNodeCore
 import KVRedisCommands
 import KVReplication
+import KVRequests
 import KVService
 import KVShard
 import KVSimulation
@@ -25,11 +26,14 @@ struct SessionPlan: Sendable {
     /// The number of elements above which a collection is spread over pages; nil for the default.
     let packedElementsMax: Int?
     let keys: SessionKeys
+    /// The size of long strings' pages; nil unless the run concentrates on such strings.
+    let pageSize: StringPageSize?
 
-    init(seed: UInt64) {
+    init(seed: UInt64, hasLongStrings: Bool) {
         let random = SeededRandomness(seed: ~seed)
         self.seed = random.next()
-        staysAtLowLevel = random.chance(0.15)
+        pageSize = hasLongStrings ? StringPageSize(shift: random.chance(0.85) ? 4 : 6) : nil
+        staysAtLowLevel = !hasLongStrings && random.chance(0.15)
         isDivided = !staysAtLowLevel && random.chance(0.35)
         movesShards = random.chance(isDivided ? 0.35 : 0.12)
         splitsShards = !staysAtLowLevel && random.chance(0.2)
@@ -37,12 +41,16 @@ struct SessionPlan: Sendable {
         compacts = random.chance(0.4)
         hasOwnLoop = random.chance(0.5)
         packedElementsMax = random.chance(0.6) ? 1 + random.below(4) : nil
+        let usualKinds = staysAtLowLevel ? [.string, .counter] : [.string, .set] + SessionKeys.Kind.allCases
         keys = SessionKeys(
             random,
-            kinds: staysAtLowLevel ? [.string, .counter] : [.string, .set] + SessionKeys.Kind.allCases,
+            kinds: hasLongStrings ? Array(repeating: .string, count: 7) + [.hash] : usualKinds,
             databaseCount: !staysAtLowLevel && random.chance(0.3) ? 2 : 1
         )
     }
+
+    /// Whether nothing interrupts the nodes, so that no upload and no download may break off.
+    var isCalm: Bool { !hasFaults && !movesShards && !splitsShards }
 
     /// Replaces the usual clients, and adds this plan's faults.
     func options(from given: SimulationOptions) -> SimulationOptions {
@@ -52,6 +60,10 @@ struct SessionPlan: Sendable {
         if movesShards { options.faults.insert(.moves) }
         options.splits = splitsShards
         options.usesLoops = seed.isMultiple(of: 5)
+        guard pageSize != nil else { return options }
+        if hasFaults, seed.isMultiple(of: 3) { options.faults.insert(.diskFull) }
+        // If only leaders serve reads, a connection often outlives the snapshot from which it reads.
+        if seed.isMultiple(of: 2) { options.readsAtFollowers = false }
         return options
     }
 
@@ -83,6 +95,9 @@ struct SessionPlan: Sendable {
         if random.chance(0.7) { settings.replyBytesMax = size(8 << 10, 24 << 10, 64 << 10, 16 << 20) }
         if random.chance(0.15) { settings.group.readBytesMax = 1 << 10 }
         if random.chance(0.15) { settings.group.applyBytesMax = 200 }
+        guard let pageSize else { return }
+        settings.limits = RequestLimits(pageSize: pageSize)
+        settings.usualFeatureLevel = PeerProtocol.featureLevel
     }
 
     func shrink(_ settings: inout RESPSettings) {

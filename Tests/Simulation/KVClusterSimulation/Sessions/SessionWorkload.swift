@@ -27,6 +27,11 @@ final class SessionWorkload: @unchecked Sendable {
         cluster.onReplicaApplied = { [unowned self] host, replica in
             if let difference = marks.compare(replica, on: host.id) { stage.report(.applied, difference) }
         }
+        if plan.pageSize != nil {
+            cluster.onEntry = { _, _, payload in
+                if payload.firstRange(of: UploadAudit.mark.utf8) != nil { stage.count(.uploadEntry) }
+            }
+        }
         wave()
         probe()
     }
@@ -85,6 +90,8 @@ final class SessionWorkload: @unchecked Sendable {
 
     /// Reads all data for the model to judge, and checks that the collections of every replica are whole.
     func audit(_ hosts: @escaping () -> [SimulatedCluster.Host], _ wait: ApplicationWorkload.Wait) throws {
+        // The reads come last, so that they notice if the collector has removed a page that is in use.
+        if stage.plan.pageSize != nil { try UploadAudit(stage: stage, hosts: hosts).run(wait) }
         let keys = stage.plan.keys
         for database in 0..<keys.databaseCount {
             let own = keys.keys(of: database)
@@ -137,6 +144,7 @@ final class SessionWorkload: @unchecked Sendable {
             totals.ok += 1
             if let write = exchange.sessionWrite, !applied.insert(write).inserted { stage.count(.retry) }
             count(exchange.request, reply)
+            if let pageSize = stage.plan.pageSize { countLongValues(exchange.request, reply, pageSize) }
         }
         for measurements in stage.cluster.live.compactMap({ $0.node?.measurements }) {
             stage.count(.parts, times: measurements.groups.reduce(0) { $0 + Int($1.writeParts) })
@@ -148,6 +156,20 @@ final class SessionWorkload: @unchecked Sendable {
             stage.count(stage.plan.hasOwnLoop ? .handedBackOnLoop : .handedBackAtHome, times: Int(reads.returned))
         }
         totals.sessions = stage.counts
+        if stage.plan.pageSize != nil { totals.strings = stage.stringCounts }
+    }
+
+    private func countLongValues(_ request: ClientRequest, _ reply: RedisReply, _ pageSize: StringPageSize) {
+        func isLong(_ text: String) -> Bool { ShortForm.bytes(of: text).count > pageSize.wholeTransferBytesMax }
+        let commands = request.commands
+        if commands.first?.verb.isReadOnly == true, reply.text.map(isLong) == true { stage.count(.longRead) }
+        guard reply.errorLine == nil, reply != .null, commands.flatMap(\.arguments).contains(where: isLong) else {
+            return
+        }
+        stage.count(.longWrite)
+        if case .transaction = request { stage.count(.longTransaction) }
+        if request.steps.contains(where: \.isScript) { stage.count(.longScript) }
+        if stage.history.spansGroups(request) { stage.count(.longAcrossGroups) }
     }
 
     private func count(_ request: ClientRequest, _ reply: RedisReply) {

@@ -30,6 +30,7 @@ final class RequestMaker {
     private let kinds: [Kind]
     private let readShare: Double
     private let longShare: Double
+    private let strings: LongStringMaker?
     private var lastNumber = 0
 
     init(_ random: SeededRandomness, _ plan: SessionPlan) {
@@ -43,6 +44,7 @@ final class RequestMaker {
         }
         readShare = [0.2, 0.4, 0.6][random.below(3)]
         longShare = [0, 0.05, 0.4][random.below(3)]
+        strings = plan.pageSize.map { LongStringMaker(random, $0) }
     }
 
     /// A number that no other call returns.
@@ -142,8 +144,13 @@ final class RequestMaker {
     private func publish() -> ModelCommand { ModelCommand(.publish, [], [Self.channel, "p\(number())"]) }
 
     private func value() -> String {
-        "v\(number())" + (random.chance(longShare) ? "\(Padding.long)" : random.chance(0.2) ? "\(Padding.short)" : "")
+        // The longer padding is long enough to count against the reply budget.
+        let label = "v\(number())"
+        if random.chance(longShare) { return label + ShortForm.run(from: UInt8(ascii: "^"), count: 4_200) }
+        return random.chance(0.2) ? label + ShortForm.run(from: UInt8(ascii: "~"), count: 200) : label
     }
+
+    private func string() -> String { strings?.value("v\(number())") ?? value() }
 
     private func values() -> [String] { (0...random.below(3)).map { _ in value() } }
 
@@ -180,7 +187,7 @@ final class RequestMaker {
         if random.chance(0.1) { return pick([on(.type), .init(.exists, some(pool)), .init(.mget, some(pool))]) }
         let isWhole = random.chance(0.6)
         switch kind(of: key) {
-        case .string, .counter: return isWhole ? on(.get) : on(.strlen)
+        case .string, .counter: return strings?.read(key) ?? (isWhole ? on(.get) : on(.strlen))
         case .hash: return isWhole ? on(.hgetall) : pick([on(.hlen), on(.hget, pick(Self.members))])
         case .list: return isWhole ? on(.lrange, "0", "-1") : on(.llen)
         case .set:
@@ -206,14 +213,17 @@ final class RequestMaker {
             default: return on(.del)
             }
         }
+        if let strings, keys.kinds[key] == .string, random.chance(0.4) {
+            return strings.edit(key, sources: [other, peer(of: key, pool)], label: "v\(number())")
+        }
         let members = (0...random.below(5)).map { _ in pick(Self.members) }
         switch (kind(of: key), choice) {
-        case (.string, 0...2): return on(.set, value())
-        case (.string, 3...5): return on(.append, value())
-        case (.string, 6): return pick([on(.getset, value()), on(.getdel), on(.setnx, value())])
+        case (.string, 0...2): return on(.set, string())
+        case (.string, 3...5): return on(.append, string())
+        case (.string, 6): return pick([on(.getset, string()), on(.getdel), on(.setnx, string())])
         case (.string, _):
             let targets = Set([key, other, peer(of: key, pool)]).sorted()
-            return ModelCommand(choice == 7 && !isSimple ? .msetnx : .mset, targets, targets.map { _ in value() })
+            return ModelCommand(choice == 7 && !isSimple ? .msetnx : .mset, targets, targets.map { _ in string() })
         case (.counter, 0): return on(.set, String(100 * number()))
         case (.counter, _): return on(.incrby, small())
         case (.hash, 0...5): return ModelCommand(.hset, [key], members.prefix(3).flatMap { [$0, value()] })

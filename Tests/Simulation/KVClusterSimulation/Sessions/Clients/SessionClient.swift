@@ -56,6 +56,11 @@ final class SessionClient {
         planned.removeFirst(burst.count)
         sentCount += burst.count
         connection.write(burst.map { prepare($0, on: connection) })
+        if stage.plan.pageSize != nil {
+            if random.chance(0.06) { return connection.breakOff() }
+            // Other clients and faults then have time to act while a long reply is under way.
+            if random.chance(0.1) { connection.stopReading(forNanoseconds: UInt64(random.below(2_000_000_000))) }
+        }
         if random.chance(0.25) { connection.stopReading(forNanoseconds: UInt64(random.below(20_000_000))) }
         if random.chance(0.15) { after(atMost: 1_000_000) { [self] in sendBurst() } }
         guard random.chance(0.1) else { return }

@@ -8,6 +8,7 @@ final class SessionStage {
     let history: SessionHistory
     let maker: RequestMaker
     private(set) var counts: [SessionCount: Int] = [:]
+    private(set) var stringCounts: [StringCount: Int] = [:]
     private(set) var connections: [SimulatedConnection] = []
     private let onViolation: (String, String) -> Void
 
@@ -26,6 +27,8 @@ final class SessionStage {
     var world: SimulatedWorld { cluster.world }
 
     func count(_ event: SessionCount, times: Int = 1) { counts[event, default: 0] += times }
+
+    func count(_ event: StringCount, times: Int = 1) { stringCounts[event, default: 0] += times }
 
     func report(_ invariant: SessionInvariant, _ details: String) { onViolation(invariant.rawValue, details) }
 

@@ -2,6 +2,7 @@
 struct ModelCommand {
     enum Verb: String {
         case get, set, setnx, getset, getdel, append, strlen, incrby, mget, mset, msetnx
+        case getrange, setrange, getbit, setbit, bitfield, bitcount, bitpos, bitop
         case del, exists, type, expire, persist, rename, copy, move
         case hset, hget, hdel, hgetall, hlen, hincrby
         case lpush, rpush, lpop, rpop, lrange, llen, ltrim, lmove, blpop, blmove
@@ -13,7 +14,8 @@ struct ModelCommand {
         var isReadOnly: Bool {
             switch self {
             case .get, .strlen, .mget, .exists, .type, .hget, .hgetall, .hlen, .lrange, .llen, .smembers, .scard,
-                .smismember, .srandmember, .zrange, .zcard, .xlen, .xrange, .dbsize, .publish:
+                .smismember, .srandmember, .zrange, .zcard, .xlen, .xrange, .dbsize, .publish, .getrange, .getbit,
+                .bitcount, .bitpos:
                 true
             default: false
             }

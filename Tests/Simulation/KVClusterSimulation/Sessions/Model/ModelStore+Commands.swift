@@ -7,8 +7,9 @@ extension ModelStore {
         _ choices: inout Choices
     ) throws(Failure) -> RedisReply {
         switch command.verb {
-        case .get, .set, .setnx, .getset, .getdel, .append, .strlen, .incrby, .mget, .mset, .msetnx:
-            try performOnString(command)
+        case .get, .set, .setnx, .getset, .getdel, .incrby, .mget, .mset, .msetnx: try performOnString(command)
+        case .append, .strlen, .getrange, .setrange, .getbit, .setbit, .bitfield, .bitcount, .bitpos, .bitop:
+            try performOnBytes(command)
         case .hset, .hget, .hdel, .hgetall, .hlen, .hincrby: try performOnHash(command)
         case .lpush, .rpush, .lpop, .rpop, .lrange, .llen, .ltrim, .lmove: try performOnList(command)
         case .sadd, .srem, .spop, .smembers, .scard, .smismember, .smove, .sunionstore, .srandmember:
@@ -64,7 +65,7 @@ extension ModelStore {
         }
     }
 
-    private func string(_ key: Int) throws(Failure) -> String? {
+    func string(_ key: Int) throws(Failure) -> String? {
         try contents(key) { if case .string(let text) = $0 { text } else { nil } }
     }
 
@@ -86,15 +87,10 @@ extension ModelStore {
             let old = try string(key)
             entries[key] = Entry(value: arguments.first.map(Value.string) ?? .absent)
             return RedisReply(old)
-        case .append:
-            let text = (try string(key) ?? "") + arguments[0]
-            store(.string(text), at: key)
-            return .integer(Padding.byteCount(of: text))
         case .incrby:
             let number = try sum(string(key), arguments[0])
             store(.string(String(number)), at: key)
             return .integer(number)
-        case .strlen: return .integer(Padding.byteCount(of: try string(key) ?? ""))
         default: return RedisReply(try string(key))
         }
     }

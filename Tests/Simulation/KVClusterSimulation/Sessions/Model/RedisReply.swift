@@ -1,4 +1,4 @@
-/// A reply in RESP2, with its strings in the short form of `Padding`.
+/// A reply in RESP2, with its strings in their `ShortForm`.
 enum RedisReply: Hashable, CustomStringConvertible {
     case status(String)
     case error(String)
@@ -26,12 +26,15 @@ enum RedisReply: Hashable, CustomStringConvertible {
         errorLine.map { line in ["limits.", "memory.limit", "16 MiB"].contains { line.contains($0) } } ?? false
     }
 
+    /// Whether a flush or a jump of the clock has removed a value between its upload and its write.
+    var hasLostUpload: Bool { errorLine?.contains("flushed or expired before") == true }
+
     /// Whether the reply is an error that depends on the cluster's state or limits, and not on the data.
     var isRefusal: Bool {
         guard let line = errorLine else { return false }
         let codes = ["CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "DISKFULL", "LOADING", "EXECABORT", "UNBLOCKED"]
         let awaitsUpgrade = ["feature level", "must confirm"].contains { line.contains($0) }
-        return codes.contains { line.hasPrefix($0) } || isAtLimit || awaitsUpgrade
+        return codes.contains { line.hasPrefix($0) } || isAtLimit || awaitsUpgrade || hasLostUpload
     }
 
     var description: String {
@@ -39,23 +42,9 @@ enum RedisReply: Hashable, CustomStringConvertible {
         case .status(let text): "+\(text)"
         case .error(let line): "-\(line)"
         case .integer(let number): ":\(number)"
-        case .bulk(let text): text
+        case .bulk(let text): ShortForm.abridged(text)
         case .null: "nil"
         case .array(let elements): "[\(elements.map(\.description).joined(separator: " "))]"
         }
     }
-}
-
-/// Characters that stand for many copies of themselves on the wire.
-///
-/// Values can then be long enough to reach the nodes' limits, while the model and the reports handle short strings.
-enum Padding {
-    static let short: Character = "~"
-    /// A value with this character is long enough to count against the reply budget.
-    static let long: Character = "^"
-
-    /// The number of bytes on the wire for one byte of the short form.
-    static func byteCount(of byte: UInt8) -> Int { byte == 0x7e ? 200 : byte == 0x5e ? 4_200 : 1 }
-
-    static func byteCount(of text: String) -> Int { text.utf8.reduce(0) { $0 + byteCount(of: $1) } }
 }

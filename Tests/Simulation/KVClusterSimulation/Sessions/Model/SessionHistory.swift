@@ -54,6 +54,10 @@ final class SessionHistory {
         exchanges.append(exchange)
     }
 
+    func spansGroups(_ request: ClientRequest) -> Bool {
+        keys.spansGroups(NumberSet(numbers: request.commands.flatMap(\.keys)))
+    }
+
     /// Judges all replies; returns false if the search gave up.
     /// - Throws: `SimulationViolation` if no order of the requests explains their replies.
     func check(printsAll: Bool) throws -> Bool {
@@ -210,7 +214,7 @@ final class SessionHistory {
             return other.arrived <= exchange.answered && NumberSet(numbers: used).overlaps(stuck.model.keys)
         }
         let values = (0..<keys.count).filter(stuck.model.keys.has).map {
-            "\(keys.label(of: $0)) = \(state.store.entries[$0].value)"
+            "\(keys.label(of: $0)) = \("\(state.store.entries[$0].value)".prefix(2_000))"
         }
         let lines =
             ["no order explains \(describe(exchange))", "the model had:"] + values + ["the keys' last requests:"]
@@ -220,7 +224,7 @@ final class SessionHistory {
     func describe(_ exchange: Exchange) -> String {
         func text(_ command: ModelCommand) -> String {
             let named = command.verb.namesKeys ? command.keys.map(keys.label) : []
-            return ([command.verb.rawValue] + named + command.arguments).joined(separator: " ")
+            return ([command.verb.rawValue] + named + command.arguments.map(ShortForm.abridged)).joined(separator: " ")
         }
         let steps = exchange.request.steps.map { step in
             guard case .script(let commands, let fails) = step else { return text(step.commands[0]) }

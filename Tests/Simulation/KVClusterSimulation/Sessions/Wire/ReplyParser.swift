@@ -1,7 +1,6 @@
-import Glibc
 import NIOCore
 
-/// Reads RESP2 replies from bytes that arrive in pieces, and shortens their `Padding`.
+/// Reads RESP2 replies from bytes that arrive in pieces, and gives their strings in `ShortForm`.
 struct ReplyParser {
     /// No reply of a run comes near this size, so a longer one would never end.
     private static let bytesMax = 8 << 20
@@ -10,6 +9,9 @@ struct ReplyParser {
     /// The arrays that are still incomplete, outermost first.
     private var arrays: [(elements: [RedisReply], count: Int)] = []
     private var replyBytes = 0
+
+    /// Whether a reply has begun but not ended.
+    var isWithinReply: Bool { buffer.readableBytes > 0 || !arrays.isEmpty }
 
     mutating func append(_ bytes: ByteBuffer) {
         buffer.discardReadBytes()
@@ -62,39 +64,22 @@ struct ReplyParser {
         case ("$", let count?) where count >= 0:
             guard bytes.count >= start + count + 2 else { return nil }
             guard bytes[start + count] == UInt8(ascii: "\r") else { return (.malformed(line), start) }
-            let text = shortened(UnsafeRawBufferPointer(rebasing: bytes[start..<start + count]))
+            let text = ShortForm.text(of: UnsafeRawBufferPointer(rebasing: bytes[start..<start + count]))
             return (.whole(.bulk(text)), start + count + 2)
         default: return (.malformed(line), start)
         }
     }
-
-    /// Replaces each whole run of padding with its character, and marks an incomplete run so that it matches no value.
-    private static func shortened(_ bytes: UnsafeRawBufferPointer) -> String {
-        var (short, index): ([UInt8], Int) = ([], 0)
-        while index < bytes.count, let start = bytes.baseAddress?.advanced(by: index) {
-            let count = Padding.byteCount(of: bytes[index])
-            let isWhole = index + count <= bytes.count && memcmp(start, start + 1, count - 1) == 0
-            short.append(isWhole ? bytes[index] : UInt8(ascii: "?"))
-            index += isWhole ? count : 1
-        }
-        return String(decoding: short, as: UTF8.self)
-    }
 }
 
 extension ByteBuffer {
-    /// Writes a command with its `Padding` expanded, and returns the number of bytes.
+    /// Writes a command whose words are in `ShortForm`, and returns the number of bytes.
     mutating func writeCommand(_ words: [String]) -> Int {
         let start = writerIndex
         writeString("*\(words.count)\r\n")
         for word in words {
-            // A script's source is the only long word, and it has no padding.
-            let count = word.utf8.count > 100 ? word.utf8.count : Padding.byteCount(of: word)
-            writeString("$\(count)\r\n")
-            if count == word.utf8.count {
-                writeString(word)
-            } else {
-                for byte in word.utf8 { writeRepeatingByte(byte, count: Padding.byteCount(of: byte)) }
-            }
+            let bytes = ShortForm.bytes(of: word)
+            writeString("$\(bytes.count)\r\n")
+            writeBytes(bytes)
             writeString("\r\n")
         }
         return writerIndex - start

@@ -29,6 +29,9 @@ final class SimulatedConnection: SessionTransport, @unchecked Sendable {
     private var isReading = true
     /// How many more bytes the kernel takes while the client is not reading.
     private var socketRoom = 0
+    /// The offset at which the client stops sending for good.
+    private var sentBytesMax = Int.max
+    private var isAbandoned = false
 
     init(_ id: Int, to listener: SimulatedRedisListener, _ stage: SessionStage) {
         (self.id, self.listener, self.stage) = (id, listener, stage)
@@ -62,10 +65,17 @@ final class SimulatedConnection: SessionTransport, @unchecked Sendable {
         for end in cuts.sorted() + [writtenBytes] {
             delay += UInt64(1 + random.below(random.chance(0.2) ? 2_000_000 : 100_000))
             stage.world.after(delay) { [self] in
-                arrivedBytes = max(arrivedBytes, end)
+                arrivedBytes = max(arrivedBytes, min(end, sentBytesMax))
                 resumeReading()
             }
         }
+    }
+
+    /// Sends only some of the bytes that have not arrived yet, and closes the connection a little later.
+    func breakOff() {
+        sentBytesMax = min(sentBytesMax, arrivedBytes + stage.random.below(writtenBytes - arrivedBytes))
+        stage.count(.brokenCommand)
+        stage.world.after(UInt64(stage.random.below(50_000_000))) { [self] in abandon() }
     }
 
     /// Leaves the replies unread for a while.
@@ -84,6 +94,7 @@ final class SimulatedConnection: SessionTransport, @unchecked Sendable {
     /// Closes the connection from the client's end; the session may still run commands until it notices.
     func abandon() {
         guard isOpen else { return }
+        isAbandoned = true
         stage.world.after(UInt64(stage.random.below(300_000))) { [self] in
             listener.loop.execute { [self] in close() }
             if listener.domain.isPaused { end() }
@@ -110,6 +121,10 @@ final class SimulatedConnection: SessionTransport, @unchecked Sendable {
 
     private func end() {
         guard exchange(&isOpen, with: false) else { return }
+        if parser.isWithinReply {
+            stage.count(.brokenReply)
+            if stage.plan.isCalm, !isAbandoned { stage.report(.wire, "connection \(id) ended within a reply") }
+        }
         let now = stage.history.tick()
         for case let exchange? in awaited { exchange.answered = now }
         stage.world.after(20_000) { [self] in onClose() }
@@ -121,8 +136,11 @@ final class SimulatedConnection: SessionTransport, @unchecked Sendable {
         listener.loop.execute { [self] in
             guard isOpen, let session, readBytes < arrivedBytes else { return }
             guard session.wantsInput else { return stage.count(.inputHeld) }
-            guard let bytes = input.readSlice(length: arrivedBytes - readBytes) else { return }
-            readBytes = arrivedBytes
+            // A long value takes many reads of the socket.
+            let countMax = stage.plan.pageSize.map { 1 + stage.random.below(4 * $0.uploadPartBytes) } ?? .max
+            guard let bytes = input.readSlice(length: min(countMax, arrivedBytes - readBytes)) else { return }
+            readBytes += bytes.readableBytes
+            if readBytes < arrivedBytes { resumeReading() }
             while let first = unsent.first, first.end <= readBytes {
                 stage.history.arrive(unsent.removeFirst().exchange)
             }
@@ -161,6 +179,10 @@ final class SimulatedConnection: SessionTransport, @unchecked Sendable {
         guard let exchange = next else {
             guard reply != .ok, reply != .status("QUEUED"), !reply.isRefusal else { return }
             throw SessionInvariant.wire.violation("MULTI or a queued command got \(reply)")
+        }
+        // A node refuses a long value without waiting for its end.
+        if reply.isRefusal, stage.plan.pageSize != nil, unsent.first?.exchange === exchange {
+            stage.history.arrive(unsent.removeFirst().exchange)
         }
         guard exchange.arrived < .max else { throw SessionInvariant.wire.violation("\(reply) came before its command") }
         (exchange.reply, exchange.answered) = (reply, stage.history.tick())
