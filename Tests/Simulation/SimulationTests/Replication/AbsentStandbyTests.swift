@@ -200,6 +200,9 @@ struct AbsentStandbyTests {
             settings.group.appendBytesMax = GroupSettings().appendBytesMax
             (settings.group.retainedLogBytes, settings.tablet.memtableBytes) = (8 << 20, 1 << 20)
         }
+        // Begin in the steady state, because a leader that still probes a new replica sends it one append at a time.
+        try placed.write(keys: 1)
+        try placed.run(for: .seconds(1))
         cause(.far, in: placed)
         let leader = try placed.leader(of: GroupID(1))
         let sink = CallbackSink { reply in if let error = reply.error { Issue.record(error) } }
