@@ -96,6 +96,7 @@ struct SessionPlan: Sendable {
         if random.chance(0.15) { settings.group.readBytesMax = 1 << 10 }
         if random.chance(0.15) { settings.group.applyBytesMax = 200 }
         guard let pageSize else { return }
+        settings.tablet.homeWorkBytesMax = 1 << 10
         settings.limits = RequestLimits(pageSize: pageSize)
         settings.usualFeatureLevel = PeerProtocol.featureLevel
     }
