@@ -47,6 +47,10 @@ cluster:
   # The initial number of shards. It is read when the cluster is created; splits add shards later.
   # Takes a number from 1 to 1024. Environment: KVNODE_CLUSTER_SHARDS.
   shards: 16
+  # The feature level at which a new cluster starts; at least 3 if placement is on. It is read when the cluster
+  # is created. Lower it only if nodes of an earlier release must be able to join.
+  # Takes a number from 1 to 13. Environment: KVNODE_CLUSTER_FEATURE_LEVEL.
+  feature_level: 13
 
 # How data is spread over the nodes: docs/operations/placement.md. Use the same values on every node, except for capacity.
 placement:
@@ -318,7 +322,7 @@ raft:
   # Takes a size from 64KiB to 1GiB. Environment: KVNODE_RAFT_INFLIGHT_BYTES.
   inflight_bytes: 16MiB
   # The maximum size of a leader's uncommitted writes. Further writes are refused as overloaded. At least
-  # limits.value_bytes.
+  # limits.value_bytes or 16MiB, whichever is less, and 4MiB if limits.value_bytes is not set.
   # Takes a size from 1MiB to 4GiB. Environment: KVNODE_RAFT_UNCOMMITTED_BYTES_MAX.
   uncommitted_bytes_max: 64MiB
   # Enables leader leases: a leader answers consistency=lease reads without contacting a majority. This is safe
@@ -414,13 +418,15 @@ limits:
   # The maximum size of a key.
   # Takes a size from 1B to 64KiB. Environment: KVNODE_LIMITS_KEY_BYTES.
   key_bytes: 4KiB
-  # The maximum size of a value.
-  # Takes a size from 1B to 16MiB. Environment: KVNODE_LIMITS_VALUE_BYTES.
-  value_bytes: 4MiB
+  # The maximum length of a string. It also limits elements of collections and Pub/Sub messages, which never
+  # exceed 16MiB.
+  # Takes a size from 1B to 512MiB. Environment: KVNODE_LIMITS_VALUE_BYTES.
+  # Default: 128MiB for the stored pages of a string, 16MiB for an element, and 4MiB for a message.
+  # value_bytes: 256MiB
   # The most data that one command, transaction or script may carry, write or reply with. Such a request needs
   # several times as much memory.
   # Takes a size from 1MiB to 512MiB. Environment: KVNODE_LIMITS_ATOMIC_BYTES.
-  # Default: A sixteenth of memory.limit, and at most 128MiB.
+  # Default: A sixteenth of memory.limit, and at most 136MiB, or a sixteenth more than a higher limits.value_bytes.
   # atomic_bytes: 256MiB
   # The most data that one command or script may read. A row counts each time it is read.
   # Takes a size from 1MiB to 1TiB. Environment: KVNODE_LIMITS_ATOMIC_READ_BYTES.
