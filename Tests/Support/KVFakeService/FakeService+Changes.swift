@@ -165,7 +165,7 @@ extension FakeService.State {
     }
 
     private func withValue(_ event: ChangeEvent) -> ChangeEvent {
-        guard !event.isRemoval, event.value == nil else { return event }
+        guard !event.isRemoval, event.value == nil, event.omittedValueBytes == 0 else { return event }
         var event = event
         if let row = rows[event.database.stored(event.key)], row.version == event.revision {
             (event.value, event.expiresAt) = (row.kind.type == .string ? row.value : nil, row.expiresAt)

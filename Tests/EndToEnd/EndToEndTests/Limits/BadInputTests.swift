@@ -64,7 +64,7 @@ extension EndToEnd {
         }
 
         @Test func `values up to the limit pass unchanged, above it they are refused`() throws {
-            try TestCluster.run(nodes: 3) { cluster in
+            try TestCluster.run(nodes: 3, settings: ["limits.value_bytes=4MiB"]) { cluster in
                 let limit = 4 * 1024 * 1024
                 let value = (0..<limit).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ $0 >> 8) }
                 let key = Array("big".utf8)

@@ -192,7 +192,7 @@ extension EndToEnd {
         }
 
         @Test func `a declared length of a gigabyte is refused at once and nothing is set aside for it`() throws {
-            try TestCluster.run(nodes: 1, settings: Self.quick) { cluster in
+            try TestCluster.run(nodes: 1, settings: Self.quick + ["limits.value_bytes=4MiB"]) { cluster in
                 let node = cluster.nodes[0]
                 let before = try cluster.reading(1)
                 let declared: [(String, Int, String, String)] = [
