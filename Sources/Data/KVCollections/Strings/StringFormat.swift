@@ -12,7 +12,7 @@ package import KVRequests
 
 /// The row of a key whose string is in pages.
 package struct StringHeader: Sendable, Equatable {
-    static let pagesPerMap = 1_024
+    package static let pagesPerMap = 1_024
 
     package internal(set) var id: UInt64
     package let pageSize: StringPageSize

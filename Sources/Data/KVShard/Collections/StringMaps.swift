@@ -4,8 +4,6 @@ import KVCollections
 ///
 /// They are 65,536 times smaller than those pages; see docs/formats/strings.md.
 struct StringMaps {
-    private static let pagesPerMap: UInt64 = 1_024
-
     private let head: PageKey
     private var maps: [(number: UInt64, bits: [UInt8])] = []
 
@@ -25,7 +23,7 @@ struct StringMaps {
     var pages: [PageKey] {
         var pages: [PageKey] = []
         for (number, bits) in maps {
-            let first = number &* Self.pagesPerMap
+            let first = number &* UInt64(StringHeader.pagesPerMap)
             for bit in 0..<8 * bits.count where bits[bit / 8] & (UInt8(1) << (bit % 8)) != 0 {
                 pages.append(PageKey(slot: head.slot, id: head.id, part: .bytes, number: first &+ UInt64(bit)))
             }

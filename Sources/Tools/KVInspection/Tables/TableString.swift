@@ -26,8 +26,5 @@ extension StringHeader {
 
 extension [UInt8] {
     /// Whether this stored key holds a value that a client is still sending, which is not part of the data.
-    package var isUploadKey: Bool {
-        Database(of: self) == .system
-            && UploadedValue.reference(to: self, length: 0, checksum: 0).withUnsafeBytes { UploadedValue($0) != nil }
-    }
+    package var isUploadKey: Bool { withUnsafeBytes(UploadedValue.isTemporary) }
 }
