@@ -369,8 +369,8 @@ enum Schema {
             \.limits.valueBytes,
             "128MiB for the stored pages of a string, 16MiB for an element, and 4MiB for a message.",
             1...Limits.stringBytesMax,
-            "The maximum length of a string. It also limits elements of collections and Pub/Sub messages, which "
-                + "never exceed 16MiB."
+            "The maximum length of a string; from 128MiB on, pages of zeros do not count. It also limits elements of "
+                + "collections and Pub/Sub messages, which never exceed 16MiB."
         ),
         .optionalBytes(
             "limits.atomic_bytes",

@@ -124,6 +124,11 @@ import Testing
         #expect(sizes(large) == [512 << 20, 16 << 20, 16 << 20, 512 << 20])
     }
 
+    @Test func `raising the setting keeps every bit offset`() {
+        let lengths = [100, 128, 256].map { RequestLimits(valueBytesMax: $0 << 20).strings.lengthMax }
+        #expect(lengths == [100 << 20, 512 << 20, 512 << 20])
+    }
+
     @Test func `a chain is not sure of a collection's room after the pages of a put`() throws {
         var load = EntryLoad()
         func fits(_ batch: RequestBatch) throws -> Bool {

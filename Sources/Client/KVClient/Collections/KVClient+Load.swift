@@ -24,9 +24,9 @@ extension KVClient {
         guard type != .string else {
             let string = elements[0].member
             guard string.count <= Limits.stringBytesMax else { throw .stringTooLong(string.count) }
-            // An explicit limit counts zeros too. It would fail the transaction halfway, but refuses a SET cleanly.
-            let isWhole = string.count > Limits.stringBytesDefault ? await hasExplicitStringLimit() : true
-            let limit = isWhole ? Limits.stringBytesMax : Limits.stringBytesDefault
+            var limit = string.count > Limits.stringBytesDefault ? await stringLimit() : Limits.stringBytesMax
+            // A low limit counts zeros too. It would fail the transaction halfway, but refuses a SET cleanly.
+            if limit < Limits.stringBytesDefault { limit = Limits.stringBytesMax }
             return try await write(atomically: commands.storing(string, expiry: expiry, sparseOver: limit), key: key)
         }
         var parts = LoadCommands.parts(of: elements)[...]
@@ -41,11 +41,11 @@ extension KVClient {
         for command in commands.expiring(expiry) { _ = try await write(command, key: key) }
     }
 
-    /// Returns false if the node does not tell, for example because the user may not run CONFIG.
-    private func hasExplicitStringLimit() async -> Bool {
+    /// Returns the default if the node does not tell, for example because the user may not run CONFIG.
+    private func stringLimit() async -> Int {
         let reply = try? await execute(["CONFIG", "GET", "proto-max-bulk-len"].map { Array($0.utf8) }, isRead: true)
-        guard case .array(let pair) = reply, let limit = pair.last?.bytes else { return false }
-        return limit != Array(String(Limits.stringBytesDefault).utf8)
+        guard case .array(let pair) = reply, let digits = pair.last?.bytes else { return Limits.stringBytesDefault }
+        return Int(String(decoding: digits, as: UTF8.self)) ?? Limits.stringBytesDefault
     }
 }
 

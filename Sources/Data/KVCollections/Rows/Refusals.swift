@@ -28,7 +28,9 @@ extension ServiceError {
 
     /// Sessions and idempotency keys store this text, so never reword it.
     static func stringTooLong(for rules: StringRules) -> ServiceError {
-        ServiceError(.tooLarge, "\(stringTooLong.message): limits.value_bytes allows \(rules.bytesMax) bytes")
+        let unit = rules.countsLength ? "bytes" : "bytes of stored pages"
+        let advice = "limits.value_bytes allows \(rules.bytesMax) \(unit); raise that setting, or split the value"
+        return ServiceError(.tooLarge, "\(stringTooLong.message): \(advice)")
     }
 
     package static var uploadLost: ServiceError {

@@ -86,7 +86,10 @@ final class StoredString {
             guard end <= Limits.valueBytesMax else { throw ServiceError.stringTooLong }
             return bytes.padWithZeros(to: end)
         }
-        guard end <= max(length, rules.lengthMax + slack) else { throw ServiceError.stringTooLong(for: rules) }
+        guard end <= max(length, rules.lengthMax + slack) else {
+            // No setting helps beyond Redis's own limit.
+            throw end > Limits.stringBytesMax + slack ? ServiceError.stringTooLong : .stringTooLong(for: rules)
+        }
         if max(end, length) > rules.pageSize.editedInRowBytesMax { try spread(rules) }
         if pages == nil { return bytes.padWithZeros(to: end) }
         let length = max(length, end)

@@ -25,7 +25,8 @@ package struct RequestLimits: Sendable, Equatable {
         // APPEND and SETBIT have always been able to extend a string to `Limits.valueBytesMax`.
         strings = StringRules(
             bytesMax: max(stringBytesMax, Limits.valueBytesMax),
-            countsLength: setting != nil,
+            // Raising the limit must not refuse a bitmap that the default allows.
+            countsLength: stringBytesMax < Limits.stringBytesDefault,
             pageSize: pageSize
         )
     }

@@ -26,12 +26,14 @@ extension HTTPCall {
             bytesMax != nil
             ? ""
             : limits.valueBytesMax < Limits.valueBytesMax
-                ? " (limits.value_bytes)" : "; send less at a time, and a long string with PUT /v1/kv/{key}"
+                ? Self.adviceOnValueLimit : "; send less at a time, and a long string with PUT /v1/kv/{key}"
         var reader = try BodyReader(self, bytesMax: bytesMax ?? limits.valueBytesMax, advice, timeout: timeout)
         defer { reader.close() }
         while try await reader.receive() {}
         return reader.bytes
     }
+
+    private static let adviceOnValueLimit = " (limits.value_bytes); raise that setting, or split the value"
 
     /// Reads the body as a string for `key`.
     ///
@@ -40,7 +42,7 @@ extension HTTPCall {
     /// - Throws: like `readBody`, and if the upload fails.
     func readValue(for key: [UInt8]) async throws(HTTPFailure) -> ValueBody {
         let (policy, bytesMax) = (service.stringPolicy, service.requestLimits.stringBytesMax)
-        var reader = try BodyReader(self, bytesMax: bytesMax, " (limits.value_bytes)")
+        var reader = try BodyReader(self, bytesMax: bytesMax, Self.adviceOnValueLimit)
         defer { reader.close() }
         while !policy.prefersUpload(ofLength: reader.length ?? reader.bytes.count) {
             guard try await reader.receive() else { return .whole(reader.bytes) }

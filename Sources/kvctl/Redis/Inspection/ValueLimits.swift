@@ -6,9 +6,9 @@ struct ValueLimits {
     /// The limit that the cluster reports as `proto-max-bulk-len`.
     var stringBytesMax = Limits.stringBytesDefault
 
-    /// The size of a string as the limit counts it; only the default limit leaves out pages of zeros.
+    /// The size of a string as the limit counts it; the default limit and higher ones leave out pages of zeros.
     func countedBytes(of string: [UInt8]) -> Int {
-        (stringBytesMax == Limits.stringBytesDefault ? SparseString(string)?.storedBytes : nil) ?? string.count
+        (stringBytesMax >= Limits.stringBytesDefault ? SparseString(string)?.storedBytes : nil) ?? string.count
     }
 
     /// Why the cluster would refuse a string or an element of this size; nil if it would not.

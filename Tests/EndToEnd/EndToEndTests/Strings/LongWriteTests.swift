@@ -34,13 +34,13 @@ extension EndToEnd {
                     try excessive.finishSet(on: client), try client.ask("APPEND", "k", "x"),
                     try client.ask("SETBIT", "k", "\(8 * limit)", "1"),
                 ]
-                for refusal in refusals.map(\.description) {
+                let tooFar = try client.ask("SETRANGE", "k", "\(limit)", "x")
+                // SETRANGE begins with the words of Redis.
+                #expect(tooFar.description.contains("ERR string exceeds maximum allowed size (proto-max-bulk-len)"))
+                for refusal in (refusals + [tooFar]).map(\.description) {
                     #expect(refusal.hasPrefix("-") && refusal.contains("limits.value_bytes"), "\(refusal)")
                     #expect(refusal.contains("\(limit)"), "\(refusal)")
                 }
-                // SETRANGE keeps the words of Redis.
-                let tooFar = try client.ask("SETRANGE", "k", "\(limit)", "x")
-                #expect(tooFar == .error("ERR string exceeds maximum allowed size (proto-max-bulk-len)"))
                 try fitting.expect(at: "k", on: client)
                 #expect(try client.ask("DEL", "k") == .number(1))
                 try cluster.waitForStored(mebibytes: 0...0)
