@@ -16,10 +16,13 @@ extension FakeService.State {
     private mutating func compound(_ request: Request) throws -> FakeReply {
         switch request.body {
         case .transaction(let bytes):
-            return transact(
-                try Request.requests(ofTransaction: bytes),
-                isAllOrNothing: request.flags.contains(.allOrNothing)
-            )
+            let requests = try Request.requests(ofTransaction: bytes)
+            if requests.count == 1, requests[0].flags.contains(.inParts),
+                let read = try serveLongString(requests[0], isInParts: true), read.outcome == .opened
+            {
+                return read
+            }
+            return transact(requests, isAllOrNothing: request.flags.contains(.allOrNothing))
         case .rename(let destination, let options): return try rename(Array(request.key), Array(destination), options)
         case .collection(let collection): return try serve(collection, request)
         case .program(let program): return run(Array(program))

@@ -1,5 +1,5 @@
 import KVBase
-import KVRequests
+package import KVRequests
 
 /// The elements that a long reply still has to deliver.
 package struct Listing: Sendable {
@@ -23,6 +23,10 @@ package struct Listing: Sendable {
     var position: UInt64 = 0
     /// How many elements of a hash or a set the reply's header has promised, and no part has delivered yet.
     var owedCount = 0
+}
+
+extension Listing {
+    package init(_ string: OpenedString) { self.init(key: Bytes(string.key), columns: .bytes, ranks: string.range) }
 }
 
 // Commands that work alike on hashes, sets and sorted sets.

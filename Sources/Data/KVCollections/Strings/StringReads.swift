@@ -22,9 +22,8 @@ struct StringReads {
             try requireRoom(for: range.count)
             return false
         }
-        run.result = OpenedString(key: Array(string.key), range: range).encoded
-        run.rest = Listing(key: string.key, columns: .bytes, ranks: range)
-        run.isOpened = true
+        let opened = OpenedString(key: Array(string.key), range: range)
+        (run.result, run.rest, run.isOpened) = (opened.encoded, Listing(opened), true)
         return true
     }
 

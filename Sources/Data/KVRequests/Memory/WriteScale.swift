@@ -77,7 +77,7 @@ package struct WriteScale {
             // copies elements, but can be ignored because the leader executor runs only one such rename at a time.
             return max(weigh(value), options.contains(.keepsSource) ? Self.weigh(elements: .max, of: value) : 0)
         case .program: return Self.answerBytes
-        case .get: return weigh(stored(request.key))
+        case .get: return weigh(request.flags.contains(.inParts) ? stored(request.key).sentWhole : stored(request.key))
         case .expire where request.flags.contains(.returnPrevious): return weigh(stored(request.key))
         case .expire, .append: return weigh(stored(request.key).rewritten) + (request.upload?.length ?? 0)
         case .setRange(let offset, _):
@@ -171,6 +171,15 @@ package struct WriteScale {
 extension WriteScale.Stored {
     /// What a write rewrites if it changes a part of the value; pages that it does not touch stay as they are.
     fileprivate var rewritten: Self { if case .paged = self { .bytes(0) } else { self } }
+
+    /// What a read returns at once if it takes a long string in parts.
+    fileprivate var sentWhole: Self {
+        if case .paged(let length, _) = self, length > StringPageSize.standard.wholeTransferBytesMax {
+            .bytes(0)
+        } else {
+            self
+        }
+    }
 
     /// What a copy of the value writes; absent pages stay absent.
     fileprivate var copied: Self {

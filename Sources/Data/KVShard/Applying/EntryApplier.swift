@@ -74,6 +74,8 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     /// The results of workers for the shards whose batches are large; empty for most entries.
     private var largeCommits: [ShardID: LargeCommit] = [:]
     private var largeResults: [FetchedRows] = []
+    /// The long strings that the entry's reads have opened, with the rows before the entry, until they are taken.
+    private var openings: [UInt32: (LoggedOpening, ShardReader<Store>)] = [:]
     private var prefetch = WritePrefetch()
     private var readPrefetch = ReadPrefetch()
     /// Commands for shards that this group does not have.
@@ -136,9 +138,11 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             (expiredCount, evictedCount, hasChangedLocks, hasChangedEtcd) = (0, 0, false, false)
             (workBytes, hasRefusedForSize, refusedStringBytes) = (0, false, 0)
             if !largeCommits.isEmpty { largeCommits = [:] }
+            if !openings.isEmpty { openings = [:] }
             var (bytesLeft, large) = (homeWorkBytesMax, [MissingRows<Store>]())
             for machine in touched {
                 workBytes += machine.entry.batch.byteCount + machine.entry.collections.workBytes
+                if wantsReplies, machine.entry.collections.openings != nil { machine.addOpenings(to: &openings) }
                 let bytes = machine.entry.batch.workBytes
                 if bytes <= bytesLeft {
                     bytesLeft &-= bytes
@@ -244,6 +248,13 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
                 .failed(ServiceError(.moving, "shard \(stray.shard) does not belong to this group; retry"))
             )
         }
+    }
+
+    /// Takes the string that a command of the last entry has opened, and the reader for its parts.
+    ///
+    /// Call it for each reply with the outcome `opened`, because the reader holds a snapshot.
+    package func takeOpening(of ordinal: UInt32) -> (opening: LoggedOpening, reader: ShardReader<Store>)? {
+        openings.removeValue(forKey: ordinal)
     }
 
     /// Takes the events of the entry applied last.

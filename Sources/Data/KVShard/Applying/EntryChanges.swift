@@ -21,6 +21,7 @@ struct PreparedEntry: Sendable {
     let arena: [UInt8]
     let replies: [StagedReply]
     let faults: [ServiceError]
+    let openings: [LoggedOpening]?
     let lock: ShardLock?
     let etcdNews: EtcdNews?
 }

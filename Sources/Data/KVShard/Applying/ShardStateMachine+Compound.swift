@@ -161,8 +161,11 @@ extension ShardStateMachine {
 
     /// Checks all conditions, then runs the requests in order.
     ///
-    /// The reply's value holds all their replies.
+    /// The reply's value holds all their replies. If the only request opens a long string, its reply stands alone.
     private func transact(_ requests: [Request], isAllOrNothing: Bool) throws(ApplyError) -> StagedReply {
+        if requests.count == 1, requests[0].flags.contains(.inParts), let opened = try open(requests[0]) {
+            return opened
+        }
         for (position, request) in requests.enumerated() where request.operation == .check {
             var answer = try performOnKeys(request)
             guard answer.outcome == .done else {

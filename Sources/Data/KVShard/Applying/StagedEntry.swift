@@ -164,6 +164,7 @@ struct StagedEntry {
             arena: arena,
             replies: replies,
             faults: faults,
+            openings: collections.openings,
             lock: lock,
             etcdNews: etcdNews
         )
@@ -178,7 +179,7 @@ struct StagedEntry {
         let prepared = try result.get()
         adopt(prepared.changes)
         (arena, replies, faults) = (prepared.arena, prepared.replies, prepared.faults)
-        (lock, etcdNews) = (prepared.lock, prepared.etcdNews)
+        (lock, etcdNews, collections.openings) = (prepared.lock, prepared.etcdNews, prepared.openings)
         return true
     }
 

@@ -47,6 +47,8 @@ struct CollectionStage {
     ///
     /// If so, the writes to all keys must be tracked.
     var readsUnnamedKeys = false
+    /// The long strings that the entry's reads have opened; the `integer` of such a read's reply is its position here.
+    var openings: [LoggedOpening]?
 
     mutating func goBack(to earlier: CollectionStage, keepsPages: Bool) {
         if !keepsPages { (pages, byteCount) = (earlier.pages, earlier.byteCount) }

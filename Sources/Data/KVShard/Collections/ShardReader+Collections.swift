@@ -71,14 +71,21 @@ extension ShardReader {
     }
 
     /// Reads the next part of a long reply, and returns where to resume; nil after the last part.
-    package func resume(_ listing: Listing, loggedTime: UInt64, _ body: (borrowing Reply) -> Void) throws -> Listing? {
+    ///
+    /// If a read in the log has opened the reply, this reader must show the rows before that read's entry.
+    package func resume(
+        _ listing: Listing,
+        of opening: LoggedOpening? = nil,
+        loggedTime: UInt64,
+        _ body: (borrowing Reply) -> Void
+    ) throws -> Listing? {
         var context = CommandContext(time: loggedTime)
         context.partBytes = Self.laterPartBytes
         context.stopsAtDamage = true
         var reader = self
         if plantedBugs.contains(.readsStringWithoutSnapshot) { reader.moment = nil }
         let rows = ReadRows(reader, context, memoryOnly: false)
-        let outcome = try CollectionEngine.resume(listing, on: rows, context)
+        let outcome = try CollectionEngine.resume(listing, on: opening?.rows(over: rows) ?? rows, context)
         rows.answer(outcome, body)
         return outcome.rest
     }

@@ -27,6 +27,33 @@ extension ShardStateMachine {
         }
     }
 
+    /// Opens a string for a `get` that takes its value in parts; nil unless the string is long enough for that.
+    @inline(__always)
+    func open(_ request: Request) throws(ApplyError) -> StagedReply? {
+        guard request.operation == .get, let row = try present(request.key), row.kind.isPagedString else { return nil }
+        return try openPages(of: request.key, row)
+    }
+
+    @inline(never)
+    private func openPages(of key: UnsafeRawBufferPointer, _ row: KnownRow) throws(ApplyError) -> StagedReply? {
+        guard isLive(row) else { return nil }
+        let bytes = Array(entry.arena[row.bytes])
+        let header = try parsed(bytes, StringHeader.init(_:))
+        guard header.length > header.pageSize.wholeTransferBytesMax else { return nil }
+        store.noteRead(of: key)
+        let opened = OpenedString(key: Array(key), range: 0..<header.length)
+        let opening = LoggedOpening(
+            listing: Listing(opened),
+            row: KeyRow(kind: row.kind, expiresAt: row.expiresAt, bytes: bytes, version: row.version),
+            pages: entry.collections.pages
+        )
+        var answer = StagedReply(outcome: .opened)
+        (answer.version, answer.expiresAt, answer.value) = (row.version, row.expiresAt, entry.intoArena(opened.encoded))
+        answer.integer = Int64(entry.collections.openings?.count ?? 0)
+        entry.collections.openings = (entry.collections.openings ?? []) + [opening]
+        return answer
+    }
+
     /// The length of a live string.
     func length(of row: KnownRow) throws(ApplyError) -> Int {
         guard row.kind.isPagedString else { return row.bytes.count }

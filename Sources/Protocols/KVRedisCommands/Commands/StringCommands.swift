@@ -95,11 +95,11 @@ private let entries: [Command] = [
         (session, arguments) throws(RESPError) in
         try StringCommands(session: session).length(arguments)
     },
-    Command("getrange", 4, [.readOnly], keys: .first(.read), "Reads a part of a value.") {
+    Command("getrange", 4, [.readOnly, .mayBeLong], keys: .first(.read), "Reads a part of a value.") {
         (session, arguments) throws(RESPError) in
         try StringCommands(session: session).getRange(arguments)
     },
-    Command("substr", 4, [.readOnly], keys: .first(.read), "Reads a part of a value.") {
+    Command("substr", 4, [.readOnly, .mayBeLong], keys: .first(.read), "Reads a part of a value.") {
         (session, arguments) throws(RESPError) in
         try StringCommands(session: session).getRange(arguments)
     },
@@ -144,7 +144,8 @@ struct StringCommands: CommandHandlers {
 
     fileprivate func get(_ arguments: Arguments) throws(RESPError) {
         let key = try key(arguments, 1)
-        batch.get(key, tag: expect(.value, .read), consistency: consistency, inParts: !session.destination.isCapturing)
+        let inParts = session.destination.takesStringInParts
+        batch.get(key, tag: expect(.value, .read), consistency: consistency, inParts: inParts)
     }
 
     fileprivate func set(_ arguments: Arguments) throws(RESPError) {
@@ -289,7 +290,9 @@ struct StringCommands: CommandHandlers {
         // The rules never go below 16 MiB, but a lower `limits.value_bytes` has always bounded SETRANGE.
         let bytesMax = limits.strings.countsLength ? limits.stringBytesMax : limits.strings.lengthMax
         guard offset <= bytesMax, Int(offset) + length <= bytesMax else {
-            throw .line("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
+            let isRaisable = offset <= Limits.stringBytesMax - length
+            let advice = isRaisable ? ": limits.value_bytes allows \(bytesMax) bytes; raise that setting" : ""
+            throw .line("ERR string exceeds maximum allowed size (proto-max-bulk-len)\(advice)")
         }
         batch.setRange(key, at: UInt64(offset), bytes, tag: expect(.number, .write))
     }

@@ -181,8 +181,8 @@ struct ReplyQueue: SessionPart {
         if reply.outcome == .failed, rewordsFailure(tag, reply) { return }
         let slot = state.pending[sequence]
         session.pipeline.countAnswered(slot.access)
-        if slot.hasAggregate { return aggregate(tag, reply) }
         if reply.outcome == .opened { return openDownload(sequence, reply) }
+        if slot.hasAggregate { return aggregate(tag, reply) }
         if slot.source != nil {
             if reply.outcome == .result, reply.integer != 0 { return holdPart(sequence, reply) }
             state.longReplies.commandCount -= 1

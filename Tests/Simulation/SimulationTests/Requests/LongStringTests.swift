@@ -19,6 +19,15 @@ struct LongStringTests {
         #expect(try stage.finish(download) == LongStringStage.first)
     }
 
+    @Test func `a read in the log keeps the value that it found between the writes of its entry`() throws {
+        let stage = try LongStringStage()
+        try stage.store(LongStringStage.first)
+        let download = try stage.openInLog(between: (Array("before".utf8), Array("after".utf8)))
+        _ = try stage.placed.submit(RequestBatch([.delete(LongStringStage.key)]), at: stage.client)[0].get()
+        _ = try stage.placed.auditCollections()
+        #expect(try stage.finish(download) == Array("before".utf8) + LongStringStage.first.dropFirst(6))
+    }
+
     @Test func `a download without a snapshot mixes two values`() throws {
         let stage = try LongStringStage([.readsStringWithoutSnapshot])
         try stage.store(LongStringStage.first)
@@ -135,7 +144,24 @@ private struct LongStringStage {
         var batch = RequestBatch()
         batch.strings = node.stringPolicy
         Array(Self.key.utf8).withUnsafeBytes { batch.get($0, tag: 0, inParts: true) }
-        let reply = try placed.submit(batch, at: client)[0].get()
+        return try begin(try placed.submit(batch, at: client)[0].get())
+    }
+
+    /// Like `open`, in one log entry with two writes to the start of the string.
+    func openInLog(between edits: (before: [UInt8], after: [UInt8])) throws -> Download {
+        var batch = RequestBatch()
+        batch.strings = try placed.node(client).stringPolicy
+        Array(Self.key.utf8).withUnsafeBytes { key in
+            edits.before.withUnsafeBytes { batch.setRange(key, at: 0, $0, tag: 0) }
+            batch.get(key, tag: 1, inParts: true)
+            _ = batch.joinAsTransaction(from: 1, tag: 1)
+            edits.after.withUnsafeBytes { batch.setRange(key, at: 0, $0, tag: 2) }
+        }
+        return try begin(try placed.submit(batch, at: client)[1].get())
+    }
+
+    private func begin(_ reply: OwnedReply) throws -> Download {
+        let node = try placed.node(client)
         let parts = try #require(ValueDownload(reply, from: node, consistency: .linearizable, timer: timer))
         return Download(parts: parts, firstPart: try next(of: parts))
     }

@@ -44,6 +44,13 @@ struct DownloadTests {
         #expect(try harness.received() == bulk(value))
     }
 
+    @Test func `is used for reads that are pipelined behind a write`() throws {
+        let before = harness.service.counts.requests
+        let replies = try harness.send("SET a 1\r\nGET k\r\nGET a\r\nSET a 2\r\nGETRANGE k 0 -1\r\n")
+        #expect(replies == "+OK\r\n" + bulk(value) + bulk("1") + "+OK\r\n" + bulk(value))
+        #expect(harness.service.counts.requests - before == 5 + 2 * 10)
+    }
+
     @Test func `is used for a GET that follows an upload`() throws {
         let other = longText(10_000, from: 7)
         #expect(try harness.send(encode(["SET", "k", other]) + encode(line: "GET k")) == "+OK\r\n" + bulk(other))

@@ -120,6 +120,8 @@ extension GroupReplica {
                 guard position < origins.count else { return }
                 if reply.error?.code == .moving, position < pipeline.items.count {
                     moving.insert(position)
+                } else if reply.outcome == .opened {
+                    complete(origins[position], opened: reply, at: position)
                 } else {
                     shift.complete(origins[position], reply, isOfTransaction: transactions.contains(position))
                 }

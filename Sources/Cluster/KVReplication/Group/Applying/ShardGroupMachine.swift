@@ -114,6 +114,13 @@ package final class ShardGroupMachine: GroupStateMachine {
 
     func takeEvents() -> KeyEvents { applier.takeEvents() }
 
+    /// Takes the parts of the long string that a read in the last entry has opened.
+    func takeOpening(at position: Int) -> LongReplies.Rest? {
+        applier.takeOpening(of: UInt32(position)).map {
+            LongReplies.Rest(listing: $0.opening.listing, reader: $0.reader, loggedTime: 0, opening: $0.opening)
+        }
+    }
+
     var expiredCount: UInt64 { applier.expiredCount }
     var evictedCount: UInt64 { applier.evictedCount }
     var sizeChanges: SizeChangeLog? {

@@ -24,7 +24,9 @@ struct DiskAnswer: Sendable {
     /// Reads the next part of a long reply.
     init(_ before: LongReplies.Rest) throws {
         var reply: Result<OwnedReply, ServiceError>?
-        rest = try before.reader.resume(before.listing, loggedTime: before.loggedTime) { reply = Self.copy($0) }
+        rest = try before.reader.resume(before.listing, of: before.opening, loggedTime: before.loggedTime) {
+            reply = Self.copy($0)
+        }
         self.reply = reply
     }
 

@@ -69,7 +69,7 @@ struct DiskRead: Sendable {
             switch answer {
             case .failure(let error): group.fail(held, unreadable: error)
             case .success(var answer):
-                keepRest(of: &answer, rest.reader, loggedTime: rest.loggedTime, in: group)
+                keepRest(of: &answer, rest.reader, loggedTime: rest.loggedTime, rest.opening, in: group)
                 _ = answer.deliver(to: held.origin, readAt: nil, group.momentShift, isOfTransaction: false)
             }
             group.askForTurn()
@@ -82,12 +82,11 @@ struct DiskRead: Sendable {
         of answer: inout DiskAnswer,
         _ reader: ShardReader<Tablet>,
         loggedTime: UInt64,
+        _ opening: LoggedOpening? = nil,
         in group: GroupReplica
     ) {
         guard let listing = answer.rest else { return }
-        let rest = LongReplies.Rest(listing: listing, reader: reader, loggedTime: loggedTime)
-        let number = Int64(group.host.randomness.next() >> 1 | 1)
-        group.longReplies.keep(rest, as: number, now: group.host.clock.monotonicNanoseconds)
-        answer.continues(as: number)
+        let rest = LongReplies.Rest(listing: listing, reader: reader, loggedTime: loggedTime, opening: opening)
+        answer.continues(as: group.keep(rest))
     }
 }

@@ -12,6 +12,8 @@ struct LongReplies {
         let listing: Listing
         let reader: ShardReader<Tablet>
         let loggedTime: UInt64
+        /// Set if a read in the log has opened the reply.
+        var opening: LoggedOpening?
     }
 
     static let countMax = 1_024
@@ -42,5 +44,22 @@ struct LongReplies {
     mutating func expire(at now: UInt64) {
         views.expire(at: now)
         if open.values.contains(where: { $0.until <= now }) { open = open.filter { $0.value.until > now } }
+    }
+}
+
+extension GroupReplica {
+    /// Stores the remaining part of a long reply, and returns its cursor.
+    func keep(_ rest: LongReplies.Rest) -> Int64 {
+        let number = Int64(host.randomness.next() >> 1 | 1)
+        longReplies.keep(rest, as: number, now: host.clock.monotonicNanoseconds)
+        return number
+    }
+
+    /// Answers the read at `position` of the last entry, which has opened a long string.
+    @inline(never)
+    func complete(_ origin: Origin, opened reply: borrowing Reply, at position: Int) {
+        var opened = OwnedReply(copying: reply)
+        opened.integer = shards?.takeOpening(at: position).map(keep) ?? 0
+        opened.lend { momentShift.complete(origin, $0, isOfTransaction: false) }
     }
 }

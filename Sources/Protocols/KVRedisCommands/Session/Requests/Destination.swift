@@ -122,6 +122,9 @@ struct Destination: SessionPart {
     /// Makes `nextSeed` and `time` repeatable.
     func beginPass(_ inputs: PassInputs) { state.pass = inputs }
 
+    /// Whether the reply to the current command may be a long string in parts.
+    var takesStringInParts: Bool { state.capture?.isReadBehindWrite ?? true }
+
     /// Notes that a request goes through the log although it only reads.
     func markLoggedRead(_ tag: UInt64) { if state.capture == nil { session.replies[tag >> 20].isLoggedRead = true } }
 
@@ -166,7 +169,7 @@ struct Destination: SessionPart {
     func readBehindWrite(_ index: Int, _ arguments: Arguments) throws(RESPError) {
         let first = batch.items.count
         let capture = Capture()
-        capture.isSingle = true
+        (capture.isSingle, capture.isReadBehindWrite) = (true, true)
         run(index, arguments, capture)
         let isTooNew = batch.items[first...].contains { $0.featureLevel > 0 && $0.featureLevel > service.featureLevel }
         try submitCapture(capture, from: first, in: nil, mayBeView: isTooNew)

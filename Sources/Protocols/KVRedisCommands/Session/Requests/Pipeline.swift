@@ -262,8 +262,6 @@ struct Pipeline: SessionPart {
         state.loggedReadCount < Self.loggedReadsMax && !state.batch.joins && consistency != .stale
             && entry.flags.isDisjoint(with: [.transaction, .mayBeLong, .blocking]) && entry.firstKey == 1
             && (entry.lastKey == 1 || arguments.count == 2) && entry.accepts(argumentCount: arguments.count)
-            // A logged read returns its value whole, so it is a bad way to read a value that was just uploaded.
-            && !session.uploads.areHeld
             // A transaction's reply must have room for a usual value, plus framing.
             && shared.limits.usualValueBytesMax <= SessionLimits.transactionReplyBytesMax / 2
     }
