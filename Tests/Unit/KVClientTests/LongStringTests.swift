@@ -45,7 +45,8 @@ struct LongStringTests {
     }
 
     @Test func `a row without its value is not written as an empty string`() throws {
-        let page = try ScanPage(parsing: bytes(#"{"items":[{"key":"YQ==","omittedValueBytes":20000000}]}"#))
+        let item = #"{"key":"YQ==","type":"longString","omittedValueBytes":20000000}"#
+        let page = try ScanPage(parsing: bytes(#"{"items":[\#(item)]}"#))
         #expect(page.rows[0].omittedValueBytes == 20_000_000 && !page.rows[0].hasValue)
         var lines: [UInt8] = []
         for format in [RecordFormat.jsonl, .tsv] { RecordWriter(format)?.append(page.rows[0], to: &lines) }

@@ -73,6 +73,7 @@ extension JSONScanner {
     /// An unknown type is an error, because its value would look like an empty string.
     private mutating func keyType() throws(JSONError) -> KeyType {
         let name = String(decoding: try string(), as: UTF8.self)
+        if name == "longString" { return .string }
         guard let type = KeyType(rawValue: name) else { throw JSONError(what: KeyType.fault(ofUnknown: name)) }
         return type
     }

@@ -71,6 +71,8 @@ extension HTTPCall {
                     if row.type != .string {
                         $0.field("type", row.type.name)
                     } else if row.omittedValueBytes > 0 {
+                        // Without a type that they refuse, older clients would export or mirror an empty string.
+                        $0.field("type", "longString")
                         $0.field("omittedValueBytes", row.omittedValueBytes)
                     } else if !request.keysOnly {
                         $0.bytes("value", row.value)
