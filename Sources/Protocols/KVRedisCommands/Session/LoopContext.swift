@@ -1,3 +1,4 @@
+import KVBase
 import KVListening
 import KVRequests
 import KVService
@@ -34,6 +35,8 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
     /// An empty batch whose memory the next script for a leader reuses.
     var scriptBatch = RequestBatch()
     var popSources = PopSources()
+    /// Whether the cluster had reached `FeatureLevel.longStrings` when this turn began.
+    private(set) var hasLongStrings = false
     private let service: any KeyValueService
     private var turn = TurnBatch()
     private let mailbox = ReplyMailbox()
@@ -64,6 +67,7 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
     func turnTime() -> UInt64 {
         if cachedNow == 0 {
             cachedNow = NIODeadline.now().uptimeNanoseconds
+            if !hasLongStrings { hasLongStrings = service.featureLevel >= FeatureLevel.longStrings }
             schedule()
         }
         return cachedNow

@@ -108,7 +108,7 @@ struct CommandReader: SessionPart {
     ) -> (consumed: Int, end: RequestParser.Step) {
         state.isProcessing = true
         session.dispatcher.beginBurst()
-        session.pipeline.followFeatureLevel()
+        if !session.pipeline.hasLongStrings, loop.hasLongStrings { session.pipeline.followFeatureLevel() }
         var consumed = 0
         if state.longCommand != nil, !session.isClosing {
             let (count, end) = readLongCommand(all, with: &parser)

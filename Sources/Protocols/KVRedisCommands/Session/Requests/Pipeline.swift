@@ -67,12 +67,9 @@ struct Pipeline: SessionPart {
     var hasLongStrings: Bool { state.hasLongStrings }
 
     /// Activates the batch's policy for strings once the feature level allows that.
-    @inline(__always)
-    func followFeatureLevel() { if !state.hasLongStrings { checkFeatureLevel() } }
-
     @inline(never)
-    private func checkFeatureLevel() {
-        guard shared.service.featureLevel >= FeatureLevel.longStrings else { return }
+    func followFeatureLevel() {
+        guard !state.hasLongStrings, shared.service.featureLevel >= FeatureLevel.longStrings else { return }
         var policy = shared.service.stringPolicy
         policy.uploadOwner = state.batch.strings?.uploadOwner ?? 0
         (state.batch.strings, state.hasLongStrings) = (policy, true)
