@@ -113,11 +113,13 @@ package struct Collector: Sendable {
         }
     }
 
-    /// Lists the pages under a head; nil if there are more than `singlePagesMax`.
+    /// Lists the pages under a head; nil if a range deletion must remove them.
     private static func pages<Store: RowStore>(
         of head: PageKey,
         in shard: PinnedShard<Store>
     ) throws(ApplyError) -> (pages: [PageKey]?, isString: Bool) {
+        // Further parts of a large write may be in the log already, and a list would miss them.
+        guard !LoggedParts.isID(head.id) else { return (nil, false) }
         let bounds = head.pageBounds
         var walk = try ShardWalk(shard.reader, lower: bounds.lower, upper: bounds.upper)
         var pages: [PageKey] = []

@@ -475,11 +475,24 @@ private final class ExecutorHarness {
         )
     }
 
-    @Test func `the collector finds parts that never ran`() throws {
-        harness.limits.entryBytesMax = 0
-        _ = try harness.storeParts { $0.increment("{b}count") }
-        var collector = Collector()
-        #expect(try collector.round(harness.bench.applier.shards[0].pin()).map(\.pages?.count) == [1])
+    @Test func `the collector removes parts that never ran, even those applied after its search`() throws {
+        (harness.limits.entryBytesMax, harness.limits.partBytes) = (0, 100)
+        let trial = harness.makeTrial()
+        _ = try harness.decide(on: trial) { $0.put("{b}key", String(repeating: "x", count: 500)) }.answer.get()
+        var (parted, collector, removal) = (trial.takeParts(), Collector(), EntryBuilder())
+        var orphans: [Collector.Orphan] = []
+        while let part = parted.nextPart(applied: harness.bench.index) {
+            try harness.bench.apply(part)
+            parted.partProposed()
+            if orphans.isEmpty { orphans = try collector.round(harness.bench.applier.shards[0].pin()) }
+        }
+        func pageCount() -> Int {
+            harness.stores[0].rows.keys.compactMap { $0.withUnsafeBytes(PageKey.init(rowKey:)) }.count
+        }
+        #expect(pageCount() > 5)
+        removal.append(try #require(orphans.first), shard: ShardID(0), epoch: Epoch(1))
+        try harness.bench.apply(removal.take())
+        #expect(pageCount() == 0)
     }
 
     @Test func `replicas pop the members that the leader executor returned`() throws {
