@@ -23,8 +23,7 @@ struct CollectionSimulationTests {
     @Test(.thorough) func `collections follow their shards and reach new members`() throws {
         var options = Self.options
         options.faults.formUnion([.moves, .membership])
-        let totals = try Seeds.run(1...4, options)
-        #expect(totals.missingOfCollections == [])
+        let totals = try Seeds.run(1..<5, options) { $0.missingOfCollections.isEmpty }
         #expect(totals.moves > 0)
         #expect(totals.memberChangesDone > 0)
     }
