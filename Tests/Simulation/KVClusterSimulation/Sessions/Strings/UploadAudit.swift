@@ -1,3 +1,5 @@
+import KVNode
+import KVReplication
 import KVRequests
 import KVSimulation
 
@@ -19,9 +21,10 @@ struct UploadAudit {
         // In a calm run, each node can remove its uploads itself. After a fault, they may have to expire.
         if !left.isEmpty, !stage.plan.isCalm {
             stage.count(.expiredUpload, times: left.count)
-            // Clocks may differ by minutes after their faults, so all of them move to one later time.
+            // Clocks and logs may differ by minutes after a clock's fault, so all clocks move to one later time.
             let clocks = stage.cluster.hosts.map(\.clock)
-            let later = (clocks.map(\.wallMilliseconds).max() ?? 0) + UploadedValue.lifeMilliseconds
+            let logTimes = hosts().flatMap { $0.node?.hostedReplicas.map(\.lastLoggedTime) ?? [] }
+            let later = ((clocks.map(\.wallMilliseconds) + logTimes).max() ?? 0) + UploadedValue.lifeMilliseconds
             for clock in clocks { clock.wallOffsetMilliseconds += later - clock.wallMilliseconds }
         }
         for _ in 0..<30 where !left.isEmpty {
