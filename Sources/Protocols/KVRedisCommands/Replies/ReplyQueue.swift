@@ -405,7 +405,9 @@ struct ReplyQueue: SessionPart {
         case .failure(let error):
             shared.reject(error)
             guard isFirst else { return abandonReply(because: error.message) }
-            emit(sequence, state.pending[sequence], .failed) { $0.writeError(error.respLine) }
+            // The key has changed, so another read can succeed.
+            let line = error.code == .conflict ? "TRYAGAIN \(error.message)" : error.respLine
+            emit(sequence, state.pending[sequence], .failed) { $0.writeError(line) }
         case .success(let bytes):
             var part = LongReplies.Part(bytes: ByteBuffer(), download: download.isFinished ? nil : download)
             // The head waits for the first part, so that an error can still be the reply.

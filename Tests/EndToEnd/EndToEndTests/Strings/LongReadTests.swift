@@ -21,6 +21,21 @@ extension EndToEnd {
             }
         }
 
+        @Test func `a value over the limit on whole replies is read between pipelined writes, and listed`() throws {
+            try TestCluster.run(nodes: 1, settings: ["limits.atomic_bytes=16MiB"]) { cluster in
+                let (client, value) = (try cluster.connect(1), try LongValue())
+                try value.set("k", on: client)
+                let listing = try HTTPExchange.send("GET", "/v1/kv", port: cluster.node(1).http, within: 30).body
+                let item = #""type":"longString","omittedValueBytes":\#(value.bytes.count)"#
+                #expect(String(decoding: listing, as: UTF8.self).contains(item))
+                try client.socket.send(Array("EXPIRE k 1000\r\nGET k\r\nDEL k\r\n".utf8))
+                #expect(try client.answer() == .number(1))
+                let isWhole = try client.answer() == .bulk(value.bytes)
+                #expect(isWhole)
+                #expect(try client.answer() == .number(1))
+            }
+        }
+
         @Test(.long) func `a reader that stops for good does not keep a deleted value`() throws {
             try TestCluster.run(nodes: 1) { cluster in
                 let (reader, other, value) = (try cluster.connect(1), try cluster.connect(1), try LongValue())

@@ -77,7 +77,7 @@ struct DownloadTests {
         harness.channel.embeddedEventLoop.advanceTime(by: .milliseconds(10))
         output += try harness.received()
         #expect(harness.channel.isActive == (replies == 0))
-        #expect(replies == 0 ? output.hasPrefix("-ERR the key changed") : bulk(value).utf8.starts(with: output.utf8))
+        #expect(replies == 0 ? output.hasPrefix("-TRYAGAIN the key") : bulk(value).utf8.starts(with: output.utf8))
     }
 
     @Test func `resumes after the snapshot is lost`() throws {
