@@ -90,8 +90,9 @@ extension CommandRun {
         let wanted = try integer(2, atLeast: 0, ServiceError.mustBePositive)
         guard let row = try workspace.row(of: arguments[0]) else { return reply(.null) }
         guard row.kind.type != .string else {
-            for token in [ResultToken.array(3), .integer(1), .integer(0), .array(1)] { reply(token) }
             let string = try StoredString(arguments[0], row, workspace)
+            if wanted == 0, try StringReads(self).opens(0..<string.length, of: string) { return }
+            for token in [ResultToken.array(3), .integer(1), .integer(0), .array(1)] { reply(token) }
             try StringReads(self).requireRoom(for: string.length)
             return try StringReads(self).reply(0..<string.length, of: string)
         }

@@ -15,9 +15,7 @@ struct LongReplies {
         /// The number of the next part of a result; 0 after the last one.
         var next: Int64 = 0
         /// The source of a long string's further parts; nil after the last one.
-        ///
-        /// If `bytes` is empty, nothing of the string has been fetched.
-        var download: ValueDownload?
+        var string: StringReply?
     }
 
     /// The maximum number of potentially long replies that may be pending on one connection.

@@ -349,7 +349,7 @@ struct ReplyQueue: SessionPart {
     private func continueLongReply() {
         let sequence = state.pending.head
         guard session.backlog.isWritable, let part = state.longReplies.take(sequence) else { return }
-        if let download = part.download { return send(part.bytes, andContinue: download, of: sequence) }
+        if let string = part.string { return send(part.bytes, andContinue: string, of: sequence) }
         let slot = state.pending[sequence]
         guard part.next != 0, let source = slot.source else {
             if slot.source != nil { state.longReplies.commandCount -= 1 }
@@ -382,39 +382,36 @@ struct ReplyQueue: SessionPart {
         guard let download = ValueDownload(opened, from: service, consistency: consistency, timer: loop.timer) else {
             return emit(sequence, slot, .failed) { $0.writeError("ERR internal: a long value cannot be opened") }
         }
-        state.longReplies.hold(LongReplies.Part(bytes: ByteBuffer(), download: download), for: sequence)
+        // DUMP is the only command that both converts its reply and opens a string.
+        let string = StringReply(download, isPayload: slot.shape == .converted)
+        state.longReplies.hold(LongReplies.Part(bytes: ByteBuffer(), string: string), for: sequence)
         session.markDirty()
     }
 
-    private func send(_ bytes: ByteBuffer, andContinue download: ValueDownload, of sequence: UInt64) {
+    private func send(_ bytes: ByteBuffer, andContinue string: StringReply, of sequence: UInt64) {
         state.output.writeImmutableBuffer(bytes)
         session.markDirty()
-        download.next { [isFirst = bytes.readableBytes == 0] result in
-            loop.eventLoop.executeFairly { receive(result, from: download, of: sequence, isFirst: isFirst) }
-        }
+        string.download.next { result in loop.eventLoop.executeFairly { receive(result, for: string, of: sequence) } }
     }
 
     private func receive(
         _ result: Result<ArraySlice<UInt8>, ServiceError>,
-        from download: ValueDownload,
-        of sequence: UInt64,
-        isFirst: Bool
+        for string: StringReply,
+        of sequence: UInt64
     ) {
         guard !session.isClosed else { return }
         switch result {
         case .failure(let error):
             shared.reject(error)
-            guard isFirst else { return abandonReply(because: error.message) }
+            guard !string.hasBegun else { return abandonReply(because: error.message) }
             // The key has changed, so another read can succeed.
             let line = error.code == .conflict ? "TRYAGAIN \(error.message)" : error.respLine
             emit(sequence, state.pending[sequence], .failed) { $0.writeError(line) }
-        case .success(let bytes):
-            var part = LongReplies.Part(bytes: ByteBuffer(), download: download.isFinished ? nil : download)
-            // The head waits for the first part, so that an error can still be the reply.
-            if isFirst { part.bytes.writeString("$\(download.count)\r\n") }
-            bytes.withUnsafeBytes { _ = part.bytes.writeBytes($0) }
-            if download.isFinished { part.bytes.writeStaticString("\r\n") }
-            state.longReplies.hold(part, for: sequence)
+        case .success(let part):
+            var string = string
+            let bytes = string.encode(part)
+            let rest = string.download.isFinished ? nil : string
+            state.longReplies.hold(LongReplies.Part(bytes: bytes, string: rest), for: sequence)
             session.markDirty()
         }
     }

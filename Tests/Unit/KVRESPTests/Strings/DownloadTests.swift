@@ -89,6 +89,13 @@ struct DownloadTests {
         #expect(output + (try harness.received()) == bulk(value))
     }
 
+    @Test func `gives DUMP the same payload as a transaction gets whole`() throws {
+        let before = harness.service.counts.requests
+        let payload = try harness.call("DUMP", "k")
+        #expect(harness.service.counts.requests - before == 1 + 10)
+        #expect(try harness.send("MULTI\r\nDUMP k\r\nEXEC\r\n") == "+OK\r\n+QUEUED\r\n*1\r\n" + payload)
+    }
+
     @Test func `leaves other readers the whole value`() throws {
         #expect(try harness.call("MGET", "k", "k") == "*2\r\n" + bulk(value) + bulk(value))
         #expect(try harness.pipeline("MULTI", "GET k", "EXEC") == "+OK +QUEUED *1 $10000 \(value)")
