@@ -205,6 +205,7 @@ private enum Script {
         ("member add 3 kv3:7400", ""), ("member add 3 kv3:7400 --learner -o json", ""),
         ("member promote 2", ""), ("member promote 9", ""), ("member remove 2", ""), ("member remove 2 -o json", ""),
         ("member replace 2 4 kv4:7400", ""), ("member replace 2 4 kv4:7400 -o yaml", ""), ("member stop 2", ""),
+        ("cluster finish-upgrade", ""), ("cluster finish-upgrade -o json", ""),
         ("user add new", "a-long-password\n"), ("user add new --admin --no-password -o json", ""),
         ("user passwd app", "another-password\n"),
         ("user passwd app -o json", "another-password\n"), ("user admin app on", ""),
@@ -345,6 +346,7 @@ private enum Script {
             "DELETE users/app", "DELETE users/app/tokens/1f",
         ] { pages[change.replacing(" ", with: " /admin/v1/")] = page("", status: 204) }
         pages["POST /admin/v1/members"] = page(#"{"changed":true}"#, status: 202)
+        pages["POST /admin/v1/upgrade"] = page(#"{"changed":true}"#, status: 202)
         pages["POST /admin/v1/members/2/promote"] = page(#"{"changed":false}"#, status: 202)
         pages["POST /admin/v1/members/2/replace"] = page(#"{"changed":true}"#, status: 202)
         pages["DELETE /admin/v1/members/2"] = page(
