@@ -8,31 +8,59 @@ enum LZF {
     static func decompress(_ input: [UInt8], count: Int) -> [UInt8]? {
         input.withUnsafeBufferPointer { input in
             // Measure first, so that a false length allocates nothing.
-            guard expand(input, into: nil) == count else { return nil }
+            guard let size = expand(input, into: nil), size == (input.count, count) else { return nil }
             return [UInt8](unsafeUninitializedCapacity: count) { output, written in
-                written = expand(input, into: output.baseAddress) ?? 0
+                written = expand(input, into: output.baseAddress)?.written ?? 0
             }
         }
     }
 
-    /// Returns the length of the output, or nil if the input is invalid.
+    /// Decompresses input that arrives in pieces.
+    struct Stream {
+        private static let distanceMax = 8_192
+
+        /// The latest output, as far as a back-reference can reach.
+        private var window: [UInt8] = []
+        private var unread: [UInt8] = []
+
+        /// Whether the input so far ends within a run of literals or a back-reference.
+        var isWithinStep: Bool { !unread.isEmpty }
+
+        /// Returns the next output; nil if the input is invalid.
+        mutating func add(_ piece: [UInt8]) -> [UInt8]? {
+            let (input, start) = (unread + piece, window.count)
+            guard let size = input.withUnsafeBufferPointer({ expand($0, into: nil, after: start) }) else { return nil }
+            var output = window + repeatElement(0, count: size.written - start)
+            output.withUnsafeMutableBufferPointer { output in
+                _ = input.withUnsafeBufferPointer { expand($0, into: output.baseAddress, after: start) }
+            }
+            (window, unread) = (output.suffix(Self.distanceMax), Array(input[size.read...]))
+            return Array(output[start...])
+        }
+    }
+
+    /// Runs the input's complete steps, and returns where they end in the input and the output; nil if one is invalid.
     ///
-    /// SAFETY: `output` must have room for the length that a call without `output` has returned for the same input.
-    private static func expand(_ input: UnsafeBufferPointer<UInt8>, into output: UnsafeMutablePointer<UInt8>?) -> Int? {
-        guard let bytes = input.baseAddress else { return 0 }
-        var (position, written) = (0, 0)
-        while position < input.count {
+    /// SAFETY: `output` must begin with `earlierCount` bytes of earlier output. It must have room for the length that a
+    /// call without `output` has returned for the same input.
+    private static func expand(
+        _ input: UnsafeBufferPointer<UInt8>,
+        into output: UnsafeMutablePointer<UInt8>?,
+        after earlierCount: Int = 0
+    ) -> (read: Int, written: Int)? {
+        var (position, written) = (0, earlierCount)
+        while position < input.count, let bytes = input.baseAddress {
             let control = Int(bytes[position])
             position += 1
             guard control >= 32 else {
                 let length = control + 1
-                guard length <= input.count - position else { return nil }
+                guard length <= input.count - position else { return (position - 1, written) }
                 output?.advanced(by: written).initialize(from: bytes + position, count: length)
                 (position, written) = (position + length, written + length)
                 continue
             }
             let operandCount = control >> 5 == 7 ? 2 : 1
-            guard operandCount <= input.count - position else { return nil }
+            guard operandCount <= input.count - position else { return (position - 1, written) }
             let end = written + (control >> 5) + (operandCount == 2 ? Int(bytes[position]) : 0) + 2
             position += operandCount
             let start = written - ((control & 0x1f) << 8) - Int(bytes[position - 1]) - 1
@@ -45,6 +73,6 @@ enum LZF {
             }
             written = end
         }
-        return written
+        return (position, written)
     }
 }

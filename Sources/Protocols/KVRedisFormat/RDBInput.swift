@@ -106,9 +106,7 @@ struct RDBInput {
             let width = 1 << Int(first - 0xc0)
             return decimalText(try readLittleEndian(bytes: width), bits: 8 * width)
         }
-        let isCompressed = first == 0xc3
-        let storedCount = isCompressed ? try readLength() : try readLength(after: first)
-        let count = isCompressed ? try readLength() : storedCount
+        let (storedCount, count, isCompressed) = try readStringCounts(after: first)
         guard max(count, storedCount) <= bytesMax else {
             try skip(storedCount)
             return nil
@@ -119,6 +117,15 @@ struct RDBInput {
             throw damaged("a compressed string is invalid")
         }
         return string
+    }
+
+    /// Reads the sizes of a string that is not encoded as a number.
+    mutating func readStringCounts(
+        after first: UInt8
+    ) throws(RDBError) -> (stored: UInt64, length: UInt64, isCompressed: Bool) {
+        let isCompressed = first == 0xc3
+        let stored = isCompressed ? try readLength() : try readLength(after: first)
+        return (stored, isCompressed ? try readLength() : stored, isCompressed)
     }
 }
 

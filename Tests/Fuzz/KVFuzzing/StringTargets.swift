@@ -1,12 +1,18 @@
 import KVBase
 import KVCollections
 import KVFakeService
+import KVRedisFormat
 import KVRequests
 
 /// Fuzzes the formats of long strings, and commands on their damaged rows.
 enum StringTargets {
     static let all = [
         FuzzTarget(name: "string-formats", seeds: formatSeeds, run: decode),
+        FuzzTarget(
+            name: "string-payloads",
+            seeds: { [[3, 3, 0x61, 0x62, 0x63], [2, 0xc3, 6, 11, 2, 0x61, 0x62, 0x63, 0xc0, 2]] },
+            run: readPayload
+        ),
         FuzzTarget(
             name: "string-rows",
             seeds: { [[0, 10, 0, 0], [0, 9, 0, 200], [2, 0, 0, 255], [4, 1, 0, 0]] },
@@ -47,6 +53,17 @@ enum StringTargets {
         }
         guard let request = try? Request(bytes), request.flags.contains(.uploaded) else { return }
         require(request.upload != nil && request.strings != nil, "an uploaded value lacks its reference or its rules")
+    }
+
+    /// Reads a string's payload whole and in pieces; the first byte chooses the size of the pieces.
+    private static func readPayload(_ bytes: UnsafeRawBufferPointer) {
+        let (payload, step) = (DumpPayload.withChecksum([0] + bytes.dropFirst() + [6, 0]), 1 + Int(bytes.first ?? 0))
+        guard var reader = payload.withUnsafeBytes({ StringPayloadReader(head: $0, byteCount: payload.count) }) else {
+            return
+        }
+        let pieces = stride(from: 0, to: payload.count, by: step).map { reader.add(Array(payload[$0...].prefix(step))) }
+        let whole = try? DumpPayload(decoding: payload, bytesMax: .max).elements[0].member
+        require(whole == (reader.failure == nil ? Array(pieces.joined()) : nil), "reading in pieces makes a difference")
     }
 
     /// Damages the rows of a string, and checks that every kind of access still terminates; it may fail.

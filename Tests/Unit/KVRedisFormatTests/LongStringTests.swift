@@ -31,6 +31,53 @@ struct LongStringTests {
         }
     }
 
+    /// Reads a payload in pieces of `step` bytes; nil if its head is not that of a string.
+    private func streamed(_ payload: [UInt8], step: Int) -> Result<[UInt8], DumpPayload.Failure>? {
+        guard var reader = payload.withUnsafeBytes({ StringPayloadReader(head: $0, byteCount: payload.count) }) else {
+            return nil
+        }
+        let bytes = stride(from: 0, to: payload.count, by: step).flatMap {
+            reader.add(payload[$0...].prefix(step).map(\.self))
+        }
+        return reader.failure.map(Result.failure) ?? .success(bytes)
+    }
+
+    @Test(arguments: [1, 2, 7, 33, 5_000, 100_000])
+    func `reading a payload in pieces gives the same string`(step: Int) throws {
+        let text = (0..<9_000).map { UInt8($0 % 251) }
+        // 9,000 literals, then references of 264 bytes from the greatest distance.
+        let literals = stride(from: 0, to: text.count, by: 30).flatMap { [29] + text[$0..<$0 + 30] }
+        let stream = literals + repeatElement([0xff, 0xff, 0xff] as [UInt8], count: 100).joined()
+        let far = [0, 0xc3] + length(stream.count) + length(9_000 + 26_400) + stream
+        for body in [[0] + length(text.count) + text, compressed(references: 100), far] {
+            let whole = try decoded(body, bytesMax: 1 << 20).elements[0].member
+            #expect(streamed(DumpPayload.withChecksum(body + [6, 0]), step: step) == .success(whole))
+        }
+    }
+
+    @Test func `reading in pieces finds a wrong checksum, a wrong length and a wrong reference`() {
+        var payload = DumpPayload.withChecksum(compressed(references: 9) + [6, 0])
+        payload[payload.count - 1] ^= 1
+        #expect(streamed(payload, step: 5) == .failure(.wrongVersionOrChecksum))
+        let (short, long) = (
+            compressed(references: 9, statedLength: 99), compressed(references: 9, statedLength: 9_999)
+        )
+        for body in [short, long, [0, 0xc3, 4, 4, 0, 0x61, 0x20, 9], [0, 0xc3, 3, 1, 0, 0x61, 0x20]] {
+            #expect(streamed(DumpPayload.withChecksum(body + [6, 0]), step: 5) == .failure(.badData))
+        }
+        for body in [[1, 1, 1, 0x61], [0, 0xc0, 7], [0, 9, 0x61]] as [[UInt8]] {
+            #expect(streamed(DumpPayload.withChecksum(body + [6, 0]), step: 5) == nil)
+        }
+    }
+
+    @Test func `a frame makes the payload of a string that is sent in pieces`() throws {
+        let text = (0..<20_003).map { UInt8($0 % 251) }
+        var frame = StringPayloadFrame(length: text.count)
+        for piece in [text[..<13], text[13...]] { frame.add(piece) }
+        let payload = frame.head + text + frame.footer
+        #expect(try payload == DumpPayload(.string, [RedisElement(text)]).encoded() && payload.count == frame.byteCount)
+    }
+
     @Test func `a string over 512 MiB is too large under any limit`() {
         let body = compressed(references: 2, statedLength: 512 << 20 + 1)
         #expect(throws: DumpPayload.Failure.tooLarge) { try decoded(body, bytesMax: .max) }

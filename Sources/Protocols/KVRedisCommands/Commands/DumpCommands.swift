@@ -91,6 +91,11 @@ struct DumpCommands: CommandHandlers {
         let (expiry, payload): (Expiry, DumpPayload)
         do throws(RESPError) {
             expiry = try restoredExpiry(arguments, options)
+            if session.uploads.length(ofReference: arguments[3]) != nil {
+                let tag = expect(.converted, .write, Self.replyToPut())
+                let condition: Condition = options.replaces ? .none : .absent
+                return batch.put(key, arguments[3], tag: tag, condition: condition, expiry: expiry)
+            }
             payload = try self.payload(arguments[3])
         } catch {
             guard !options.replaces else { throw error }
@@ -114,22 +119,27 @@ struct DumpCommands: CommandHandlers {
         session.destination.sendLastIfLong()
     }
 
-    /// Restores a string that is too long for an argument of a command on collections.
+    /// Restores a string that was not uploaded, but is too long for an argument of a command on collections.
     private func restoreLongString(
         _ key: UnsafeRawBufferPointer,
         _ value: UnsafeRawBufferPointer,
         _ expiry: Expiry,
         replaces: Bool
     ) {
-        let (first, detail) = (batch.items.count, Aggregate(parts: 1, keepsValues: false))
-        detail.convert = { reply, output, _ in
-            if reply.outcome == .conditionFailed { output.writeError(busyKey) } else { output.writeSimple("OK") }
-        }
+        let (first, detail) = (batch.items.count, Self.replyToPut())
         if !replaces { batch.check(key, .absent, tag: 0) }
         batch.put(key, value, tag: 0, expiry: expiry)
         // The leader executor takes a put only inside a transaction. Joining cannot fail, because there is one key.
         _ = batch.joinAsTransaction(from: first, flags: .allOrNothing, tag: expect(.converted, .write, detail))
         session.destination.sendLastIfLong()
+    }
+
+    private static func replyToPut() -> Aggregate {
+        let detail = Aggregate(parts: 1, keepsValues: false)
+        detail.convert = { reply, output, _ in
+            if reply.outcome == .conditionFailed { output.writeError(busyKey) } else { output.writeSimple("OK") }
+        }
+        return detail
     }
 
     private func restoredExpiry(_ arguments: Arguments, _ options: RestoreOptions) throws(RESPError) -> Expiry {
@@ -146,13 +156,7 @@ struct DumpCommands: CommandHandlers {
         let bytesMax = shared.settings.argumentBytesMax
         do { payload = try DumpPayload(decoding: Array(bytes), bytesMax: bytesMax + DumpPayload.bytesPerElement) } catch
         {
-            switch error {
-            case .wrongVersionOrChecksum: throw .line("ERR DUMP payload version or checksum are wrong")
-            case .badData: throw .line("ERR Bad data format")
-            case .unsupportedType: throw .line("ERR Bad data format: arrays and module types are not supported")
-            case .tooLarge:
-                throw .line("ERR the value is too large for RESTORE; raise limits.atomic_bytes, or use kvctl import")
-            }
+            throw .line(ServiceError(error).respLine)
         }
         // Check the decoded sizes, because a short payload can decompress to a long string.
         let longest = payload.elements.lazy.map { max($0.member.count, $0.value.count) }.max() ?? 0
@@ -161,6 +165,19 @@ struct DumpCommands: CommandHandlers {
             throw .line("ERR value of \(longest) bytes is over the limit of \(limit); see limits.value_bytes")
         }
         return payload
+    }
+}
+
+extension ServiceError {
+    init(_ failure: DumpPayload.Failure) {
+        let message =
+            switch failure {
+            case .wrongVersionOrChecksum: "DUMP payload version or checksum are wrong"
+            case .badData: "Bad data format"
+            case .unsupportedType: "Bad data format: arrays and module types are not supported"
+            case .tooLarge: "the value is too large for RESTORE; raise limits.atomic_bytes, or use kvctl import"
+            }
+        self.init(.badRequest, message)
     }
 }
 

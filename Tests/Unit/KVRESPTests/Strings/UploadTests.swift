@@ -1,5 +1,6 @@
 import KVBase
 import KVFakeService
+import KVRedisFormat
 import KVRequests
 import NIOEmbedded
 import Testing
@@ -36,6 +37,35 @@ struct UploadTests {
             try harness.send(Array(bytes[$0...].prefix(step)))
         }
         #expect(replies.joined() == "+OK\r\n+OK\r\n" + bulk("2") + bulk(value))
+    }
+
+    @Test(arguments: [1, 513, 20_000])
+    func `RESTORE stores the string of its payload in parts`(step: Int) throws {
+        let harness = try RESPHarness.withSmallPages()
+        let payload = try DumpPayload(.string, [RedisElement(Array(value.utf8))]).encoded()
+        func restore(_ key: String, _ payload: [UInt8], _ option: String? = nil) -> [UInt8] {
+            let words =
+                ["RESTORE", key, "5000"].map { Array($0.utf8) } + [payload] + (option.map { [Array($0.utf8)] } ?? [])
+            return Array("*\(words.count)\r\n".utf8) + words.flatMap { "$\($0.count)\r\n".utf8 + $0 + [13, 10] }
+        }
+        let list = try DumpPayload(.list, (0..<3).map { _ in RedisElement(Array(value.utf8)) }).encoded()
+        let bytes = [
+            restore("k", payload), restore("k", payload), restore("k", payload, "REPLACE"),
+            restore("bad", payload.dropLast() + [~payload[payload.count - 1]], "REPLACE"), restore("list", list),
+            command("MULTI"), restore("m", payload), restore("k", payload), command("EXEC"), command("EXISTS bad"),
+        ].flatMap(\.self)
+        let replies = try stride(from: 0, to: bytes.count, by: step).map {
+            try harness.send(Array(bytes[$0...].prefix(step)))
+        }
+        let busy = "-BUSYKEY Target key name already exists."
+        let expected = [
+            "+OK", busy, "+OK", "-ERR DUMP payload version or checksum are wrong", "+OK", "+OK", "+QUEUED", "+QUEUED",
+            "*2", "+OK", busy, ":0", "",
+        ]
+        #expect(replies.joined() == expected.joined(separator: "\r\n"))
+        #expect(harness.text("k") == value && harness.text("m") == value)
+        #expect(try harness.pipeline("TTL k", "LLEN list") == ":5 :3")
+        #expect(harness.service.writeCount > 5 * 10_000 / 512 && harness.service.uploadCount == 0)
     }
 
     @Test func `stops reading while parts wait, and does not count that time against the client`() throws {

@@ -6,6 +6,8 @@ enum ArgumentRoute: Equatable {
     /// The argument stays in the input buffer, like a short one.
     case buffer
     case upload(ValuePlace)
+    /// The payload of RESTORE, which is uploaded if it holds a string, and otherwise takes the other route.
+    indirect case payload(ValuePlace, otherwise: ArgumentRoute)
     /// The command is skipped; the string says which limit the argument exceeds.
     case refuse(String)
 
@@ -44,6 +46,12 @@ enum ArgumentRoute: Equatable {
             self =
                 Self.refusal(ofLength: length, over: limits.stringBytesMax, raisableTo: Limits.stringBytesMax)
                 ?? (length > bytesMax ? .refuse("\(excess); raise limits.atomic_bytes, or use SET") : .buffer)
+            if let found, !entry.flags.contains(.script), position == start + 3,
+                policy?.prefersUpload(ofLength: length) == true
+            {
+                let place = ValuePlace(command: found.index, namePosition: start, keyPosition: start + 1)
+                self = .payload(place, otherwise: self)
+            }
         } else {
             self =
                 Self.refusal(ofLength: length, over: limits.valueBytesMax, raisableTo: Limits.valueBytesMax) ?? .buffer

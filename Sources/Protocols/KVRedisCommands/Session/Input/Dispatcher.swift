@@ -154,7 +154,8 @@ struct Dispatcher: SessionPart {
                 return isTaken
             }
             guard session.admission.hasDataLimit else { return nil }
-            return session.admission.isRefusedByDataLimit(index, inner, uploadBytes: value.length) ? true : nil
+            let length = value.payload?.length ?? value.length
+            return session.admission.isRefusedByDataLimit(index, inner, uploadBytes: length) ? true : nil
         }
     }
 

@@ -1,4 +1,5 @@
 import KVBase
+import KVRedisFormat
 import KVRequests
 import KVService
 import NIOCore
@@ -22,10 +23,12 @@ final class IncomingValue: @unchecked Sendable {
     /// The bytes that have not been taken, including the final CRLF.
     private(set) var unreadBytes: Int
     private let partBytes: Int
+    private var payload: StringPayloadReader?
     private var isWaiting = false
     private var failure: ServiceError?
 
-    init(_ upload: ValueUpload, length: Int, pageSize: StringPageSize, keepsCopy: Bool) {
+    init(_ upload: ValueUpload, length: Int, payload: StringPayloadReader?, pageSize: StringPageSize, keepsCopy: Bool) {
+        self.payload = payload
         (self.upload, unreadBytes, partBytes) = (upload, length + 2, pageSize.uploadPartBytes)
         copy = keepsCopy ? [] : nil
     }
@@ -55,6 +58,7 @@ final class IncomingValue: @unchecked Sendable {
             guard unreadBytes > 0 else { return (count, .stored) }
             let rest = bytes[count...]
             if unreadBytes == 2 {
+                if let failure = payload?.failure { return (count, .failed(ServiceError(failure))) }
                 guard rest.count >= 2 else { return (count, .needsInput) }
                 guard rest.starts(with: "\r\n".utf8) else { return (count, .lacksLineEnd) }
                 (count, unreadBytes) = (count + 2, 0)
@@ -63,8 +67,14 @@ final class IncomingValue: @unchecked Sendable {
                 upload.waitForRoom(pause(session))
             } else {
                 guard !rest.isEmpty else { return (count, .needsInput) }
-                let piece = UnsafeRawBufferPointer(rebasing: rest.prefix(min(partBytes, unreadBytes - 2)))
-                upload.append(piece)
+                // A payload may be compressed, so its pieces are smaller.
+                let pieceBytes = min(payload == nil ? partBytes : partBytes / 32, unreadBytes - 2)
+                let piece = UnsafeRawBufferPointer(rebasing: rest.prefix(pieceBytes))
+                if let bytes = payload?.add(Array(piece)) {
+                    bytes.withUnsafeBytes(upload.append)
+                } else {
+                    upload.append(piece)
+                }
                 copy?.append(contentsOf: piece)
                 (count, unreadBytes) = (count + piece.count, unreadBytes - piece.count)
             }

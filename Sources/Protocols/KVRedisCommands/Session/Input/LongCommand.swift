@@ -1,5 +1,6 @@
 import KVAccess
 import KVBase
+import KVRedisFormat
 import KVRequests
 import KVService
 
@@ -81,8 +82,19 @@ final class LongCommand {
     ) -> (Int, Progress?) {
         var step = parser.parseArguments(bytes, after: words.bytes.count)
         while case .longArgument(let argument) = step {
-            switch route(argument, bytes, parser, session) {
-            case .buffer: step = parser.take(argument, in: bytes, after: words.bytes.count)
+            var route = route(argument, bytes, parser, session)
+            if case .payload(let place, let otherwise) = route {
+                let head = UnsafeRawBufferPointer(rebasing: bytes[argument.start...])
+                guard head.count >= StringPayloadReader.headBytesMax else { return (0, .needsInput) }
+                if let payload = StringPayloadReader(head: head, byteCount: argument.length),
+                    (1...session.shared.limits.stringBytesMax).contains(payload.length)
+                {
+                    return beginUpload(of: argument, holding: payload, at: place, bytes, &parser, session)
+                }
+                route = otherwise
+            }
+            switch route {
+            case .buffer, .payload: step = parser.take(argument, in: bytes, after: words.bytes.count)
             case .refuse(let reason): step = .oversized(reason)
             case .upload(let place): return beginUpload(of: argument, at: place, bytes, &parser, session)
             }
@@ -130,13 +142,15 @@ final class LongCommand {
 
     private func beginUpload(
         of argument: LongArgument,
+        holding payload: StringPayloadReader? = nil,
         at place: ArgumentRoute.ValuePlace,
         _ bytes: UnsafeRawBufferPointer,
         _ parser: inout RequestParser,
         _ session: RedisSession
     ) -> (Int, Progress?) {
         let (before, argumentsAfter) = (joined(bytes, parser), parser.unparsedCount - 1)
-        let announced = AnnouncedValue(length: argument.length, place, after: before, argumentsAfter: argumentsAfter)
+        var announced = AnnouncedValue(length: argument.length, place, after: before, argumentsAfter: argumentsAfter)
+        announced.payload = payload
         switch session.uploads.begin(announced) {
         case .waits: return (0, .waits)
         case .refused:

@@ -1,5 +1,6 @@
 import KVAccess
 import KVBase
+import KVRedisFormat
 import KVRequests
 import KVService
 import NIOCore
@@ -8,6 +9,8 @@ import NIOCore
 struct AnnouncedValue {
     let length: Int
     let place: ArgumentRoute.ValuePlace
+    /// Set if the argument is a DUMP payload, of which only the string is stored.
+    var payload: StringPayloadReader?
     /// The command up to the value, which is empty here; it has enough arguments for the checks of permissions.
     private(set) var command: CommandQueue.Queued
     /// The number of arguments of the writing command, from its name on.
@@ -111,6 +114,7 @@ struct Uploads: CommandHandlers {
             let value = IncomingValue(
                 upload,
                 length: announced.length,
+                payload: announced.payload,
                 pageSize: shared.limits.strings.pageSize,
                 keepsCopy: mayCompare && announced.length <= shared.limits.valueBytesMax
             )
