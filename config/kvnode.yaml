@@ -418,8 +418,8 @@ limits:
   # The maximum size of a key.
   # Takes a size from 1B to 64KiB. Environment: KVNODE_LIMITS_KEY_BYTES.
   key_bytes: 4KiB
-  # The maximum length of a string. It also limits elements of collections and Pub/Sub messages, which never
-  # exceed 16MiB.
+  # The maximum length of a string; from 128MiB on, pages of zeros do not count. It also limits elements of
+  # collections and Pub/Sub messages, which never exceed 16MiB.
   # Takes a size from 1B to 512MiB. Environment: KVNODE_LIMITS_VALUE_BYTES.
   # Default: 128MiB for the stored pages of a string, 16MiB for an element, and 4MiB for a message.
   # value_bytes: 256MiB
