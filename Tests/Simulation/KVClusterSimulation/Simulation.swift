@@ -74,6 +74,7 @@ final class SimulationRun: @unchecked Sendable {
         }
         faults.end()
         workload.end()
+        let orphans = options.collections && !faults.isSteady ? CollectionAudit.countOrphans(on: cluster.live) : [:]
         do {
             try advance(cluster, seconds: 60, "changes of members are carried out after faults stopped") { _ in
                 faults.isSteady
@@ -115,7 +116,7 @@ final class SimulationRun: @unchecked Sendable {
         try compareReplicas(cluster, except: faults.absentHosts)
         if !options.expectsRebuild { try workload.checkHistory() }
         var totals = SimulationTotals(cluster, faults, workload, invariants)
-        totals.add(audited)
+        totals.add(audited.merging(orphans, uniquingKeysWith: max))
         return totals
     }
 

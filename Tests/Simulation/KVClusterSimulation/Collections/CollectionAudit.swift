@@ -33,6 +33,13 @@ enum CollectionAudit {
         return [.packed: findings.packed, .spread: findings.spread, .orphanedPage: orphansAtFirst]
     }
 
+    /// Counts the orphaned pages before a wait in which the collector may remove them all.
+    ///
+    /// Faults may still make a replica unreadable, so only `run` reports violations.
+    static func countOrphans(on hosts: [SimulatedCluster.Host]) -> [CollectionCount: Int] {
+        [.orphanedPage: (try? inspect(hosts))?.orphans.count ?? 0]
+    }
+
     /// Verifies every collection, and returns how many of them are spread over pages.
     static func verify(on hosts: [SimulatedCluster.Host]) throws -> Int { try inspect(hosts).spread }
 

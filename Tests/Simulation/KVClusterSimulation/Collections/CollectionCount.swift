@@ -6,5 +6,5 @@ enum CollectionCount: String, CaseIterable, Sendable {
     case rollback = "rollbacks"
     case packed = "packed collections verified"
     case spread = "spread collections verified"
-    case orphanedPage = "pages left to the collector at the end"
+    case orphanedPage = "pages left to the collector by the clients"
 }

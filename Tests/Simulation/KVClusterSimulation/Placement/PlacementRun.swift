@@ -68,11 +68,14 @@ struct PlacementRun {
             try disturb()
             try repair()
             try grow()
+            if placed.cluster.options.collections { audited = CollectionAudit.countOrphans(on: placed.cluster.live) }
             try placed.stopClients()
             if let violation = scanner.violation { throw SimulationViolation("scans miss no key", violation) }
             try placed.verify(keys: Self.keyCount)
             try placed.checkReplicas()
-            if placed.cluster.options.collections { audited = try placed.auditCollections() }
+            if placed.cluster.options.collections {
+                audited.merge(try placed.auditCollections(), uniquingKeysWith: max)
+            }
         } catch let error as ServiceError {
             throw SimulationViolation("a healthy cluster serves requests", "\(error)\n\(placed.watch.summary)")
         }

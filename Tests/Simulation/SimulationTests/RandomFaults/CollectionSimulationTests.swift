@@ -23,7 +23,8 @@ struct CollectionSimulationTests {
     @Test(.thorough) func `collections follow their shards and reach new members`() throws {
         var options = Self.options
         options.faults.formUnion([.moves, .membership])
-        let totals = try Seeds.run(1..<5, options) { $0.missingOfCollections.isEmpty }
+        let totals = try Seeds.run(1...4, options)
+        #expect(totals.missingOfCollections == [])
         #expect(totals.moves > 0)
         #expect(totals.memberChangesDone > 0)
     }
