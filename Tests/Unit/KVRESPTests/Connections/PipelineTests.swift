@@ -136,17 +136,23 @@ import Testing
         let lines = [
             "SET k v", "GET k", "SET k longer", "STRLEN k", "GET k", "TTL k", "DEL k", "EXISTS k", "GET k", "INCR k",
             "GET k", "TYPE k",
-            "GETRANGE k 0 0", "MGET k", "GET",
+            "GETBIT k 2", "MGET k", "GET",
         ]
         let answers = [
-            "+OK", "$1", "v", "+OK", ":6", "$6", "longer", ":-1", ":1", ":0", "$-1", ":1", "$1", "1", "+string", "$1",
-            "1", "*1", "$1", "1",
+            "+OK", "$1", "v", "+OK", ":6", "$6", "longer", ":-1", ":1", ":0", "$-1", ":1", "$1", "1", "+string",
+            ":1", "*1", "$1", "1",
             "-ERR wrong number of arguments for 'get' command",
         ]
         #expect(
             try harness.send(lines.flatMap { encode(line: $0) }) == answers.joined(separator: "\r\n") + "\r\n"
         )
         #expect(harness.service.counts.batches == 1)
+    }
+
+    @Test func `GETRANGE waits for a write of its key, so that a long range can come in parts`() throws {
+        let harness = try RESPHarness()
+        #expect(try harness.pipeline("SET k value", "GETRANGE k 0 1") == "+OK $2 va")
+        #expect(harness.service.counts.batches == 2)
     }
 
     @Test func `FLUSHALL removes what its burst wrote before it, and nothing that it wrote after it`() throws {

@@ -84,7 +84,9 @@ import Testing
         }
         #expect(answers.allSatisfy { $0.code == .tooLarge } && bench.store.rows == rows)
         #expect(try bench.read { $0.get("{k}a") }.code == .tooLarge)
-        #expect(try bench.call(.page, "{k}a 0 0").code == .tooLarge)
+        #expect(try bench.call(.page, "{k}a 0 1").code == .tooLarge)
+        // DUMP asks for everything, and takes it in parts.
+        #expect(try bench.call(.page, "{k}a 0 0").reply.outcome == .opened)
         #expect(try bench.call(.lcs, "{k}a {k}a").code == .tooLarge)
         #expect(try bench.call(.delifeq, "{k}a other").result == .integer(0))
     }
