@@ -39,6 +39,9 @@ REDIS_COMMANDS = [
     ["-t", "set,get,mset,hset,zadd,lpush,lpop"], ["set", "brief:__rand_int__", "v", "px", "200"],
     ["xadd", "stream", "maxlen", "50", "*", "field", "v"], ["blmove", "jobs", "done", "left", "right", "0.05"],
     ["eval", SCRIPT, "2", "count:__rand_int__", "jobs"], ["scan", "0"], ["publish", "news", "v"], ["info"],
+    ["setbit", "bits:__rand_int__", "100000000", "1"],
+    # One string that is long enough to be stored and read in parts. These flags replace the usual ones.
+    ["-t", "set,get", "-d", "4500000", "-r", "1", "-n", "1", "-c", "1", "-P", "1"],
 ]
 Load = Callable[[Node], list[str]]
 
