@@ -85,7 +85,8 @@ extension NodeOpener {
             evictedTerms: tail.terms,
             evictedThrough: tail.evictedThrough,
             evictedConfigurations: tail.configurations,
-            entries: Array(tail.entries),
+            // For an empty deque, `Array.init` writes to the storage that all empty arrays share, which is a data race.
+            entries: tail.entries.map(\.self),
             applied: settings.plantedBugs.contains(.appliedIndexApart) ? hard.commit : truncation.index,
             lastTime: tail.lastTime
         )
