@@ -66,9 +66,9 @@ struct PlacementRun {
         do {
             try placed.write(keys: Self.keyCount)
             try disturb()
+            if placed.cluster.options.collections { audited = CollectionAudit.countOrphans(on: placed.cluster.live) }
             try repair()
             try grow()
-            if placed.cluster.options.collections { audited = CollectionAudit.countOrphans(on: placed.cluster.live) }
             try placed.stopClients()
             if let violation = scanner.violation { throw SimulationViolation("scans miss no key", violation) }
             try placed.verify(keys: Self.keyCount)
