@@ -33,14 +33,14 @@ package struct RESPSettings: Sendable {
     /// If set, the listener is a sentinel, and serves no data.
     package var sentinel: Sentinel?
     /// How many bytes of commands a client may queue.
-    package var queuedBytesMax = Limits.valueBytesMax
+    package var queuedBytesMax = Limit.queuedCommandBytes.value
     /// The maximum total size of the arguments of a script or a collection command, in bytes.
-    package var argumentBytesMax = Limits.valueBytesMax
+    package var argumentBytesMax = Limit.argumentBytes.value
     /// The maximum total size of all clients' buffered commands, in bytes.
     ///
     /// A client that pushes the total over this limit is disconnected.
     package var inputBytesTotalMax = 512 << 20
-    package var watchedKeysMax = 65_536
+    package var watchedKeysMax = Limit.watchedKeys.value
     /// How many slow commands are remembered unless CONFIG SET says otherwise.
     package var slowLogLengthDefault = 128
     /// The slow log's threshold, until CONFIG SET changes it.
@@ -48,9 +48,9 @@ package struct RESPSettings: Sendable {
     /// Commands that take at least this long are added to the node's slow log; 0 disables this.
     package var slowNanoseconds: UInt64 = 0
     package var connectionsMax = 10_000
-    package var argumentsMax = 1 << 20
+    package var argumentsMax = Limit.commandArguments.value
     /// The size limit of one command, which leaves room for two values of the maximum size.
-    package var commandBytesMax = 2 * Limits.valueBytesMax + (1 << 20)
+    package var commandBytesMax = Limit.commandBytes.value
     /// How many bytes of input an unauthenticated client may buffer, if a login is required.
     package var unauthenticatedBytesMax = 64 * 1024
     /// How long a client may take to authenticate, if a login is required.

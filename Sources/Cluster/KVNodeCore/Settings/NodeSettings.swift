@@ -59,7 +59,7 @@ package struct NodeSettings: Sendable {
     /// How long a request waits for a leader before it fails.
     package var leaderWaitNanoseconds: UInt64 = 1_000_000_000
     /// How many requests may wait for a leader.
-    package var leaderWaitersMax = 10_000
+    package var leaderWaitersMax = Limit.parkedRequests.value
     /// How many unfinished SCANs are remembered; the oldest is evicted first.
     package var scanPositionsMax = 16_384
     /// The initial keyspace notification flags; CONFIG SET can change them.
@@ -70,7 +70,7 @@ package struct NodeSettings: Sendable {
     /// Whether pub/sub messages may go through a third node when two members cannot connect directly.
     package var relaysMessages = true
     /// The maximum number of forwarded requests that may be in flight to other nodes.
-    package var proxiedRequestsMax = 100_000
+    package var proxiedRequestsMax = Limit.forwardedRequests.value
     /// The byte limit for forwarded requests in flight; the same limit applies to each queue of waiting requests.
     package var waitingBytesMax = Int.max
     /// The memory budget for large results, in bytes.

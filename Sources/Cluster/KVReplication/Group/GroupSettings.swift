@@ -1,4 +1,5 @@
 package import KVBase
+import KVRequests
 package import KVShard
 
 package struct GroupSettings: Sendable {
@@ -27,16 +28,16 @@ package struct GroupSettings: Sendable {
     /// How many bytes may be on their way to one follower.
     package var appendBytesInFlightMax = 16 * 1024 * 1024
     /// The limit on queued and uncommitted bytes; further writes are refused as "overloaded".
-    package var uncommittedBytesMax = 64 * 1024 * 1024
+    package var uncommittedBytesMax = Limit.uncommittedBytes.value
     /// The number of unfinished log writes at which the leader delays its next proposal.
     ///
     /// While it is delayed, the proposal collects more requests.
     package var logWritesInFlightMax = 1
     package var atomicLimits = AtomicLimits()
     /// How many reads may wait for their read index.
-    package var readsWaitingMax = 200_000
+    package var readsWaitingMax = Limit.waitingReads.value
     /// The maximum number of scan and key-count requests that may wait for their read index to be applied.
-    package var barriersMax = 1_000
+    package var barriersMax = Limit.waitingScans.value
     /// The time after which a waiting request fails.
     ///
     /// A write that is already logged fails with "outcome unknown", and a read fails with "timeout".

@@ -28,10 +28,8 @@ struct Job {
 
 /// The jobs that wait for a round, oldest first.
 struct JobQueue {
-    static let countMax = 4_096
-    static let bytesMax = 64 << 20
-    /// A round takes no further job once it has this many jobs or known slots.
-    static let roundJobsMax = 256
+    static var countMax: Int { Limit.coordinatorJobs.value }
+    static var bytesMax: Int { Limit.coordinatorBytes.value }
     static let roundSlotsMax = 1_024
 
     private var jobs: Deque<Job> = []
@@ -85,7 +83,11 @@ struct JobQueue {
             bytes -= job.queuedBytes
             work.want(job.keys)
             taken.append(job)
-            if job.runsAlone || taken.count >= Self.roundJobsMax || work.slotCount >= Self.roundSlotsMax { break }
+            if job.runsAlone || !Limit.coordinatorRoundJobs.admits(taken.count + 1)
+                || work.slotCount >= Self.roundSlotsMax
+            {
+                break
+            }
         }
         return taken
     }

@@ -194,7 +194,7 @@ final class CommandRun {
     /// Checks that the reply may grow by `byteCount` bytes, and charges them to the command's work limit.
     func makeRoom(forReplyOf byteCount: Int) throws {
         let total = result.count + byteCount
-        guard total <= CollectionLimits.replyBytesMax || workspace.allowance.admits(total) else {
+        guard Limit.collectionReplyBytes.admits(total) || workspace.allowance.admits(total) else {
             throw ServiceError.repliesTooMuch
         }
         try workspace.spend(byteCount + 16)

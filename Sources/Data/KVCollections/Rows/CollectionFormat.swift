@@ -31,12 +31,8 @@ package enum CollectionFormat {
     /// The overhead charged for each changed row, covering its key and its framing in a write batch.
     package static let rowOverheadBytes = 48
 
-    /// The maximum number of bytes that one command may read, which corresponds to a few seconds of work.
-    package static let workBytesMax = 2 << 30
     /// The cost of one row lookup or one random pick of an element, expressed as a number of bytes read.
     static let accessWorkBytes = 512
-    /// The maximum number of bytes that one command may accumulate in memory.
-    static let heldBytesMax = 256 << 20
 
     /// Reads the id of a spread collection or a long string from the row of its key.
     package static func id(ofSpread row: UnsafeRawBufferPointer) throws -> UInt64 {

@@ -148,7 +148,7 @@ final class Workspace {
     private func checkChangedBytes() throws {
         changedBytesPeak = max(changedBytesPeak, changes.pages.byteCount)
         guard
-            changes.pages.byteCount <= Limits.stagedCollectionBytesMax / 4 * 3
+            Limit.entryPageBytes.admits(changes.pages.byteCount, under: Limit.entryPageBytes.value / 4 * 3)
                 || allowance.admits(rowBytes: changes.pages.byteCount)
         else {
             throw ServiceError.changesTooMuch
@@ -174,7 +174,7 @@ final class Workspace {
     func spend(_ bytes: Int) throws {
         workBytes += bytes
         guard workBytes <= context.interruptionBytes else { throw Interruption.needsWorker }
-        guard workBytes <= CollectionFormat.workBytesMax || allowance.admits(workBytes: workBytes) else {
+        guard Limit.commandReadBytes.admits(workBytes) || allowance.admits(workBytes: workBytes) else {
             throw ServiceError.readsTooMuch
         }
     }
@@ -182,7 +182,7 @@ final class Workspace {
     /// Accounts for memory that stays allocated until the command ends, and throws if the total exceeds a limit.
     func hold(_ bytes: Int) throws {
         heldBytes += bytes + 64
-        guard heldBytes <= CollectionFormat.heldBytesMax || allowance.admits(rowBytes: heldBytes) else {
+        guard Limit.commandHeldBytes.admits(heldBytes) || allowance.admits(rowBytes: heldBytes) else {
             throw ServiceError.holdsTooMuch
         }
         guard heldBytes <= context.heldBytesMax else { throw Interruption.needsMemory }

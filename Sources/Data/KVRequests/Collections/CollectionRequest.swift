@@ -9,7 +9,7 @@ package enum CollectionLimits {
     /// The maximum number of elements that a collection can keep packed in the row of its key.
     package static let packedElementsMax = 128
     /// The maximum size in bytes of a reply that is built in one piece.
-    package static let replyBytesMax = Limits.valueBytesMax + 4_096
+    package static var replyBytesMax: Int { Limit.collectionReplyBytes.value }
 }
 
 /// Encodes the fields that come before a command's arguments.

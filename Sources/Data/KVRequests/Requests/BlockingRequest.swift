@@ -22,7 +22,7 @@ package struct BlockingRequest: Sendable, Equatable {
     }
 
     /// The maximum number of keys that one command may wait for.
-    package static let sourcesMax = 1_024
+    package static var sourcesMax: Int { Limit.blockingKeys.value }
 
     /// Identifies the command's first attempt.
     ///

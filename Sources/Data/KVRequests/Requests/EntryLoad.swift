@@ -32,7 +32,7 @@ package struct EntryLoad {
     private static func add(_ request: Request, to shard: inout Shard) -> Bool {
         func addRow(bytes: Int) -> Bool {
             shard.rowBytes += request.key.count + rowOverheadBytes + bytes
-            return shard.rowBytes <= Limits.batchBytesMax
+            return shard.rowBytes <= Limit.entryRowBytes.value
         }
         switch request.body {
         case .get, .head, .check: return true

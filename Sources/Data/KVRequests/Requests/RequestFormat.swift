@@ -301,9 +301,9 @@ package struct SessionStamp: Sendable, Equatable {
 
 package enum SessionLimits {
     /// The maximum number of results that a shard stores for one session.
-    package static let resultsMax = 256
+    package static var resultsMax: Int { Limit.sessionResults.value }
     /// The maximum total size of the results that a shard stores for one session.
-    package static let resultBytesMax = 1 << 20
+    package static var resultBytesMax: Int { Limit.sessionResultBytes.value }
     /// The default idle timeout of a session.
     package static let lifeMillisecondsDefault: UInt64 = 60_000
     /// The valid range for a session's idle timeout.
@@ -315,5 +315,5 @@ package enum SessionLimits {
     /// How many requests a transaction may have, unless the leader executor runs it.
     package static let transactionRequestsMax = 100_000
     /// The maximum size of a transaction's reply, unless an `allowance` command in the same entry raises the limit.
-    package static let transactionReplyBytesMax = Limits.valueBytesMax
+    package static var transactionReplyBytesMax: Int { Limit.transactionReplyBytes.value }
 }

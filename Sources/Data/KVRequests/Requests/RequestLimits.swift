@@ -14,19 +14,19 @@ package struct RequestLimits: Sendable, Equatable {
 
     /// Derives the limits from the setting `limits.value_bytes`, which is nil if it has its default.
     package init(
-        keyBytesMax: Int = Limits.keyBytesDefault,
+        keyBytesMax: Int = Limit.keyBytes.value,
         valueBytesMax setting: Int? = nil,
         pageSize: StringPageSize = .standard
     ) {
         self.keyBytesMax = keyBytesMax
-        stringBytesMax = setting ?? Limits.stringBytesDefault
-        valueBytesMax = min(stringBytesMax, Limits.valueBytesMax)
-        messageBytesMax = min(setting ?? Limits.valueBytesDefault, Limits.valueBytesMax)
+        stringBytesMax = setting ?? Limit.stringBytes.value
+        valueBytesMax = min(stringBytesMax, Limit.elementBytes.value)
+        messageBytesMax = min(setting ?? Limit.messageBytes.value, Limits.valueBytesMax)
         // APPEND and SETBIT have always been able to extend a string to `Limits.valueBytesMax`.
         strings = StringRules(
-            bytesMax: max(stringBytesMax, Limits.valueBytesMax),
+            bytesMax: max(stringBytesMax, Limit.elementBytes.value),
             // Raising the limit must not refuse a bitmap that the default allows.
-            countsLength: stringBytesMax < Limits.stringBytesDefault,
+            countsLength: stringBytesMax < Limit.stringBytes.value,
             pageSize: pageSize
         )
     }

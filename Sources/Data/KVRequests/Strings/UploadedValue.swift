@@ -10,7 +10,7 @@ package import KVBase
 /// SAFETY: `key` is a view; the caller keeps the encoded reference alive while using it.
 package struct UploadedValue {
     /// An upload expires this long after its last part, in case its node can no longer remove it.
-    package static let lifeMilliseconds: UInt64 = 600_000
+    package static var lifeMilliseconds: UInt64 { UInt64(Limit.uploadMilliseconds.value) }
 
     private static let keyStart = Database.system.stored("upload:".utf8)
     private static let keyBytes = keyStart.count + 34

@@ -188,7 +188,7 @@ extension ShardStateMachine {
                 return answer
             }
             encode(answer, tag: UInt64(position), to: &encoded)
-            guard encoded.count <= SessionLimits.transactionReplyBytesMax || entry.allowance.admits(encoded.count)
+            guard Limit.transactionReplyBytes.admits(encoded.count) || entry.allowance.admits(encoded.count)
             else {
                 goBack(to: before)
                 return entry.failed(.repliesTooLong)
@@ -340,7 +340,7 @@ extension ShardStateMachine {
 
     /// The reply to store for retries; a reply that is too long is replaced by an error.
     private func keepable(_ answer: StagedReply) -> StagedReply {
-        guard let value = answer.value, value.count > SessionLimits.resultBytesMax / 2 else { return answer }
+        guard let value = answer.value, !Limit.sessionResultBytes.admits(2 * value.count) else { return answer }
         return entry.failed(.replyNotKept(bytes: value.count))
     }
 

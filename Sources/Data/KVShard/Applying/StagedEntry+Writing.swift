@@ -39,9 +39,10 @@ extension StagedEntry {
     @inline(__always)
     mutating func hasRoom(forRowOf bytes: Int, by operation: Operation) -> Bool {
         let total = stagedBytes + bytes + 24
-        let bytesMax = operation == .put ? Limits.stagedBytesMax : Limits.batchBytesMax
+        let bytesMax = operation == .put ? Limits.stagedBytesMax : Limit.entryRowBytes.value
         // Earlier commands may have used up the allowance, but a put must still fit.
-        return stagedBytes == 0 || total <= bytesMax || allowance.admits(rowBytes: total)
+        return stagedBytes == 0 || Limit.entryRowBytes.admits(total, under: bytesMax)
+            || allowance.admits(rowBytes: total)
             || (operation == .put && allowance.isGranted)
     }
 
@@ -95,7 +96,7 @@ extension StagedEntry {
     mutating func write(_ key: [UInt8], _ row: [UInt8]?) -> Bool {
         let size = key.count + (row?.count ?? 0) + 24
         guard
-            stagedBytes == 0 || stagedBytes + size <= Limits.batchBytesMax
+            stagedBytes == 0 || Limit.entryRowBytes.admits(stagedBytes + size)
                 || allowance.admits(rowBytes: stagedBytes + size)
         else { return false }
         stagedBytes += size

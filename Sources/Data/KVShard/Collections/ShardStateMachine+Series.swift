@@ -42,7 +42,7 @@ extension ShardStateMachine {
             case let series?? = try unlessInterrupted({
                 try CommandSeries(requests, type: row.kind.type, in: slot, on: SeriesRows(self), commandContext)
             }),
-            entry.collections.byteCount + series.changedBytesMax <= Limits.stagedCollectionBytesMax
+            entry.collections.byteCount + series.changedBytesMax <= Limit.entryPageBytes.value
                 || entry.allowance.isUnlimited
         else { return false }
         entry.collections.workBytes += series.workBytes

@@ -91,7 +91,7 @@ extension StagedEntry {
     /// Reserves additional bytes for the entry's collection changes; returns false if that would exceed the size limit.
     private mutating func reserve(_ growth: Int) -> Bool {
         let total = collections.byteCount + growth
-        guard total <= Limits.stagedCollectionBytesMax || allowance.admits(rowBytes: total) else { return false }
+        guard Limit.entryPageBytes.admits(total) || allowance.admits(rowBytes: total) else { return false }
         collections.byteCount = total
         return true
     }

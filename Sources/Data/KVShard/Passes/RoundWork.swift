@@ -49,7 +49,6 @@ package final class RoundWork: @unchecked Sendable {
     ///
     /// They keep rounds short, because a round's locks also delay plain requests.
     package static let nanosecondsMax: UInt64 = 20_000_000
-    private static let writtenBytesMax = 512 << 10
 
     package let inputs: Inputs
     /// The shards that the round has used, in the order of their first use.
@@ -160,7 +159,7 @@ package final class RoundWork: @unchecked Sendable {
         let (trial, start) = (GroupTrial(pass), now())
         var (result, completeWrites, elapsed) = (PassResult(), 0, UInt64(0))
         for (request, seed) in jobs
-        where elapsed < Self.nanosecondsMax && trial.writtenBytes < Self.writtenBytesMax {
+        where elapsed < Self.nanosecondsMax && Limit.coordinatorRoundBytes.admits(trial.writtenBytes + 1) {
             jobCount += 1
             pass.beginJob(seed: seed)
             let job = ExecutorJob(trial, runner, millisecondsAhead: 0, shortage: inputs.shortage)

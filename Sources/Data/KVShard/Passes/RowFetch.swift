@@ -7,7 +7,7 @@ import KVStorage
 package struct RowFetch<Store: RowStore>: Sendable {
     /// The size in bytes at which an answer is cut short; the coordinator then asks for the rest.
     private static var bytesMax: Int { 2 << 20 }
-    private static var homeBytesMax: Int { 128 << 10 }
+    private static var homeBytesMax: Int { Limit.homeFetchBytes.value }
     /// How many bytes the query's commands may read together.
     private static var workBytesMax: Int { 16 << 20 }
 
@@ -44,7 +44,7 @@ package struct RowFetch<Store: RowStore>: Sendable {
             let found = Result { try reader.store.copyOfRow(key, memoryOnly: true, bytesMax: Self.homeBytesMax) }
             guard case .success(let row?) = found else { return nil }
             bytes += Grant.size(of: (key, row))
-            guard bytes <= Self.homeBytesMax else { return nil }
+            guard Limit.homeFetchBytes.admits(bytes) else { return nil }
             grant.rows.append((key, row))
         }
         return grant.encoded

@@ -7,9 +7,9 @@ package import KVRequests
 /// For writes, only the leader's settings apply.
 package struct AtomicLimits: Sendable {
     /// The value of the `limits.atomic_bytes` setting.
-    package var bytesMax = Limits.valueBytesMax
+    package var bytesMax = Limit.atomicBytes.value
     /// The value of the `limits.atomic_read_bytes` setting.
-    package var readBytesMax = 256 << 20
+    package var readBytesMax = Limit.atomicReadBytes.value
     /// A write that exceeds this size is logged in several parts of `partBytes` bytes each.
     package var entryBytesMax = Limits.batchBytesMax
     package var partBytes = 256 << 10
@@ -24,7 +24,7 @@ package struct AtomicLimits: Sendable {
     package var allowance: Allowance { Allowance(bytes: bytesMax, readBytes: readBytesMax) }
     /// Whether the configured limits are higher than the built-in ones; if not, `allowance` has no effect.
     package var raisesFixedLimits: Bool {
-        bytesMax > Limits.valueBytesMax || readBytesMax > CollectionFormat.workBytesMax
+        bytesMax > Limits.valueBytesMax || readBytesMax > Limit.commandReadBytes.builtIn
     }
     var replyBytesMax: Int { max(bytesMax, SessionLimits.transactionReplyBytesMax) }
 

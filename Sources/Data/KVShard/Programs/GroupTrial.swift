@@ -25,8 +25,7 @@ package final class GroupTrial<Store: RowStore> {
         case otherGroup
     }
 
-    /// The overlays are reused for the next round only within these limits, since some savepoints copy their rows.
-    private static var continuedBytesMax: Int { 2 << 20 }
+    /// The overlays are reused for the next round only while they are small, since some savepoints copy their rows.
     private static var continuedRowsMax: Int { 2_048 }
 
     package private(set) var stamp: EntryStamp
@@ -90,7 +89,7 @@ package final class GroupTrial<Store: RowStore> {
 
     package var canContinue: Bool {
         !hasUndone && !needsParts
-            && overlays.all.reduce(copies.byteCount) { $0 + $1.trialBytes } <= Self.continuedBytesMax
+            && Limit.continuedTrialBytes.admits(overlays.all.reduce(copies.byteCount) { $0 + $1.trialBytes })
             && overlays.all.reduce(0) { $0 + $1.entry.known.count } <= Self.continuedRowsMax
     }
 

@@ -5,7 +5,7 @@ package import KVRequests
 /// It applies only to requests that other replicas do not re-execute.
 package struct WorkingMemory: Sendable {
     /// The memory limit for one request, in bytes.
-    package var bytesMax = Int.max
+    package var bytesMax = Limit.workingBytes.value
 
     package init() {}
 

@@ -8,7 +8,6 @@ import KVRequests
 /// The size limits for running a view (a read-only transaction) on the home scheduler; a larger view runs on a worker.
 private enum HomeBounds {
     static let requestBytesMax = 16 << 10
-    static let replyBytesMax = 64 << 10
     static let collectionReadsMax = 16
 }
 
@@ -68,13 +67,14 @@ extension ShardReader {
                 ) {
                     row in
                     // Check the size before copying the value.
-                    isTooLong = memoryOnly && replies.count + (row.value?.count ?? 0) > HomeBounds.replyBytesMax
+                    isTooLong =
+                        memoryOnly && !Limit.homeTransactionReplyBytes.admits(replies.count + (row.value?.count ?? 0))
                     if !isTooLong { ReplyFormat.append(row, tag: tag, to: &replies) }
                 }
                 guard progress == .answered else { return progress }
                 if isTooLong { return .needsDisk }
             }
-            guard replies.count <= SessionLimits.transactionReplyBytesMax || allowance.admits(replies.count) else {
+            guard Limit.transactionReplyBytes.admits(replies.count) || allowance.admits(replies.count) else {
                 body(.failed(.repliesTooLong))
                 return .answered
             }

@@ -143,7 +143,7 @@ struct SessionRecord {
         var total = results.reduce(0) { $0 + $1.bytes }
         while let first = results.first {
             if first.sequence >= lowest {
-                guard results.count > SessionLimits.resultsMax || total > SessionLimits.resultBytesMax else { break }
+                if Limit.sessionResults.admits(results.count), Limit.sessionResultBytes.admits(total) { break }
                 forgotten = max(forgotten, first.sequence)
             }
             dropped.append(first.sequence)

@@ -5,7 +5,7 @@ import KVScript
 
 /// The keys and arguments of an EVAL or FCALL.
 struct ScriptInput: Sendable {
-    static let keysMax = 65_536
+    static var keysMax: Int { Limit.scriptKeys.value }
 
     let words: ScriptWords
     /// Whether the script was called with a read-only command, such as EVAL_RO or FCALL_RO.

@@ -13,7 +13,7 @@ struct ScriptPlacement {
     /// The number of write conflicts after which a script fails instead of being retried.
     static let triesMax = 1_000
     /// The maximum number of keys for a script that runs on the client's node; a script with more runs on the leader.
-    static let keysMax = 1_024
+    static var keysMax: Int { Limit.loopScriptKeys.value }
     /// How often a script is sent again while its leader has not yet learned of a higher feature level.
     static let upgradeTriesMax = 100
 
@@ -90,7 +90,7 @@ struct ScriptPlacement {
         guard keyCount > 0 else { return .hereWithoutKeys }
         writesHere = prefersHere || !isUpgraded
         let wouldMove = isUpgraded && history.neededLeader || history.preferredLeader && !writesHere
-        if !wouldMove, keyCount <= Self.keysMax, let slot = slot() { return .here(slot) }
+        if !wouldMove, Limit.loopScriptKeys.admits(keyCount), let slot = slot() { return .here(slot) }
         isAtLeader = true
         return .leader
     }

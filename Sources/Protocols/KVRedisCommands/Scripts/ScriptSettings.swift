@@ -1,3 +1,4 @@
+import KVRequests
 import KVScript
 
 package struct ScriptSettings: Sendable {
@@ -5,7 +6,7 @@ package struct ScriptSettings: Sendable {
     package var millisecondsMax = ScriptLimits.full.millisecondsMax
     package var memoryBytesMax = ScriptLimits.full.bytesMax
     /// The maximum reply size for a script that runs on the leader, and for each command that the script calls.
-    package var replyBytesMax = ScriptLimits.full.replyBytesMax
+    package var replyBytesMax = Limit.scriptReplyBytes.value
     /// The memory limit for a script that runs on an event loop; a script that needs more runs on the leader instead.
     package var loopBytesMax = Int.max
     package var loadedBytesMax = 32 << 20

@@ -46,8 +46,8 @@ struct LockQueue {
         let isHeld: (_ by: RoundID) -> Bool
     }
 
-    static let countMax = 100_000
-    static let bytesMax = 64 << 20
+    static var countMax: Int { Limit.lockWaiters.value }
+    static var bytesMax: Int { Limit.lockWaiterBytes.value }
     private static let longQueueMin = 256
 
     private var waiters: [Waiter] = []

@@ -15,7 +15,7 @@ final class ExecutorRound: @unchecked Sendable {
     ///
     /// Rounds must be short, because all other writes wait for them.
     private static var nanosecondsMax: UInt64 { 5_000_000 }
-    private static var bytesMax: Int { 256 << 10 }
+    private static var bytesMax: Int { Limit.executorRoundBytes.value }
 
     let programs: [HeldRequest]
     /// The outcomes of the requests that ran, which are a prefix of `programs`.
@@ -111,7 +111,11 @@ final class ExecutorRound: @unchecked Sendable {
             )
             if trial.spansSlots { spanningCount += 1 }
             if trial.needsParts { parted = trial.takeParts() }
-            if trial.needsParts || trial.writtenBytes >= Self.bytesMax || clock.monotonicNanoseconds >= end { return }
+            if trial.needsParts || !Limit.executorRoundBytes.admits(trial.writtenBytes + 1)
+                || clock.monotonicNanoseconds >= end
+            {
+                return
+            }
         }
     }
 

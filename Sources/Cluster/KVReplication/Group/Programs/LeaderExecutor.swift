@@ -10,8 +10,8 @@ import KVStorage
 /// neither programs nor writes starve. If no writes were held, the next round starts immediately, on top of the
 /// previous round's unapplied changes.
 struct LeaderExecutor {
-    static let countMax = 4_096
-    static let bytesMax = 64 << 20
+    static var countMax: Int { Limit.executorJobs.value }
+    static var bytesMax: Int { Limit.executorBytes.value }
     /// If at most this many programs are queued, they run in one round instead of being split into two.
     ///
     /// Running so few programs takes less time than a commit.

@@ -22,12 +22,7 @@ struct GroupView: Sendable {
         let slot: Slot
     }
 
-    /// The maximum size of one part; larger answers are split.
-    static let partBytesMax = 4 << 20
-    /// The maximum reply size and the maximum number of keys for a read on the home scheduler.
-    ///
-    /// A worker handles larger requests.
-    private static let homeBytesMax = 256 << 10
+    /// A worker handles a read of more keys than this.
     private static let homeReadsMax = 2_048
 
     /// The state that all parts are read from.
@@ -120,12 +115,12 @@ struct GroupView: Sendable {
     }
 
     private func fill(_ part: inout Part, now: UInt64?, memoryOnly: Bool) throws -> ShardReader<Tablet>.Progress {
-        let bytesMax = memoryOnly ? Self.homeBytesMax : Self.partBytesMax
+        let limit = memoryOnly ? Limit.homeViewBytes : .viewPartBytes
         var isFull = false
         while part.next < count, !isFull {
             let progress = try look(at: reads[part.next], now: now, memoryOnly: memoryOnly) { reply in
                 let size = part.replies.count + (reply.value?.count ?? 0)
-                isFull = size > bytesMax && (memoryOnly || !part.replies.isEmpty)
+                isFull = !limit.admits(size) && (memoryOnly || !part.replies.isEmpty)
                 guard !isFull else { return }
                 ReplyFormat.append(reply, tag: UInt64(part.next), to: &part.replies)
                 part.next += 1

@@ -31,7 +31,7 @@ struct Proposals {
         @inline(__always)
         func isFull(at bytesMax: Int) -> Bool {
             if isOfRounds { return true }
-            if transactions >= transactionsMax { return true }
+            if transactions > 0, !Limit.entryTransactions.admits(transactions + 1) { return true }
             return entry.payload.count >= bytesMax
         }
 
@@ -108,8 +108,6 @@ struct Proposals {
     private let plantedBugs: PlantedBugs
     /// The size of the previous entry, used to reserve capacity for the next entry.
     private var lastEntry = (count: 0, bytes: 0)
-    /// The limit on transactions in one entry.
-    private static let transactionsMax = 16
     /// How many bytes of stored values one entry may touch; a single write may exceed this limit.
     static let entryWeightMax = 2 << 20
     /// An estimate of how many bytes of stored values the current entry touches.

@@ -54,7 +54,7 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
-        if reply.value?.count ?? 0 > LongForwarding.wholeReplyBytesMax, let longForwarding {
+        if !Limit.wholeForwardedReplyBytes.admits(reply.value?.count ?? 0), let longForwarding {
             return complete(tag, longForwarding.announce(reply))
         }
         let start = encoded.count

@@ -15,7 +15,7 @@ package struct LongForwarding: Sendable {
     ///
     /// It is large enough for the largest value plus the keys that a script has read. Earlier versions of kv expect
     /// such replies in one piece.
-    static let wholeReplyBytesMax = Limits.valueBytesMax + 512 << 10
+    static var wholeReplyBytesMax: Int { Limit.wholeForwardedReplyBytes.value }
     private static let keptNanosecondsMax: UInt64 = 60_000_000_000
     /// The placeholder error that tells the forwarding node to fetch a long reply separately.
     ///

@@ -153,11 +153,15 @@ struct OutgoingProxies {
     /// previous request.
     private func isFull(_ batch: Batch, adding bytes: Int, joinsPrevious: Bool) -> Bool {
         let overhead = (batch.origins.count + 1) * ProxyFormat.overheadBytesMax
-        return !joinsPrevious && batch.requests.bytes.count + bytes + overhead > Self.messageBytesMax
+        return !joinsPrevious
+            && !Limit.forwardedMessageBytes.admits(
+                batch.requests.bytes.count + bytes + overhead,
+                under: messageBytesMax
+            )
     }
 
     /// The size at which a batch is full; a single request, or a set of joined requests, may exceed it.
-    private static let messageBytesMax = 1 << 20
+    private let messageBytesMax = Limit.forwardedMessageBytes.value
 
     /// Turns the pending batches into messages, and marks the batches as sent.
     ///

@@ -8,10 +8,6 @@ package import KVTransport
 ///
 /// Home scheduler only.
 package final class ForwardedReplies {
-    /// The send queue size, in bytes, at which this node starts to refuse a peer's large reads.
-    ///
-    /// The queue must stay short, because it also carries heartbeats.
-    private static let linkBytesMax = 4 << 20
     private static let busy = ServiceError(.unavailable, "the leader's link is busy with large replies; try again")
 
     private let budget: ReplyBudget
@@ -34,7 +30,9 @@ package final class ForwardedReplies {
     }
 
     func admits(_ bytes: Int, to node: NodeID, queuedBytes: Int) -> Bool {
-        guard unsent[node] == nil, queuedBytes + admitted[node, default: 0] < Self.linkBytesMax else { return false }
+        guard unsent[node] == nil, Limit.linkReplyBytes.admits(queuedBytes + admitted[node, default: 0] + 1) else {
+            return false
+        }
         admitted[node, default: 0] += bytes
         return true
     }
