@@ -597,9 +597,9 @@ let tree: [[Module]] = [
             .library,
             [
                 "KVAdminModel", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVEtcd", "KVEtcdSnapshot",
-                "KVFakeService", "KVLinearizability", "KVNode", "KVNodeCore", "KVOperations", "KVRaft",
+                "KVFakeService", "KVLinearizability", "KVNode", "KVNodeCore", "KVOperations", "KVRESP", "KVRaft",
                 "KVRedisCommands", "KVReplication", "KVRequests", "KVRouting", "KVService", "KVShard", "KVSimulation",
-                "KVStorage", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
+                "KVSockets", "KVStorage", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
             ]
         ),
         Module(

@@ -23,7 +23,7 @@ package enum Simulation {
         if options.hasSites { return try SiteRun(seed: seed, options).run() }
         if options.upgrades { return try CollectionUpgradeRun(seed: seed, options).run() }
         if options.faults.contains(.placement) { return try PlacementRun(seed: seed, options).run() }
-        let plan = options.sessions ? SessionPlan(seed: seed, hasLongStrings: options.strings) : nil
+        let plan = options.sessions ? SessionPlan(seed: seed, options) : nil
         return try SimulationRun(seed: seed, plan?.options(from: options) ?? options).run()
     }
 }
@@ -41,7 +41,17 @@ final class SimulationRun: @unchecked Sendable {
     }
 
     func run() throws -> SimulationTotals {
-        let cluster = SimulatedCluster(world, options: options) { [unowned self] node, group, entry in
+        guard let plan = options.sessionPlan?.limits else { return try run(nil) }
+        let limits = LimitLedger(world)
+        do {
+            return try LimitScope(plan.values) { limits.noteExcess(of: $0) }.enter { try run(limits) }
+        } catch let violation as SimulationViolation where !plan.values.isEmpty {
+            throw SimulationViolation(violation.invariant, "\(violation.details)\nshrunk limits: \(plan)")
+        }
+    }
+
+    private func run(_ limits: LimitLedger?) throws -> SimulationTotals {
+        let cluster = SimulatedCluster(world, options: options, limits: limits) { [unowned self] node, group, entry in
             invariants.applied(node, group, entry)
         }
         defer {

@@ -57,6 +57,7 @@ package struct SimulationOptions: Sendable {
     package var arguments: String {
         if checksAtomicity { return "--atomicity" + (usesLoops ? " --loops" : "") }
         if hasSites { return "--sites" + (usesLoops ? " --loops" : "") }
+        if limits { return "--limits --nodes \(nodes) --operations \(operations)" }
         if sessions { return "--\(strings ? "strings" : "sessions") --nodes \(nodes) --operations \(operations)" }
         if upgrades { return "--nodes \(nodes) --upgrade" }
         if let race { return "--race \(race.rawValue)" }
@@ -116,6 +117,9 @@ package struct SimulationOptions: Sendable {
     /// Like `useSessions`, but the clients concentrate on long strings, whose pages are small.
     package mutating func useStrings() { (sessions, strings, operations) = (true, true, 150) }
 
+    /// Like `useSessions`, but each seed shrinks some of the table of limits, and the clients are more demanding.
+    package mutating func useLimits() { (sessions, limits, operations) = (true, true, 200) }
+
     /// The number of founding nodes; `PlacementRun` chooses its own, up to 12.
     package var nodes = 3
     /// The number of extra hosts that may join if `membership` or `placement` is on.
@@ -139,6 +143,8 @@ package struct SimulationOptions: Sendable {
     package private(set) var sessions = false
     /// Whether those clients concentrate on long strings.
     package private(set) var strings = false
+    /// Whether those clients meet shrunk limits.
+    package private(set) var limits = false
     /// The seed's choices for a run with Redis sessions.
     var sessionPlan: SessionPlan?
     /// If set, the run is this fixed sequence of steps, without random faults.

@@ -1,4 +1,5 @@
 import KVNode
+import KVRequests
 import KVSimulation
 
 /// The counts of one run, or of many.
@@ -94,6 +95,9 @@ package struct SimulationTotals: Sendable {
     var etcd: [EtcdCount: Int] = [:]
     var sessions: [SessionCount: Int] = [:]
     var strings: [StringCount: Int] = [:]
+    var clients: [ClientCount: Int] = [:]
+    /// For each limit, the number of runs that met it.
+    var limits: [Limit: Int] = [:]
     var sites: [SiteCount: Int] = [:]
 
     package init() {}
@@ -160,6 +164,8 @@ package struct SimulationTotals: Sendable {
         etcd.merge(other.etcd, uniquingKeysWith: +)
         sessions.merge(other.sessions, uniquingKeysWith: +)
         strings.merge(other.strings, uniquingKeysWith: +)
+        clients.merge(other.clients, uniquingKeysWith: +)
+        limits.merge(other.limits, uniquingKeysWith: +)
         sites.merge(other.sites, uniquingKeysWith: +)
         eviction.merge(other.eviction, uniquingKeysWith: +)
     }
@@ -183,6 +189,12 @@ package struct SimulationTotals: Sendable {
     package var missingOfSessions: [String] {
         SessionCount.allCases.filter { $0 != .undecided && sessions[$0, default: 0] == 0 }.map(\.rawValue)
             + (moves == 0 ? ["shard moved"] : []) + (splits == 0 ? ["shard split"] : [])
+    }
+
+    /// The limits that no run met, and the things that no client did.
+    package var missingOfLimits: [String] {
+        Limit.allCases.filter { limits[$0] == nil }.map { "limit \($0)" }
+            + ClientCount.allCases.filter { clients[$0, default: 0] == 0 }.map(\.rawValue)
     }
 
     /// The paths that runs with long strings never took.
@@ -302,7 +314,11 @@ package struct SimulationTotals: Sendable {
             ("nodes started anew after they stopped", restarts), ("nodes with a damaged log", refusals),
         ].map { "\($0.0): \($0.1)" }.joined(separator: "\n")
             + rows(placement) + rows(collections) + rows(applications) + rows(rounds) + rows(changes) + rows(eviction)
-            + rows(etcd) + rows(sessions) + rows(strings) + rows(sites)
+            + rows(etcd) + rows(sessions) + rows(strings) + rows(sites) + rows(clients) + limitRows
+    }
+
+    private var limitRows: String {
+        limits.isEmpty ? "" : Limit.allCases.map { "\nruns that met \($0): \(limits[$0, default: 0])" }.joined()
     }
 
     private func rows<Event: CaseIterable & RawRepresentable<String>>(_ counts: [Event: Int]) -> String {

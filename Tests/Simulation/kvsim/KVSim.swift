@@ -29,7 +29,7 @@ struct KVSim: ParsableCommand {
 
     @Option(
         help:
-            "Run at least this many client operations for each seed (default: 1000; 100 with --transactions; 250 with --sessions; 150 with --strings)."
+            "Run at least this many client operations for each seed (default: 1000; 100 with --transactions; 250 with --sessions; 150 with --strings; 200 with --limits)."
     )
     var operations: Int?
 
@@ -92,6 +92,9 @@ struct KVSim: ParsableCommand {
 
     @Flag(help: "Write, edit and read long strings with small pages, through Redis sessions as with --sessions.")
     var strings = false
+
+    @Flag(help: "Shrink limits by seed, under Redis clients that send long pipelines and read slowly or late.")
+    var limits = false
 
     @Flag(help: "Run groups on two loops, and read blocks from the page cache. Combine it with any scenario.")
     var loops = false
@@ -157,7 +160,7 @@ struct KVSim: ParsableCommand {
         let hasClients = collections || applications || transactions || changes || eviction || etcd || splits
         if usesSessions, hasClients || loops || hasOtherScenario || placement || upgrade || atomicity || isRace {
             throw ValidationError(
-                "--sessions and --strings choose their clients and faults by seed; leave out the other scenarios"
+                "--sessions, --strings and --limits choose their clients and faults by seed; leave out the other scenarios"
             )
         }
         let hasOtherRun = hasOtherScenario || placement || usesSessions || upgrade || atomicity || isRace
@@ -177,7 +180,7 @@ struct KVSim: ParsableCommand {
         !(hasOtherScenario || placement || sites || usesSessions || upgrade || atomicity || isRace || bug != nil)
     }
 
-    private var usesSessions: Bool { sessions || strings }
+    private var usesSessions: Bool { sessions || strings || limits }
 
     private var isRace: Bool { race != nil || splitRace != nil || sleepRace != nil || etcdScenario != nil }
 
@@ -205,6 +208,7 @@ struct KVSim: ParsableCommand {
         options.nodes = nodes
         options.operations = transactions ? 100 : 1_000
         if strings { options.useStrings() } else if sessions { options.useSessions() }
+        if limits { options.useLimits() }
         options.operations = operations ?? options.operations
         options.logsEvents = log
         options.collections = collections
@@ -270,7 +274,8 @@ struct KVSim: ParsableCommand {
         }
         if isVaried { for kind in 0..<UInt64(12) { faults.formUnion(varied(options, by: kind).faults) } }
         var missing = upgrade || atomicity || isRace || usesSessions || sites ? [] : totals.missing(of: faults)
-        if usesSessions { missing += strings ? totals.missingOfStrings : totals.missingOfSessions }
+        if limits { missing += totals.missingOfLimits }
+        if usesSessions, !limits { missing += strings ? totals.missingOfStrings : totals.missingOfSessions }
         if sites { missing += totals.missingOfSites }
         if options.collections { missing += totals.missingOfCollections }
         if transactions { missing += totals.missingOfRounds(with: isVaried ? .moves : faults) }
@@ -283,7 +288,7 @@ struct KVSim: ParsableCommand {
             print("the model could not judge \(totals.undecided) of \(totals.runs) histories")
             throw ExitCode(1)
         }
-        if !missing.isEmpty, seeds >= (isVaried || placement || sites ? 240 : usesSessions ? 100 : 20) {
+        if !missing.isEmpty, seeds >= (isVaried || placement || sites || limits ? 240 : usesSessions ? 100 : 20) {
             print("these events never happened, so they were not tested: \(missing.joined(separator: ", "))")
             throw ExitCode(1)
         }

@@ -15,6 +15,8 @@ final class SimulatedCluster: @unchecked Sendable {
     /// A simulated machine, with both its persistent and its volatile state.
     // SENDABLE: the simulator runs in one thread.
     final class Host: @unchecked Sendable {
+        static let usualDiskNanosecondsMax = 400_000
+
         let id: NodeID
         var disk: SimulatedFileSystem
         let clock: SimulatedClock
@@ -39,9 +41,9 @@ final class SimulatedCluster: @unchecked Sendable {
         /// When a member last answered this host's join request.
         var lastAnswer: UInt64 = 0
         /// How long a disk job takes, at most, in nanoseconds.
-        var diskNanosecondsMax = 400_000
+        var diskNanosecondsMax = Host.usualDiskNanosecondsMax
         /// How long a write of the log takes, at most, in nanoseconds; the log may have a disk of its own.
-        var logNanosecondsMax = 400_000
+        var logNanosecondsMax = Host.usualDiskNanosecondsMax
 
         init(id: NodeID, disk: SimulatedFileSystem, clock: SimulatedClock) {
             self.id = id
@@ -54,6 +56,7 @@ final class SimulatedCluster: @unchecked Sendable {
     let network: SimulatedNetwork
     let hosts: [Host]
     let options: SimulationOptions
+    let limits: LimitLedger
     /// Follows the rounds of transactions across groups, if the options ask for such transactions.
     let rounds: RoundLedger?
     /// Follows the logged evictions, if the options ask for the `eviction` workload.
@@ -80,11 +83,13 @@ final class SimulatedCluster: @unchecked Sendable {
     init(
         _ world: SimulatedWorld,
         options: SimulationOptions,
+        limits: LimitLedger? = nil,
         onApply: @escaping (NodeID, GroupID, AppliedEntry) -> Void
     ) {
         self.world = world
         self.options = options
         self.onApply = onApply
+        self.limits = limits ?? LimitLedger(world)
         network = SimulatedNetwork(world)
         network.comparesClocks = options.comparesClocks
         rounds = options.transactions ? RoundLedger(readsRows: options.faults.isDisjoint(with: .disk)) : nil

@@ -147,6 +147,12 @@ final class SimulatedNetwork: @unchecked Sendable {
 
     var attached: [NodeID] { receivers.keys.sorted() }
 
+    /// Whether a link is cut, or messages may be lost, damaged or reordered.
+    var isFaulty: Bool {
+        !cutDirections.isEmpty || lossProbability + damageProbability + reorderProbability > 0
+            || deafUntil.values.contains { $0.values.contains { $0 > world.now } }
+    }
+
     /// Closes a connection; both ends redial until they are accepted.
     func drop(_ a: NodeID, _ b: NodeID) { disconnect(a, b, closedByPeer: false) }
 

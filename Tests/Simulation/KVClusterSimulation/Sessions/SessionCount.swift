@@ -35,6 +35,7 @@ package enum SessionInvariant: String, Sendable {
     case replies = "a sequential model explains all replies"
     case wire = "each command gets one well-formed reply"
     case messages = "messages arrive once, in order, and only if their request took effect"
+    case causes = "each refusal has a cause"
     case uploads = "no upload is left"
     case applied = "replicas apply what the leader computed"
 

@@ -28,16 +28,24 @@ struct SessionPlan: Sendable {
     let keys: SessionKeys
     /// The size of long strings' pages; nil unless the run concentrates on such strings.
     let pageSize: StringPageSize?
+    /// Whether the seed may shrink any limit of the table; the clients are then more demanding.
+    let shrinksLimits: Bool
+    let limits: LimitPlan
+    /// The key that clients set to expire within the run, if any.
+    let expiringKey: Int?
 
-    init(seed: UInt64, hasLongStrings: Bool) {
+    init(seed: UInt64, _ options: SimulationOptions) {
         let random = SeededRandomness(seed: ~seed)
+        let hasLongStrings = options.strings || options.limits && random.chance(0.35)
+        shrinksLimits = options.limits
         self.seed = random.next()
         pageSize = hasLongStrings ? StringPageSize(shift: random.chance(0.85) ? 4 : 6) : nil
         staysAtLowLevel = !hasLongStrings && random.chance(0.15)
         isDivided = !staysAtLowLevel && random.chance(0.35)
         movesShards = random.chance(isDivided ? 0.35 : 0.12)
         splitsShards = !staysAtLowLevel && random.chance(0.2)
-        hasFaults = random.chance(0.7)
+        // A fault excuses most refusals.
+        hasFaults = random.chance(options.limits ? 0.2 : 0.7)
         compacts = random.chance(0.4)
         hasOwnLoop = random.chance(0.5)
         packedElementsMax = random.chance(0.6) ? 1 + random.below(4) : nil
@@ -47,10 +55,12 @@ struct SessionPlan: Sendable {
             kinds: hasLongStrings ? Array(repeating: .string, count: 7) + [.hash] : usualKinds,
             databaseCount: !staysAtLowLevel && random.chance(0.3) ? 2 : 1
         )
+        expiringKey = options.limits && random.chance(0.4) ? 0 : nil
+        limits = options.limits ? LimitPlan(random) : LimitPlan()
     }
 
-    /// Whether nothing interrupts the nodes, so that no upload and no download may break off.
-    var isCalm: Bool { !hasFaults && !movesShards && !splitsShards }
+    /// Whether nothing interrupts the nodes, so that each node can remove its own uploads.
+    var isCalm: Bool { !hasFaults && !movesShards && !splitsShards && !shrinksLimits }
 
     /// Replaces the usual clients, and adds this plan's faults.
     func options(from given: SimulationOptions) -> SimulationOptions {
@@ -60,6 +70,12 @@ struct SessionPlan: Sendable {
         if movesShards { options.faults.insert(.moves) }
         options.splits = splitsShards
         options.usesLoops = seed.isMultiple(of: 5)
+        if shrinksLimits {
+            // These faults last for the whole run, so they would excuse every refusal.
+            options.faults.subtract([.loss, .duplication, .reordering, .damage, .clock])
+            options.faultPauseNanosecondsMax = 3_000_000_000
+            options.readsAtFollowers = !seed.isMultiple(of: 2)
+        }
         guard pageSize != nil else { return options }
         if hasFaults, seed.isMultiple(of: 3) { options.faults.insert(.diskFull) }
         // If only leaders serve reads, a connection often outlives the snapshot from which it reads.
@@ -89,9 +105,9 @@ struct SessionPlan: Sendable {
             settings.group.atomicLimits.entryBytesMax = size(100, 300, 2_000)
             settings.group.atomicLimits.partBytes = size(500, 4_000)
         }
-        if random.chance(0.25) { settings.group.atomicLimits.bytesMax = size(2 << 10, 8 << 10) }
-        if random.chance(0.15) { settings.group.atomicLimits.readBytesMax = size(4 << 10, 32 << 10) }
-        if random.chance(0.2) { settings.group.atomicLimits.working.bytesMax = size(8 << 10, 64 << 10) }
+        if !shrinksLimits, random.chance(0.25) { settings.group.atomicLimits.bytesMax = size(2 << 10, 8 << 10) }
+        if !shrinksLimits, random.chance(0.15) { settings.group.atomicLimits.readBytesMax = size(4 << 10, 32 << 10) }
+        if !shrinksLimits, random.chance(0.2) { settings.group.atomicLimits.working.bytesMax = size(8 << 10, 64 << 10) }
         if random.chance(0.7) { settings.replyBytesMax = size(8 << 10, 24 << 10, 64 << 10, 16 << 20) }
         if random.chance(0.15) { settings.group.readBytesMax = 1 << 10 }
         if random.chance(0.15) { settings.group.applyBytesMax = 200 }
@@ -102,6 +118,7 @@ struct SessionPlan: Sendable {
     }
 
     func shrink(_ settings: inout RESPSettings) {
+        guard !shrinksLimits else { return }
         let random = SeededRandomness(seed: ~seed)
         if random.chance(0.15) { (settings.queuedBytesMax, settings.argumentBytesMax) = (12 << 10, 12 << 10) }
         if random.chance(0.15) { settings.scripts.replyBytesMax = 8 << 10 }

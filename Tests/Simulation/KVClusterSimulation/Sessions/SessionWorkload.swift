@@ -10,6 +10,7 @@ import KVSimulation
 final class SessionWorkload: @unchecked Sendable {
     /// How long a node may leave a command unanswered, in nanoseconds; this allows for several timeouts in a row.
     private static let patience: UInt64 = 25_000_000_000
+    static let probeNanoseconds: UInt64 = 25_000_000
 
     /// Injects a random fault.
     var strike: () -> Void = {}
@@ -61,7 +62,7 @@ final class SessionWorkload: @unchecked Sendable {
         subscriber?.wake()
         for client in clients { after(0..<1_500_000, client.wake) }
         if stage.plan.hasFaults, random.chance(0.1) { after(0..<5_000_000, strike) }
-        if stage.plan.hasFaults, random.chance(0.1) {
+        if stage.plan.hasFaults || stage.plan.shrinksLimits, random.chance(0.1) {
             after(0..<3_000_000) {
                 random.pick(cluster.live)?.node?.transferLeadership(of: nil, to: random.pick(cluster.live)?.id) { _ in }
             }
@@ -75,6 +76,7 @@ final class SessionWorkload: @unchecked Sendable {
     }
 
     private func probe() {
+        stage.causes.probe()
         for connection in stage.connections where connection.isOpen {
             connection.probe()
             guard let exchange = connection.oldestAwaited, stage.world.now > connection.activeAt + Self.patience else {
@@ -83,7 +85,7 @@ final class SessionWorkload: @unchecked Sendable {
             stage.history.printAll(if: stage.cluster.options.logsEvents)
             stage.report(.wire, "the node has been silent for too long: \(stage.history.describe(exchange))")
         }
-        stage.world.after(25_000_000, probe)
+        stage.world.after(Self.probeNanoseconds, probe)
     }
 
     // MARK: The end of a run
@@ -108,6 +110,10 @@ final class SessionWorkload: @unchecked Sendable {
         in database: Int,
         _ wait: ApplicationWorkload.Wait
     ) throws -> [RedisReply] {
+        if stage.plan.shrinksLimits, reads.count > 1 {
+            // A pipeline could overfill a shrunk queue every time.
+            return try reads.flatMap { try ask([$0], in: database, wait) }
+        }
         var replies: [RedisReply] = []
         for _ in 0..<10 {
             guard let connection = stage.connect() else { break }
@@ -118,13 +124,18 @@ final class SessionWorkload: @unchecked Sendable {
             try wait("the final reads are answered", 30) { connection.isIdle || !connection.isOpen }
             replies = exchanges.dropFirst().compactMap(\.reply)
             if replies.count == reads.count, !replies.contains(where: \.isRefusal) { return replies }
+            // `RefusalAudit` checks that the read does exceed the limit.
+            let named = replies.compactMap(\.errorLine).flatMap(Limit.named)
+            if named.contains(where: { $0.value < $0.builtIn }) { return replies }
         }
         throw SimulationViolation("liveness", "the final reads keep failing: \(replies)")
     }
 
     func checkHistory() throws {
         try subscriber?.check()
+        let unexplained = RefusalAudit(history: stage.history, causes: stage.causes).run()
         stage.count(try stage.history.check(printsAll: stage.cluster.options.logsEvents) ? .explained : .undecided)
+        if let unexplained { throw unexplained }
     }
 
     /// Adds the run's counts to `totals`.
@@ -157,6 +168,9 @@ final class SessionWorkload: @unchecked Sendable {
         }
         totals.sessions = stage.counts
         if stage.plan.pageSize != nil { totals.strings = stage.stringCounts }
+        guard stage.plan.shrinksLimits else { return }
+        totals.clients = stage.clientCounts
+        for limit in stage.causes.limits.met { totals.limits[limit] = 1 }
     }
 
     private func countLongValues(_ request: ClientRequest, _ reply: RedisReply, _ pageSize: StringPageSize) {
@@ -182,6 +196,7 @@ final class SessionWorkload: @unchecked Sendable {
         case .step(.command(let command)) where command.verb == .flushdb:
             let level = stage.cluster.live.first?.node?.clusterFeatureLevel ?? .max
             stage.count(level < FeatureLevel.applications ? .lowLevelFlush : .flush)
+        case .step(.command(let command)) where command.verb == .pexpire && reply == .integer(1): stage.count(.expiry)
         case .step(.command(let command)) where command.verb == .dbsize: stage.count(.keyCount)
         case .step(.command(let command)) where command.verb.isBlocking && reply != .null: stage.count(.blockingPop)
         default: break

@@ -44,7 +44,9 @@ final class SplitDriver: @unchecked Sendable {
         guard ended == nil,
             let split = leader.controllerState.shardMap?.ranges.nextSplit(at: randomness.below(Slot.count))
         else { return }
-        if randomness.chance(0.4), let host = randomness.pick(cluster.live), host.node !== leader {
+        // A deaf node is a fault, which would excuse any refusal around the split.
+        let mayDeafen = cluster.options.sessionPlan.map { $0.hasFaults || !$0.shrinksLimits } ?? true
+        if mayDeafen, randomness.chance(0.4), let host = randomness.pick(cluster.live), host.node !== leader {
             let until = cluster.world.now + UInt64(randomness.below(800_000_000))
             cluster.network.deafUntil[host.id, default: [:]][.controller] = until
         }

@@ -7,7 +7,7 @@ final class RequestMaker {
     enum Kind: CaseIterable {
         case command, reads, transaction, watchedTransaction, script, sessionWrite, blockingPop, publish, keyCount,
             flush,
-            select
+            select, take, expiry
 
         var usualWeight: Int {
             switch self {
@@ -16,6 +16,7 @@ final class RequestMaker {
             case .sessionWrite: 4
             case .blockingPop, .publish, .select: 2
             case .keyCount, .flush: 1
+            case .take, .expiry: 4
             }
         }
     }
@@ -31,11 +32,17 @@ final class RequestMaker {
     private let readShare: Double
     private let longShare: Double
     private let strings: LongStringMaker?
+    private let shrinksLimits: Bool
+    private let expiringKey: Int?
     private var lastNumber = 0
+    private var lastExpiryMilliseconds = 0
 
     init(_ random: SeededRandomness, _ plan: SessionPlan) {
         (self.random, keys, staysAtLowLevel) = (random, plan.keys, plan.staysAtLowLevel)
-        let absent: [Kind] = plan.staysAtLowLevel ? [.blockingPop, .publish] : []
+        (shrinksLimits, expiringKey) = (plan.shrinksLimits, plan.expiringKey)
+        var absent: [Kind] = plan.staysAtLowLevel ? [.blockingPop, .publish] : []
+        if !plan.shrinksLimits { absent.append(.take) }
+        if plan.expiringKey == nil { absent.append(.expiry) }
         // In some seeds, one kind dominates. Only a steady stream of scripts keeps the leader executor busy, for example.
         let favourite = random.chance(0.35) ? random.pick([Kind.script, .script, .watchedTransaction, .reads]) : nil
         kinds = Kind.allCases.filter { !absent.contains($0) }.flatMap { kind in
@@ -43,7 +50,7 @@ final class RequestMaker {
             return Array(repeating: kind, count: kind.usualWeight * (kind == .command ? max(1, factor) : factor))
         }
         readShare = [0.2, 0.4, 0.6][random.below(3)]
-        longShare = [0, 0.05, 0.4][random.below(3)]
+        longShare = [plan.shrinksLimits ? 0.2 : 0, 0.05, 0.4][random.below(3)]
         strings = plan.pageSize.map { LongStringMaker(random, $0) }
     }
 
@@ -77,6 +84,14 @@ final class RequestMaker {
             guard random.chance(0.6) else { return [transaction(on: slot, id: number(), hasScripts: false)] }
             return watchedTransaction(on: slot, hasScripts: false)
         case .blockingPop: return [alone(blockingPop(on: pool))]
+        case .take:
+            let key = pick(all)
+            return [alone(read(key, slot)), alone(ModelCommand(.del, [key]))]
+        case .expiry:
+            guard let key = expiringKey, all.contains(key) else { return requests(.command, in: database) }
+            // The duration is unique, so that it identifies the expiry in the model.
+            lastExpiryMilliseconds += 1 + random.below(5)
+            return [alone(ModelCommand(.pexpire, [key], [String(lastExpiryMilliseconds)]))]
         case .publish: return [alone(publish())]
         case .keyCount: return [alone(ModelCommand(.dbsize, all))]
         case .flush:
@@ -141,7 +156,10 @@ final class RequestMaker {
 
     // MARK: Commands
 
-    private func publish() -> ModelCommand { ModelCommand(.publish, [], [Self.channel, "p\(number())"]) }
+    private func publish() -> ModelCommand {
+        let padding = shrinksLimits && random.chance(0.3) ? ShortForm.run(from: UInt8(ascii: "~"), count: 200) : ""
+        return ModelCommand(.publish, [], [Self.channel, "p\(number())" + padding])
+    }
 
     private func value() -> String {
         // The longer padding is long enough to count against the reply budget.
@@ -191,7 +209,7 @@ final class RequestMaker {
         case .hash: return isWhole ? on(.hgetall) : pick([on(.hlen), on(.hget, pick(Self.members))])
         case .list: return isWhole ? on(.lrange, "0", "-1") : on(.llen)
         case .set:
-            // The built-in size limits are too high to reach with real data, but this reply exceeds them for free.
+            // This reply exceeds even the built-in size limits, and costs nothing.
             if random.chance(0.08) { return on(.srandmember, "-20000000") }
             return isWhole ? on(.smembers) : pick([on(.scard), .init(.smismember, [key], Self.members)])
         case .sortedSet: return isWhole ? on(.zrange, "0", "-1", "withscores") : on(.zcard)
@@ -202,11 +220,14 @@ final class RequestMaker {
     private func write(_ key: Int, _ pool: [Int], isSimple: Bool) -> ModelCommand {
         func on(_ verb: ModelCommand.Verb, _ arguments: String...) -> ModelCommand { .init(verb, [key], arguments) }
         let (other, member, choice) = (peer(of: key, pool), pick(Self.members), random.below(10))
+        if shrinksLimits, random.chance(0.03) { return on(.unlink) }
         if random.chance(0.12) {
             switch choice {
             case 0, 1: return ModelCommand(.del, some(pool))
             case 2, 3: return on(.expire, "1000000")
             case 4: return on(.persist)
+            // The model does not follow a short expiry to another key.
+            case 5...8 where key == expiringKey: return on(.persist)
             case 5, 6: return ModelCommand(.rename, [key, other])
             case 7: return ModelCommand(.copy, [key, other], ["replace"])
             case 8 where keys.databaseCount > 1: return ModelCommand(.move, [key, keys.namesake(of: key)])

@@ -49,6 +49,9 @@ final class SessionClient {
         guard let connection, connection.isOpen else { return }
         let (random, maker) = (stage.random, stage.maker)
         burstsLeft -= 1
+        if stage.plan.shrinksLimits, stage.clientCounts[.longPipeline] == nil, random.chance(0.015) {
+            return sendLongPipeline(on: connection)
+        }
         let count = 1 + random.below([2, 6, 6, 20][random.below(4)])
         while planned.count < count { plan(maker.kind()) }
         // Usually a transaction travels with its WATCH, but sometimes the client first waits for the reads.
@@ -69,6 +72,15 @@ final class SessionClient {
         }
     }
 
+    /// The pipeline counts as one request, so that it does not end the run.
+    private func sendLongPipeline(on connection: SimulatedConnection) {
+        let count = 200 + stage.random.below(200)
+        while planned.count < count { plan(stage.random.chance(0.5) ? .reads : .command) }
+        sentCount += 1
+        stage.count(.longPipeline)
+        connection.write(exchange(&planned, with: []).map { prepare($0, on: connection) })
+    }
+
     private func after(atMost nanoseconds: Int, _ body: @escaping () -> Void) {
         stage.world.after(UInt64(stage.random.below(nanoseconds)), body)
     }
@@ -76,6 +88,9 @@ final class SessionClient {
     private func connect() {
         guard let made = stage.connect() else { return }
         (connection, planned, database) = (made, [], 0)
+        if stage.plan.shrinksLimits {
+            (made.sendsBeforeReading, made.readsSlowly) = (stage.random.chance(0.4), stage.random.chance(0.25))
+        }
         made.onReply = { [self] exchange, reply in if let exchange { take(reply, to: exchange, on: made) } }
         made.onClose = { [self] in
             connection = nil

@@ -6,9 +6,11 @@ final class SessionStage {
     let plan: SessionPlan
     let random: SeededRandomness
     let history: SessionHistory
+    let causes: Causes
     let maker: RequestMaker
     private(set) var counts: [SessionCount: Int] = [:]
     private(set) var stringCounts: [StringCount: Int] = [:]
+    private(set) var clientCounts: [ClientCount: Int] = [:]
     private(set) var connections: [SimulatedConnection] = []
     private let onViolation: (String, String) -> Void
 
@@ -20,7 +22,8 @@ final class SessionStage {
         if !plan.movesShards, let map = cluster.shardMap {
             keys.groups = (0..<keys.count).map { Int(map.locate(plan.keys.slot(of: $0)).group.rawValue) }
         }
-        history = SessionHistory(keys)
+        history = SessionHistory(keys) { [world = cluster.world] in world.now }
+        causes = Causes(cluster)
         maker = RequestMaker(random.split(), plan)
     }
 
@@ -29,6 +32,8 @@ final class SessionStage {
     func count(_ event: SessionCount, times: Int = 1) { counts[event, default: 0] += times }
 
     func count(_ event: StringCount, times: Int = 1) { stringCounts[event, default: 0] += times }
+
+    func count(_ event: ClientCount) { clientCounts[event, default: 0] += 1 }
 
     func report(_ invariant: SessionInvariant, _ details: String) { onViolation(invariant.rawValue, details) }
 

@@ -3,7 +3,9 @@ struct ModelCommand {
     enum Verb: String {
         case get, set, setnx, getset, getdel, append, strlen, incrby, mget, mset, msetnx
         case getrange, setrange, getbit, setbit, bitfield, bitcount, bitpos, bitop
-        case del, exists, type, expire, persist, rename, copy, move
+        case del, exists, type, expire, pexpire, persist, rename, copy, move
+        /// Removes a key that never exists, whose name is that of the given key with padding.
+        case unlink
         case hset, hget, hdel, hgetall, hlen, hincrby
         case lpush, rpush, lpop, rpop, lrange, llen, ltrim, lmove, blpop, blmove
         case sadd, srem, spop, smembers, scard, smismember, smove, sunionstore, srandmember
@@ -29,6 +31,7 @@ struct ModelCommand {
     ///
     /// If that reply is not a string, the command is skipped.
     static let previousReply = "$"
+    static let keyPaddingBytes = 200
 
     var verb: Verb
     /// The keys that the command uses, even if it does not name them.

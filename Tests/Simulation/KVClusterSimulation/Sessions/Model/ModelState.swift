@@ -10,6 +10,18 @@ struct ModelEvent {
         /// One of the pops, for a blocked client that never got the element.
         case lostPop([ModelCommand], request: Int)
         case putBack(request: Int)
+        /// The time of a PEXPIRE runs out, which removes the key unless it has another expiry by now.
+        case expiry(ModelCommand)
+        /// A refusal, which is right only if the commands would use more data than this.
+        case refusal([ModelCommand], dataBytesMin: Int)
+
+        /// Whether the action leaves the records of watches, sums and pops alone.
+        var usesOnlyStore: Bool {
+            switch self {
+            case .step, .refusal: true
+            default: false
+            }
+        }
     }
 
     var action: Action
@@ -114,6 +126,11 @@ struct ModelState {
             guard reply.text != nil || reply.elements?.isEmpty == false else { return nil }
             records.lostPops[request] = Pop(key: pop.keys[0], reply: reply)
             return reply
+        case .expiry(let command):
+            let key = command.keys[0]
+            if store.entries[key].expiry == command.arguments[0] { store.entries[key] = ModelStore.Entry() }
+            return .ok
+        case .refusal(let commands, let bytesMin): return store.bytesUsed(by: commands) > bytesMin ? .ok : nil
         case .putBack(let request):
             guard let pop = records.lostPops.removeValue(forKey: request) else { return nil }
             let words = (pop.reply.elements ?? [pop.reply]).compactMap(\.text)

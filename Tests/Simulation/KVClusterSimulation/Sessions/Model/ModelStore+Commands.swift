@@ -16,9 +16,9 @@ extension ModelStore {
             try performOnSet(command, seen: seen, &choices)
         case .zadd, .zrem, .zincrby, .zrange, .zcard, .zpopmin: try performOnSortedSet(command)
         case .xadd, .xlen, .xrange, .xtrim: try performOnStream(command)
-        case .del, .exists, .type, .expire, .persist, .rename, .copy, .move, .flushdb, .flushall, .dbsize:
+        case .del, .exists, .type, .expire, .pexpire, .persist, .rename, .copy, .move, .flushdb, .flushall, .dbsize:
             try performOnKeys(command)
-        case .publish: .integer(0)
+        case .publish, .unlink: .integer(0)
         case .blpop, .blmove, .bzpopmin: preconditionFailure("the history has blocking commands in their plain forms")
         }
     }
@@ -31,12 +31,12 @@ extension ModelStore {
             let count = Set(keys).count(where: exists)
             for key in keys { entries[key] = Entry() }
             return command.verb == .del ? .integer(count) : .ok
-        case .expire:
-            entries[key].expires = exists(key)
+        case .expire, .pexpire:
+            entries[key].expiry = exists(key) ? command.arguments[0] : nil
             return RedisReply(exists(key))
         case .persist:
-            defer { entries[key].expires = false }
-            return RedisReply(entries[key].expires)
+            defer { entries[key].expiry = nil }
+            return RedisReply(entries[key].expiry != nil)
         case .rename:
             guard exists(key) else { throw .invalid }
             let moved = entries[key]

@@ -18,8 +18,8 @@ struct ModelStore {
 
     struct Entry: Hashable {
         var value = Value.absent
-        /// Whether the key has an expiry, which always lies after the end of the run.
-        var expires = false
+        /// The duration with which the key's expiry was set; only those of PEXPIRE end within the run.
+        var expiry: String?
     }
 
     enum Failure: Error {

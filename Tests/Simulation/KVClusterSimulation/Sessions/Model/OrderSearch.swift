@@ -118,7 +118,7 @@ struct OrderSearch {
         var found: [Prefix] = []
         for event in candidates where event < certainCount {
             let extended = extensions(of: prefix, by: event)
-            if case .step = events[event].model.action, events[event].model.writtenKeys.isEmpty, !extended.isEmpty {
+            if events[event].model.action.usesOnlyStore, events[event].model.writtenKeys.isEmpty, !extended.isEmpty {
                 return add(extended[0])
             }
             found += extended
@@ -142,13 +142,16 @@ struct OrderSearch {
                 events[$0].arrived < first.answered
             }
         var (others, chosen, ready): ([Int], [Int], [Int]) = (window.filter(isPending), [prefix.next], [])
-        var index = 0
+        var isChosen = Array(repeating: false, count: events.count)
+        var (index, markedCount) = (0, 0)
         while index < chosen.count {
             let event = chosen[index]
             index += 1
-            let waits = predecessors[event].filter(isPending)
-            if let earliest = waits.first {
-                guard !waits.contains(where: chosen.contains) else { continue }
+            for added in chosen[markedCount...] { isChosen[added] = true }
+            markedCount = chosen.count
+            // Only pending events are chosen. In a long pipeline, one of the nearest predecessors usually is.
+            guard predecessors[event].last(where: { isChosen[$0] }) == nil else { continue }
+            if let earliest = predecessors[event].first(where: isPending) {
                 chosen.append(earliest)
                 others.removeAll { $0 == earliest }
             } else {

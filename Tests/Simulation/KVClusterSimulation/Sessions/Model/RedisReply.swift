@@ -1,3 +1,5 @@
+import KVRequests
+
 /// A reply in RESP2, with its strings in their `ShortForm`.
 enum RedisReply: Hashable, CustomStringConvertible {
     case status(String)
@@ -23,7 +25,9 @@ enum RedisReply: Hashable, CustomStringConvertible {
 
     /// Whether the error says that the request exceeds a limit.
     var isAtLimit: Bool {
-        errorLine.map { line in ["limits.", "memory.limit", "16 MiB"].contains { line.contains($0) } } ?? false
+        guard let line = errorLine, !line.hasPrefix("WRONGTYPE"), !isUnknownOutcome else { return false }
+        return ["limits.", "memory.limit", "16 MiB"].contains { line.contains($0) }
+            || line.hasPrefix("ERR") && !hasLostUpload && !Limit.named(by: line).isEmpty
     }
 
     /// Whether a flush or a jump of the clock has removed a value between its upload and its write.

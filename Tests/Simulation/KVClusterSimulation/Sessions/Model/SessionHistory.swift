@@ -30,6 +30,17 @@ final class Exchange {
     var arrived = Int.max
     var answered = Int.max
     var reply: RedisReply?
+    /// When the client began to send, in nanoseconds.
+    fileprivate(set) var sentAt: UInt64 = 0
+    var sent: [(words: [String], bytes: Int)] = []
+    /// The connection's WATCH commands since its last EXEC, including this request.
+    var watchedCount = 0
+    /// The errors that the commands of a transaction got instead of QUEUED.
+    var queueingRefusals: [RedisReply] = []
+    /// Whether the client had closed the connection when the node replied.
+    var wasAbandoned = false
+    /// If set, the request's refusal has a cause only if the request would have used more data than this.
+    var dataBytesMin: Int?
 
     init(_ request: ClientRequest, sessionWrite: Int?, connection: Int) {
         (self.request, self.sessionWrite, self.connection) = (request, sessionWrite, connection)
@@ -38,15 +49,30 @@ final class Exchange {
 
 /// The requests that reached a node; it divides them into the events that the manual promises to be atomic.
 final class SessionHistory {
+    /// How much earlier and later than its time a key may expire, in nanoseconds.
+    private static let expirySlack: (early: UInt64, late: UInt64) = (2_000_000, 50_000_000)
+
+    /// All requests, including those that never arrived whole.
+    private(set) var sent: [Exchange] = []
     private(set) var exchanges: [Exchange] = []
-    private var ticks = 0
+    /// The time of each tick, in nanoseconds.
+    private var times: [UInt64] = [0]
+    private let now: () -> UInt64
     private let keys: SessionKeys
 
-    init(_ keys: SessionKeys) { self.keys = keys }
+    init(_ keys: SessionKeys, now: @escaping () -> UInt64) { (self.keys, self.now) = (keys, now) }
 
     func tick() -> Int {
-        ticks += 1
-        return ticks
+        times.append(now())
+        return times.count - 1
+    }
+
+    /// The time of a tick; the present if the tick has not happened.
+    func time(of tick: Int) -> UInt64 { tick < times.count ? times[tick] : now() }
+
+    func send(_ exchange: Exchange) {
+        exchange.sentAt = now()
+        sent.append(exchange)
     }
 
     func arrive(_ exchange: Exchange) {
@@ -62,7 +88,7 @@ final class SessionHistory {
     /// - Throws: `SimulationViolation` if no order of the requests explains their replies.
     func check(printsAll: Bool) throws -> Bool {
         printAll(if: printsAll)
-        var search = OrderSearch(events())
+        var search = OrderSearch(events() + exchanges.indices.compactMap { refusal(of: $0) ?? expiry(of: $0) })
         switch search.run(from: ModelState(keyCount: keys.count)) {
         case .explained: return true
         case .impossible(let event, let state): throw SessionInvariant.replies.violation(report(event, state))
@@ -103,6 +129,30 @@ final class SessionHistory {
             }
             return models.filter { $0.reply != nil || !$0.writtenKeys.isEmpty }.map { place($0, exchange, index) }
         }
+    }
+
+    private func refusal(of index: Int) -> OrderSearch.Event? {
+        let (exchange, commands) = (exchanges[index], exchanges[index].request.commands)
+        guard let bytes = exchange.dataBytesMin else { return nil }
+        var placed = place(event(.refusal(commands, dataBytesMin: bytes), commands, .ok), exchange, index)
+        (placed.model.writtenKeys, placed.scopes) = ([], [])
+        return placed
+    }
+
+    private func expiry(of index: Int) -> OrderSearch.Event? {
+        let exchange = exchanges[index]
+        let isCertain = exchange.reply == .integer(1)
+        guard let command = exchange.request.commands.first, command.verb == .pexpire,
+            isCertain || exchange.reply?.isUnknownOutcome != false, let milliseconds = UInt64(command.arguments[0])
+        else { return nil }
+        let earliest = time(of: exchange.arrived) + milliseconds * 1_000_000 - Self.expirySlack.early
+        let latest = time(of: exchange.answered) + milliseconds * 1_000_000 + Self.expirySlack.late
+        var placed = place(event(.expiry(command), [command], isCertain ? .ok : nil), exchange, index)
+        // An expiry belongs to no connection.
+        (placed.connection, placed.scopes) = (-1, [])
+        placed.arrived = times.lastIndex { $0 < earliest } ?? 0
+        placed.answered = times.firstIndex { $0 > latest } ?? times.count
+        return placed
     }
 
     /// Whether a write across groups may be half applied during a request; as the manual says, listings can see that.

@@ -46,6 +46,7 @@ extension ModelCommand {
         let names = verb.namesKeys ? keys.map { all.names[$0] } : []
         switch verb {
         case .mset, .msetnx: return [verb.rawValue] + zip(names, arguments).flatMap { [$0, $1] }
+        case .unlink: return [verb.rawValue, names[0] + String(repeating: "x", count: Self.keyPaddingBytes)]
         case .bitop: return [verb.rawValue] + arguments + names
         case .move: return [verb.rawValue, names[0], String(all.database(of: keys[1]))]
         default: return [verb.rawValue] + names + arguments

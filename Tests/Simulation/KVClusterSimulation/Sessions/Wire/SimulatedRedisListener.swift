@@ -1,7 +1,9 @@
 import KVBase
 import KVEnvironment
 import KVNode
+import KVRESP
 import KVRedisCommands
+import KVRequests
 import KVSimulation
 import KVTelemetry
 import Logging
@@ -9,7 +11,8 @@ import Logging
 /// The listener `resp` of one process of a node, set up as `kvnode` does it.
 // SENDABLE: the simulator runs in one thread.
 final class SimulatedRedisListener: @unchecked Sendable {
-    let shared: RESPShared
+    let server: RESPServer
+    let settings: RESPSettings
     let loop: SimulatedEventLoop
     let domain: SimulatedDomain
     /// Whether a client has sent the listener its CONFIG SET commands.
@@ -32,9 +35,12 @@ final class SimulatedRedisListener: @unchecked Sendable {
         plan.shrink(&settings)
         self.domain = domain
         loop = SimulatedEventLoop(scheduler, host.clock)
-        shared = RESPShared(node, nil, settings, Self.metrics, logger)
-        node.setProgramRunner(shared.makeScriptRunner(SimulatedEventLoop(home, host.clock)))
+        self.settings = settings
+        server = RESPServer(service: node, settings: settings, metrics: Self.metrics, logger: logger)
+        node.setProgramRunner(server.makeScriptRunner(SimulatedEventLoop(home, host.clock)))
     }
+
+    var replies: ReplyBudget? { settings.replies }
 
     /// All runs share one registry, which nothing reads, because creating each command's instruments is slow.
     private static let metrics = MetricRegistry(countsRequests: false)

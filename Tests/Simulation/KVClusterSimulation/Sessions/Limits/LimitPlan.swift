@@ -1,0 +1,53 @@
+import KVRequests
+import KVSimulation
+
+/// The limits that a seed shrinks.
+struct LimitPlan: CustomStringConvertible {
+    private(set) var values: [Limit: Int] = [:]
+
+    /// Shrinks nothing.
+    init() {}
+
+    init(_ random: SeededRandomness) {
+        // Refusals hide the paths behind them, so most seeds shrink only a few of the limits that refuse.
+        let share = [0.05, 0.15, 0.3][random.below(3)]
+        for limit in Limit.allCases where random.chance(limit.refusal == nil ? 0.4 : share) {
+            let range = limit.shrunkRange
+            values[limit] = range.lowerBound + random.below(1 + random.below(range.count))
+        }
+        // Stored strings may always grow to the length of an element.
+        if let bytes = values[.stringBytes] { values[.elementBytes] = min(bytes, values[.elementBytes] ?? bytes) }
+    }
+
+    var description: String {
+        Limit.allCases.compactMap { limit in values[limit].map { "\(limit) \($0)" } }.joined(separator: ", ")
+    }
+}
+
+extension Limit {
+    /// Values that the clients' requests sometimes exceed.
+    fileprivate var shrunkRange: ClosedRange<Int> {
+        switch self {
+        case .keyBytes: 100...ModelCommand.keyPaddingBytes
+        case .stringBytes: 3_000...12_000
+        case .elementBytes: 1_000...5_000
+        case .messageBytes: 50...200
+        case .commandArguments: 12...24
+        case .commandBytes, .argumentBytes, .queuedCommandBytes, .atomicBytes, .scriptReplyBytes: 2_000...12_000
+        case .watchedKeys, .blockingKeys, .scriptKeys, .loopScriptKeys, .sessionResults: 1...2
+        case .atomicReadBytes, .workingBytes, .commandReadBytes: 4_000...40_000
+        case .collectionReplyBytes, .transactionReplyBytes, .commandHeldBytes: 1_000...12_000
+        case .entryRowBytes, .entryPageBytes: 2_000...20_000
+        case .sessionResultBytes: 100...2_000
+        case .uploadMilliseconds: 5...100
+        case .executorJobs, .coordinatorJobs, .lockWaiters, .waitingScans: 1...3
+        case .executorBytes, .uncommittedBytes: 2_000...20_000
+        case .coordinatorBytes, .lockWaiterBytes: 10...500
+        case .waitingReads, .parkedRequests, .forwardedRequests: 4...20
+        case .viewPartBytes, .homeViewBytes, .homeTransactionReplyBytes, .homeFetchBytes: 10...1_000
+        case .executorRoundBytes, .continuedTrialBytes, .coordinatorRoundBytes, .forwardedMessageBytes: 10...1_000
+        case .coordinatorRoundJobs, .entryTransactions: 1...2
+        case .wholeForwardedReplyBytes, .linkReplyBytes: 2_000...8_000
+        }
+    }
+}

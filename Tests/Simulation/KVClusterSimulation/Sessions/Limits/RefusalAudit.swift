@@ -1,0 +1,83 @@
+import KVRequests
+
+/// Demands a cause for each refusal and each unknown outcome: an exceeded limit, a full queue, or a fault.
+struct RefusalAudit {
+    /// How long a request whose client got no outcome may still occupy a queue.
+    private static let lingerNanoseconds: UInt64 = 1_000_000_000
+
+    let history: SessionHistory
+    let causes: Causes
+
+    /// Returns the first failure without a cause.
+    ///
+    /// If the cause depends on the data, this sets the exchange's `dataBytesMin`, and leaves the verdict to the model.
+    func run() -> SimulationViolation? {
+        let unexplained = history.exchanges.flatMap { exchange in
+            let replies = exchange.queueingRefusals + (exchange.reply.map { $0.elements ?? [$0] } ?? [])
+            return replies.filter { ($0.isRefusal || $0.isUnknownOutcome) && !explains($0, of: exchange) }
+                .map { "\($0)\nin \(history.describe(exchange))" }
+        }
+        return unexplained.first.map(SessionInvariant.causes.violation)
+    }
+
+    private func explains(_ failure: RedisReply, of exchange: Exchange) -> Bool {
+        let line = failure.errorLine ?? ""
+        if line.contains("previous errors") { return !exchange.queueingRefusals.isEmpty }
+        if line.contains("a watched key could not be read") { return hasFailedWatch(exchange) }
+        if line.contains("client has closed its side") { return exchange.wasAbandoned }
+        // A retry may get the stored reply of an earlier attempt.
+        let attempts = exchange.sessionWrite.map { write in history.exchanges.filter { $0.sessionWrite == write } }
+        let span = (attempts?.map(\.sentAt).min() ?? exchange.sentAt)...history.time(of: exchange.answered)
+        if failure.hasLostUpload, inFlight(during: span).contains(where: \.flushes) { return true }
+        let named = Limit.named(by: line)
+        let exceeded = named.filter { isExceeded($0, by: exchange, during: span) }
+        for limit in exceeded where limit.value < limit.builtIn { causes.limits.noteRefusal(at: limit) }
+        let hasFault = causes.hasFault(during: span)
+        // The data that an earlier attempt or a deposed leader saw is not the model's data during this exchange.
+        if hasFault || attempts?.count ?? 1 > 1 { exchange.dataBytesMin = nil }
+        // No fault makes a request larger.
+        return !exceeded.isEmpty || hasFault && !failure.isAtLimit
+    }
+
+    private func isExceeded(_ limit: Limit, by exchange: Exchange, during span: ClosedRange<UInt64>) -> Bool {
+        let value = causes.value(of: limit)
+        switch limit.refusal?.evidence {
+        case nil: return false
+        case .request(let measure): return measure(exchange) > value
+        case .data(let factor):
+            exchange.dataBytesMin = min(exchange.dataBytesMin ?? .max, value / factor)
+            return true
+        case .requestsInFlight: return inFlight(during: span).reduce(0) { $0 + $1.requestCountMax } > value
+        case .bytesInFlight: return inFlight(during: span).reduce(0) { $0 + $1.chargedBytes } > value
+        case .milliseconds: return span.count / 1_000_000 + 1 >= value
+        case .sharedExcess: return causes.limits.wasExceeded(limit, during: span)
+        }
+    }
+
+    private func inFlight(during span: ClosedRange<UInt64>) -> [Exchange] {
+        history.sent.filter { other in
+            let linger = other.reply?.isUnknownOutcome == false ? 0 : Self.lingerNanoseconds
+            return other.sentAt <= span.upperBound && history.time(of: other.answered) + linger >= span.lowerBound
+        }
+    }
+
+    private func hasFailedWatch(_ exchange: Exchange) -> Bool {
+        guard case .transaction(_, let id) = exchange.request else { return false }
+        return history.exchanges.contains { if case .watch(_, id) = $0.request { $0.reply != .ok } else { false } }
+    }
+}
+
+extension Exchange {
+    fileprivate var flushes: Bool { request.commands.contains { $0.verb == .flushdb || $0.verb == .flushall } }
+
+    /// How many places in a queue the request may take: one for each key or shard, and a few for an upload.
+    fileprivate var requestCountMax: Int {
+        let shardsMax = 12
+        guard case .other = request else {
+            return request.commands.reduce(chargedBytes > 8_000 ? 4 : 1) {
+                $0 + ($1.verb.namesKeys ? $1.keys.count : shardsMax)
+            }
+        }
+        return shardsMax
+    }
+}
