@@ -84,7 +84,10 @@ enum CollectionAudit {
     private static func inspect(_ rows: CopiedRows, at place: String, _ findings: inout Findings) throws {
         var unused = Set(rows.pages.keys)
         for (key, row) in rows.collections {
-            do { unused.subtract(try CollectionEngine.verify(row, of: key[...], on: rows)) } catch {
+            do {
+                // The check reads the whole value, so it needs the built-in limits.
+                unused.subtract(try LimitScope([:]).enter { try CollectionEngine.verify(row, of: key[...], on: rows) })
+            } catch {
                 let details = "\(name(of: key, at: place)): \(error)"
                 throw SimulationViolation("each collection agrees with its pages", details)
             }

@@ -28,20 +28,21 @@ struct SessionPlan: Sendable {
     let keys: SessionKeys
     /// The size of long strings' pages; nil unless the run concentrates on such strings.
     let pageSize: StringPageSize?
-    /// Whether the seed may shrink any limit of the table; the clients are then more demanding.
-    let shrinksLimits: Bool
+    let focus: LimitFocus?
     let limits: LimitPlan
     /// The key that clients set to expire within the run, if any.
     let expiringKey: Int?
 
     init(seed: UInt64, _ options: SimulationOptions) {
         let random = SeededRandomness(seed: ~seed)
-        let hasLongStrings = options.strings || options.limits && random.chance(0.35)
-        shrinksLimits = options.limits
+        let focus = options.limits ? LimitFocus(seed: seed) : nil
+        let hasLongStrings =
+            options.strings || focus.map { $0.needsLongStrings || $0.keyKind == nil && random.chance(0.4) } == true
+        self.focus = focus
         self.seed = random.next()
         pageSize = hasLongStrings ? StringPageSize(shift: random.chance(0.85) ? 4 : 6) : nil
-        staysAtLowLevel = !hasLongStrings && random.chance(0.15)
-        isDivided = !staysAtLowLevel && random.chance(0.35)
+        staysAtLowLevel = !hasLongStrings && focus?.favourite == nil && random.chance(0.15)
+        isDivided = !staysAtLowLevel && random.chance(0.35) || focus?.needsGroups == true
         movesShards = random.chance(isDivided ? 0.35 : 0.12)
         splitsShards = !staysAtLowLevel && random.chance(0.2)
         // A fault excuses most refusals.
@@ -50,14 +51,18 @@ struct SessionPlan: Sendable {
         hasOwnLoop = random.chance(0.5)
         packedElementsMax = random.chance(0.6) ? 1 + random.below(4) : nil
         let usualKinds = staysAtLowLevel ? [.string, .counter] : [.string, .set] + SessionKeys.Kind.allCases
+        let kinds = focus?.keyKind.map { [$0] } ?? usualKinds
         keys = SessionKeys(
             random,
-            kinds: hasLongStrings ? Array(repeating: .string, count: 7) + [.hash] : usualKinds,
+            kinds: hasLongStrings ? Array(repeating: .string, count: 7) + [.hash] : kinds,
             databaseCount: !staysAtLowLevel && random.chance(0.3) ? 2 : 1
         )
         expiringKey = options.limits && random.chance(0.4) ? 0 : nil
-        limits = options.limits ? LimitPlan(random) : LimitPlan()
+        limits = focus.map { LimitPlan(random, focus: $0.limit) } ?? LimitPlan()
     }
+
+    /// Whether the seed may shrink any limit of the table; the clients are then more demanding.
+    var shrinksLimits: Bool { focus != nil }
 
     /// Whether nothing interrupts the nodes, so that each node can remove its own uploads.
     var isCalm: Bool { !hasFaults && !movesShards && !splitsShards && !shrinksLimits }

@@ -8,13 +8,14 @@ struct LimitPlan: CustomStringConvertible {
     /// Shrinks nothing.
     init() {}
 
-    init(_ random: SeededRandomness) {
+    init(_ random: SeededRandomness, focus: Limit) {
         // Refusals hide the paths behind them, so most seeds shrink only a few of the limits that refuse.
         let share = [0.05, 0.15, 0.3][random.below(3)]
         for limit in Limit.allCases where random.chance(limit.refusal == nil ? 0.4 : share) {
             let range = limit.shrunkRange
             values[limit] = range.lowerBound + random.below(1 + random.below(range.count))
         }
+        values[focus] = focus.shrunkRange.lowerBound
         // Stored strings may always grow to the length of an element.
         if let bytes = values[.stringBytes] { values[.elementBytes] = min(bytes, values[.elementBytes] ?? bytes) }
     }
@@ -36,14 +37,16 @@ extension Limit {
         case .commandBytes, .argumentBytes, .queuedCommandBytes, .atomicBytes, .scriptReplyBytes: 2_000...12_000
         case .watchedKeys, .blockingKeys, .scriptKeys, .loopScriptKeys, .sessionResults: 1...2
         case .atomicReadBytes, .workingBytes, .commandReadBytes: 4_000...40_000
-        case .collectionReplyBytes, .transactionReplyBytes, .commandHeldBytes: 1_000...12_000
-        case .entryRowBytes, .entryPageBytes: 2_000...20_000
+        case .collectionReplyBytes, .transactionReplyBytes: 1_000...12_000
+        case .commandHeldBytes: 100...2_000
+        // An entry must hold one part of a large write.
+        case .entryRowBytes, .entryPageBytes: 5_000...20_000
         case .sessionResultBytes: 100...2_000
         case .uploadMilliseconds: 5...100
-        case .executorJobs, .coordinatorJobs, .lockWaiters, .waitingScans: 1...3
+        case .executorJobs, .coordinatorJobs, .lockWaiters, .waitingScans, .parkedRequests: 1...3
         case .executorBytes, .uncommittedBytes: 2_000...20_000
         case .coordinatorBytes, .lockWaiterBytes: 10...500
-        case .waitingReads, .parkedRequests, .forwardedRequests: 4...20
+        case .waitingReads, .forwardedRequests: 4...20
         case .viewPartBytes, .homeViewBytes, .homeTransactionReplyBytes, .homeFetchBytes: 10...1_000
         case .executorRoundBytes, .continuedTrialBytes, .coordinatorRoundBytes, .forwardedMessageBytes: 10...1_000
         case .coordinatorRoundJobs, .entryTransactions: 1...2

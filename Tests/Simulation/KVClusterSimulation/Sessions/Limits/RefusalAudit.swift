@@ -13,8 +13,7 @@ struct RefusalAudit {
     /// If the cause depends on the data, this sets the exchange's `dataBytesMin`, and leaves the verdict to the model.
     func run() -> SimulationViolation? {
         let unexplained = history.exchanges.flatMap { exchange in
-            let replies = exchange.queueingRefusals + (exchange.reply.map { $0.elements ?? [$0] } ?? [])
-            return replies.filter { ($0.isRefusal || $0.isUnknownOutcome) && !explains($0, of: exchange) }
+            exchange.failures.filter { !explains($0, of: exchange) }
                 .map { "\($0)\nin \(history.describe(exchange))" }
         }
         return unexplained.first.map(SessionInvariant.causes.violation)
@@ -25,6 +24,7 @@ struct RefusalAudit {
         if line.contains("previous errors") { return !exchange.queueingRefusals.isEmpty }
         if line.contains("a watched key could not be read") { return hasFailedWatch(exchange) }
         if line.contains("client has closed its side") { return exchange.wasAbandoned }
+        if failure.followsFailedRead { return hasFailedRead(before: exchange) }
         // A retry may get the stored reply of an earlier attempt.
         let attempts = exchange.sessionWrite.map { write in history.exchanges.filter { $0.sessionWrite == write } }
         let span = (attempts?.map(\.sentAt).min() ?? exchange.sentAt)...history.time(of: exchange.answered)
@@ -61,6 +61,14 @@ struct RefusalAudit {
         }
     }
 
+    /// Whether a read on the same connection failed, and the client sent the exchange before it knew that.
+    private func hasFailedRead(before exchange: Exchange) -> Bool {
+        history.exchanges.contains { read in
+            read.connection == exchange.connection && read.arrived < exchange.arrived && read.readAt >= exchange.sentAt
+                && read.failures.contains { !$0.followsFailedRead }
+        }
+    }
+
     private func hasFailedWatch(_ exchange: Exchange) -> Bool {
         guard case .transaction(_, let id) = exchange.request else { return false }
         return history.exchanges.contains { if case .watch(_, id) = $0.request { $0.reply != .ok } else { false } }
@@ -68,6 +76,11 @@ struct RefusalAudit {
 }
 
 extension Exchange {
+    fileprivate var failures: [RedisReply] {
+        let replies = queueingRefusals + (reply.map { $0.elements ?? [$0] } ?? [])
+        return replies.filter { $0.isRefusal || $0.isUnknownOutcome }
+    }
+
     fileprivate var flushes: Bool { request.commands.contains { $0.verb == .flushdb || $0.verb == .flushall } }
 
     /// How many places in a queue the request may take: one for each key or shard, and a few for an upload.

@@ -32,6 +32,8 @@ final class Exchange {
     var reply: RedisReply?
     /// When the client began to send, in nanoseconds.
     fileprivate(set) var sentAt: UInt64 = 0
+    /// When the client read the reply.
+    var readAt = UInt64.max
     var sent: [(words: [String], bytes: Int)] = []
     /// The connection's WATCH commands since its last EXEC, including this request.
     var watchedCount = 0

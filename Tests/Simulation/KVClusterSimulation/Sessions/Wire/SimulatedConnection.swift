@@ -125,6 +125,7 @@ final class SimulatedConnection: @unchecked Sendable {
             socket.receive(bytesMax: readsSlowly ? 4_096 : .max)
             while isOpen, let next = unread.first, next.end <= socket.deliveredBytes {
                 unread.removeFirst()
+                next.exchange?.readAt = stage.world.now
                 onReply(next.exchange, next.reply)
             }
             readSoon()

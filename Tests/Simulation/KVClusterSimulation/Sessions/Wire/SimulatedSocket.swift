@@ -73,6 +73,7 @@ final class SimulatedSocket: ByteStream, @unchecked Sendable {
 
     // MARK: The node's end
 
+    var hasPendingInput: Bool { readBytes < arrivedBytes }
     var queuedBytes: Int { isClosed ? 0 : sentBytes - acceptedBytes }
 
     func open(for owner: (any ByteStreamOwner)?) {

@@ -1,0 +1,34 @@
+import KVRequests
+
+/// The limit that a seed aims at, and what the run needs in order to meet it.
+///
+/// Consecutive seeds take the limits in turn, so that a batch meets even those that chance seldom reaches.
+struct LimitFocus {
+    let limit: Limit
+    private(set) var needsGroups = false
+    private(set) var needsLongStrings = false
+    /// The only type of the run's keys, if it matters.
+    private(set) var keyKind: SessionKeys.Kind?
+    private(set) var favourite: RequestMaker.Kind?
+
+    init(seed: UInt64) {
+        limit = Limit.allCases[Int(seed % UInt64(Limit.allCases.count))]
+        switch limit {
+        case .stringBytes, .uploadMilliseconds: (needsLongStrings, favourite) = (true, .command)
+        case .coordinatorJobs, .coordinatorBytes, .coordinatorRoundJobs, .coordinatorRoundBytes, .homeFetchBytes:
+            (needsGroups, favourite) = (true, .transaction)
+        case .lockWaiters, .lockWaiterBytes: (needsGroups, favourite) = (true, .watchedTransaction)
+        case .blockingKeys: (keyKind, favourite) = (.list, .blockingPop)
+        case .watchedKeys: favourite = .watchedTransaction
+        case .waitingScans: favourite = .keyCount
+        case .sessionResults, .sessionResultBytes: favourite = .sessionWrite
+        case .executorJobs, .executorBytes, .atomicReadBytes, .workingBytes, .scriptReplyBytes, .entryPageBytes:
+            (keyKind, favourite) = (.list, .script)
+        case .commandHeldBytes, .commandReadBytes, .collectionReplyBytes: (keyKind, favourite) = (.set, .transaction)
+        case .entryRowBytes, .transactionReplyBytes, .homeTransactionReplyBytes:
+            (keyKind, favourite) = (.string, .transaction)
+        case .viewPartBytes, .homeViewBytes, .linkReplyBytes: (keyKind, favourite) = (.string, .command)
+        default: break
+        }
+    }
+}
