@@ -14,6 +14,8 @@ package protocol ByteStream: AnyObject {
     var isWritable: Bool { get }
     /// A count that grows whenever the other side reads; it costs a system call.
     var deliveredBytes: Int { get }
+    /// Whether input has reached this host that the owner has not received; it costs a system call.
+    var hasPendingInput: Bool { get }
     /// The error that has broken the connection, if any.
     var failure: (any Error)? { get }
 
@@ -36,6 +38,11 @@ package protocol ByteStream: AnyObject {
 
     /// Closes now, and drops the queued bytes.
     func close()
+}
+
+extension ByteStream {
+    /// The default suits a stream that never holds back input.
+    package var hasPendingInput: Bool { false }
 }
 
 package protocol ByteStreamOwner: AnyObject {

@@ -61,6 +61,12 @@ final class SocketStream: ByteStream {
         return writtenBytes - (stage == .closed ? 0 : StallWatch.bytesInKernel(of: descriptor))
     }
 
+    var hasPendingInput: Bool {
+        var count: CInt = 0
+        if stage != .closed { _ = ioctl(descriptor, UInt(FIONREAD), &count) }
+        return count > 0 || heldInput != nil || receiveSlot != nil
+    }
+
     func open(for owner: (any ByteStreamOwner)?) {
         precondition(stage != .closed, "a closed stream cannot be opened")
         (self.owner, readsPerTurn) = (owner, owner?.readsPerTurn ?? 1)

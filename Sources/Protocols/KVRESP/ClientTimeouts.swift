@@ -27,7 +27,11 @@ struct ClientTimeouts {
                 for case let connection as RESPConnection in sessions.compactMap(\.transport) {
                     guard let reason = connection.exceededTimeout(self, now: now) else { continue }
                     shared.timeouts[reason]?.add()
-                    connection.close()
+                    if reason == "slow_reader" {
+                        connection.session.closeSlowReader(because: "resp.write_timeout has passed")
+                    } else {
+                        connection.close()
+                    }
                 }
             }
         }
@@ -60,16 +64,16 @@ struct ClientTimeouts {
 struct WriteProgress {
     /// When a check last found the socket full.
     private(set) var lastStallAt: UInt64 = 0
-    private var stall: (since: UInt64, waitingBytes: Int)?
+    private var stall: (since: UInt64, transferred: Int)?
 
     mutating func noteWritable() { stall = nil }
 
     /// Records that the socket is full, and returns how long the client has made no progress.
     ///
-    /// The time restarts whenever the pending output shrinks, so a slow reader does not time out.
-    mutating func noteStall(waitingBytes: Int, now: UInt64) -> UInt64 {
-        let since = stall.map { waitingBytes < $0.waitingBytes ? now : $0.since } ?? now
-        (stall, lastStallAt) = ((since, waitingBytes), now)
+    /// The time restarts whenever `transferred` changes, so a slow reader does not time out.
+    mutating func noteStall(transferred: Int, now: UInt64) -> UInt64 {
+        let since = stall.map { transferred != $0.transferred ? now : $0.since } ?? now
+        (stall, lastStallAt) = ((since, transferred), now)
         return now - since
     }
 }

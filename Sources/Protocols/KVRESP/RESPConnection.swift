@@ -7,8 +7,8 @@ import NIOCore
 
 /// Connects a `ByteStream` to a `RedisSession`.
 ///
-/// While the session is paused, the connection stops reading, so that TCP holds the client back. It also pauses the
-/// session if the client leaves too many replies unread.
+/// While the session wants no input, the connection stops reading, so that TCP holds the client back. It pauses the
+/// session if the client leaves too many replies unread, but closes only a client that has stopped reading.
 final class RESPConnection: ByteStreamOwner, SessionTransport {
     private enum Phase {
         case open
@@ -24,8 +24,11 @@ final class RESPConnection: ByteStreamOwner, SessionTransport {
     /// Checks the first bytes on a plaintext port; nil after them.
     private var unexpectedTLS: UnexpectedTLS.Notice?
     private var phase = Phase.open
-    /// Bytes received after the decision to close.
+    /// Bytes received after the decision to close, once the socket had taken all replies.
     private var droppedBytes = 0
+    /// Bytes received before that decision.
+    private var takenBytes = 0
+    private var lingerTimer: ConnectionTimer?
     private var progress = WriteProgress()
     private lazy var stalls = StallWatch()
 
@@ -39,7 +42,11 @@ final class RESPConnection: ByteStreamOwner, SessionTransport {
 
     func streamReceived(_ bytes: ByteBuffer) {
         unexpectedTLS.take()?.check(bytes, from: stream.remoteAddress)
-        if session.isClosing { droppedBytes += bytes.readableBytes }
+        if !session.isClosing {
+            takenBytes += bytes.readableBytes
+        } else if session.backlog.queuedBytes == 0 {
+            droppedBytes += bytes.readableBytes
+        }
         session.receive(bytes)
         session.endBurst()
         if isLingering {
@@ -52,11 +59,15 @@ final class RESPConnection: ByteStreamOwner, SessionTransport {
     func streamInputEnded() { if isLingering { stream.closeWhenSent() } else { session.endInput() } }
 
     func streamClosed() {
-        phase = .closed
-        session.transportClosed()
+        let hasClientLeft = exchange(&phase, with: .closed) == .open
+        lingerTimer?.cancel()
+        if !hasClientLeft { session.transportClosed() }
         countQueued()
         forgetUnread()
+        if hasClientLeft { session.clientLeft() }
     }
+
+    var hasPendingInput: Bool { stream.hasPendingInput }
 
     func send(_ bytes: ByteBuffer) { stream.send(bytes) }
 
@@ -66,6 +77,7 @@ final class RESPConnection: ByteStreamOwner, SessionTransport {
 
     func streamQueueChanged() {
         countQueued()
+        if isLingering { limitLingering() }
         guard session.backlog.isWritable != stream.isWritable else { return }
         session.backlog.isWritable = stream.isWritable
         guard stream.isWritable else { return }
@@ -88,24 +100,38 @@ final class RESPConnection: ByteStreamOwner, SessionTransport {
 
     /// Charges the queued bytes to the node's budget for replies, and disconnects a stalled client if that runs short.
     private func countQueued() {
-        guard let budget = shared.settings.replies else { return }
         let bytes = stream.queuedBytes
-        _ = budget.unread.add(bytes - exchange(&session.backlog.queuedBytes, with: bytes))
+        let growth = bytes - exchange(&session.backlog.queuedBytes, with: bytes)
+        _ = shared.settings.replies?.unread.add(growth)
         guard bytes > 0 else { return session.isWaiting ? session.markDirty() : () }
-        stalls.watch(on: stream.eventLoop) { [stream] in
-            stream.queuedBytes > 0 ? stream.deliveredBytes : nil
+        stalls.watch(on: stream.eventLoop) { [self] in
+            stream.queuedBytes > 0 ? transferred : nil
         } onStall: { [self] in
-            // The session may have been paused while memory was short, with its client still sending a pipeline.
-            guard budget.needsRoom else { return session.markDirty() }
+            closeIfMemoryIsShort()
+        }
+    }
+
+    /// A count that grows while the client reads, or is still sending its pipeline; a trickle of input does not count.
+    private var transferred: Int { stream.deliveredBytes + takenBytes / (64 << 10) }
+
+    private func closeIfMemoryIsShort() {
+        recountUnread()
+        if stream.queuedBytes > shared.settings.outputBytesMax || shared.unreadBytes.isExceeded {
+            shared.outputOverflows.add()
+            session.closeSlowReader(because: "unread replies exceed the output limit")
+        } else if shared.settings.replies?.needsRoom == true {
             shared.timeouts["slow_reader"]?.add()
-            close()
+            session.closeSlowReader(because: "the node needs their memory")
+        } else {
+            // The session may have been paused while memory was short, with its client still sending a pipeline.
+            session.markDirty()
         }
     }
 
     func countUnread(_ bytes: Int) {
         session.backlog.unreadBytes += bytes
         session.reportBacklog()
-        if !shared.unreadBytes.add(bytes), session.closeForOverflow() { shared.outputOverflows.add() }
+        _ = shared.unreadBytes.add(bytes)
     }
 
     func recountUnread() {
@@ -130,14 +156,17 @@ final class RESPConnection: ByteStreamOwner, SessionTransport {
     /// The metric label of the timeout that the client has exceeded, or nil.
     func exceededTimeout(_ timeouts: ClientTimeouts, now: UInt64) -> String? {
         guard phase != .closed else { return nil }
-        guard stream.isWritable, phase != .flushing else {
-            return timeouts.exceeded(stalledFor: progress.noteStall(waitingBytes: stream.queuedBytes, now: now))
+        guard stream.isWritable, phase != .flushing, !isLingering || lingerTimer != nil else {
+            return timeouts.exceeded(stalledFor: progress.noteStall(transferred: transferred, now: now))
         }
         progress.noteWritable()
         return timeouts.exceeded(by: session.activity, lastStallAt: progress.lastStallAt, now: now)
     }
 
-    func close() { stream.close() }
+    func close() {
+        phase = .closed
+        stream.close()
+    }
 
     func finish(lingering: Bool) {
         guard phase == .open else { return }
@@ -154,10 +183,16 @@ final class RESPConnection: ByteStreamOwner, SessionTransport {
     /// Closing with unread input would reset the connection, and the client might never see the error.
     private func linger() {
         phase = .lingering
-        ConnectionTimer(on: stream.eventLoop, in: TimeAmount(shared.settings.lingerTimeout)) { [weak self] in
-            self?.close()
-        }
+        limitLingering()
         stream.setReading(true)
         stream.closeOutput()
+    }
+
+    /// Starts the timeout once the socket has taken all replies, so that a slow reader loses none.
+    private func limitLingering() {
+        guard lingerTimer == nil, stream.queuedBytes == 0 else { return }
+        lingerTimer = ConnectionTimer(on: stream.eventLoop, in: TimeAmount(shared.settings.lingerTimeout)) { [self] in
+            close()
+        }
     }
 }

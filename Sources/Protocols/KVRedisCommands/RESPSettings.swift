@@ -69,13 +69,17 @@ package struct RESPSettings: Sendable {
     package var requestsInFlightMax = 1_024
     /// A connection yields to other connections after writing this many bytes of replies.
     package var turnOutputBytesMax = 1 << 20
-    /// The server stops reading from a client while that client has this many bytes of unread replies.
+    /// A client's commands wait while that client has this many bytes of unread replies.
     package var unreadBytesMax = 64 << 20
-    /// How many bytes of replies may wait for a client before it is disconnected.
+    /// How many bytes of waiting commands are read from a client whose socket is full.
+    ///
+    /// Reading also pauses while half of `buffers` is used.
+    package var readAheadBytesMax = 1 << 30
+    /// A client with more bytes of unread replies is disconnected as soon as it stops reading.
     package var outputBytesMax = 256 << 20
     /// The maximum total size of all clients' unread replies, in bytes.
     ///
-    /// A client that pushes the total over this limit is disconnected.
+    /// Above it, clients that have stopped reading are disconnected.
     package var outputBytesTotalMax = 512 << 20
     /// The longest reply that is built whole, as for MGET or EXEC; the limits on unread replies leave room for it.
     package var wholeReplyBytesMax = 0

@@ -90,6 +90,9 @@ package final class RESPShared: Sendable {
     package let acceptFailures: Counter
     package let outputOverflows: Counter
     let inputOverflows: Counter
+    /// Connections that were closed in the middle of a long reply.
+    let brokenReplies: Counter
+    let writesBehindFailedReads: Counter
     /// Connections that were closed so that their clients ask a sentinel for another node.
     package let dismissals: Counter
     /// The budget for buffered commands that have not run yet.
@@ -175,6 +178,8 @@ package final class RESPShared: Sendable {
         acceptFailures = registry.counter(.rejectedTotal, transport, "accept")
         outputOverflows = registry.counter(.rejectedTotal, transport, "output_bound")
         inputOverflows = registry.counter(.rejectedTotal, transport, "input_bound")
+        brokenReplies = registry.counter(.rejectedTotal, transport, "broken_reply")
+        writesBehindFailedReads = registry.counter(.rejectedTotal, transport, "failed_read")
         dismissals = registry.counter(.rejectedTotal, transport, "sent_to_sentinel")
         timeouts = Dictionary(
             uniqueKeysWithValues: ["idle", "slow_command", "slow_reader"].map {

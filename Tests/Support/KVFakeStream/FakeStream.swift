@@ -1,7 +1,7 @@
 package import KVSockets
 package import NIOCore
 
-/// A `ByteStream` without a socket, whose other end is the test; it never queues output or holds back input.
+/// A `ByteStream` without a socket, whose other end is the test; it only pretends to queue output or hold input.
 package final class FakeStream: ByteStream {
     package let eventLoop: any EventLoop
     package var localAddress: SocketAddress?
@@ -20,19 +20,22 @@ package final class FakeStream: ByteStream {
 
     package func endInput() { owner?.streamInputEnded() }
 
-    package var queuedBytes: Int { 0 }
-    package var deliveredBytes: Int { 0 }
+    package var queuedBytes = 0 { didSet { owner?.streamQueueChanged() } }
+    package var deliveredBytes = 0
+    package var hasPendingInput = false
+    package private(set) var isReading = true
     package var failure: (any Error)? { nil }
 
     package func open(for owner: (any ByteStreamOwner)?) { self.owner = owner }
     package func send(_ bytes: ByteBuffer) { onSend(bytes) }
-    package func setReading(_ isReading: Bool) {}
+    package func setReading(_ isReading: Bool) { self.isReading = isReading }
     package func closeOutput() { closeWhenSent() }
     package func closeWhenSent() { if !isHandshaking { close() } }
 
     package func close() {
         let (last, notify) = (owner, onClose)
         (owner, onSend, onClose) = (nil, { _ in }, {})
+        queuedBytes = 0
         last?.streamClosed()
         notify()
     }

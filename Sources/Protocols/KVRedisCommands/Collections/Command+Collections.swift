@@ -72,6 +72,9 @@ struct CollectionCommands: CommandHandlers {
         ) { arguments[$0 + 1] }
         if command.changesNothing(count: arguments.count - 1, { arguments[$0 + 1] }) {
             session.destination.markLoggedRead(tag)
+            if command.isWrite, !session.destination.isCapturing {
+                session.readGuard.noteLoggedRead(tag >> 20, ofStoredKey: arguments[1])
+            }
         }
         if let spannedSlots {
             session.destination.spanSlots(spannedSlots)

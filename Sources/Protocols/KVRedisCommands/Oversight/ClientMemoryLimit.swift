@@ -68,6 +68,10 @@ final class ClientMemoryLimit: Sendable {
     var isOn: Bool { isSet.load(ordering: .relaxed) }
     var text: String { state.withLock { $0.value.text } }
 
+    func isHalfUsed(dataBytesMax: UInt64) -> Bool {
+        isOn && state.withLock { $0.byteCount > $0.value.bytes(dataBytesMax: dataBytesMax) / 2 }
+    }
+
     /// Changes the limit.
     ///
     /// A client is not checked against the new limit until its memory use changes.

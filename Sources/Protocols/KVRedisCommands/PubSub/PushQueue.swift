@@ -43,6 +43,8 @@ struct PushQueue: SessionPart {
         ///
         /// If a command is blocked, they wait only for the commands that precede it.
         fileprivate var heldPushes = ByteBuffer()
+        /// An upper bound on the bytes of unread pushes; a long reply must not count toward their limit.
+        fileprivate var unreadBytes = 0
     }
 
     let session: RedisSession
@@ -57,11 +59,10 @@ struct PushQueue: SessionPart {
 
     func push(_ pushes: Pushes) {
         guard !session.isClosing, !session.hasOverflowed, hasRoomForPush else { return }
-        // Each subscriber gets its own copy of a large message, so first check the limit on the unread bytes of all
-        // clients.
-        if pushes.byteCount >= Self.earlyWriteBytes,
-            shared.unreadBytes.isExceeded
-        {
+        // Pushes cannot wait, and each subscriber gets its own copy, so check the limit for all clients first.
+        state.unreadBytes += pushes.byteCount
+        let addedBytes = session.backlog.isWritable ? pushes.byteCount : session.pushesState.unreadBytes
+        if addedBytes >= Self.earlyWriteBytes, shared.unreadBytes.isExceeded {
             shared.outputOverflows.add()
             session.abandon()
             return
@@ -95,17 +96,23 @@ struct PushQueue: SessionPart {
         session.replies.head < min(sequence, session.blocking.blockedSequence ?? .max)
     }
 
+    private func countUnreadPushes() -> Int {
+        let buffered = session.replies.outputBytes + state.heldPushes.readableBytes + session.replies.stashedBytes
+        let bytes = min(session.pushesState.unreadBytes, session.backlog.unreadBytes + buffered)
+        state.unreadBytes = bytes
+        return bytes
+    }
+
     /// Whether the client has few enough unread bytes to receive another push.
     ///
     /// If it has too many, reading this property disconnects it.
     private var hasRoomForPush: Bool {
         let limit = shared.settings.pushBytesMax
-        let buffered = session.replies.outputBytes + state.heldPushes.readableBytes
-        guard session.backlog.unreadBytes + buffered + session.replies.stashedBytes > limit else { return true }
+        guard countUnreadPushes() > limit else { return true }
         // Recount the unread bytes. The cached count can be too high, because it is reset only when the transport
         // becomes writable again.
         session.transport?.recountUnread()
-        guard session.backlog.unreadBytes + buffered + session.replies.stashedBytes > limit else { return true }
+        guard countUnreadPushes() > limit else { return true }
         shared.messages.slowSubscribers.add()
         shared.logger.warning(
             "client disconnected: it left more than \(limit) bytes of messages unread",

@@ -12,8 +12,8 @@ struct LongReplies {
     struct Part {
         /// The encoded part, held until all earlier replies are written.
         var bytes: ByteBuffer
-        /// The number of the next part of a result; 0 after the last one.
-        var next: Int64 = 0
+        /// The reply that names the next part of a result, and keeps that part available; nil after the last one.
+        var next: OwnedReply?
         /// The source of a long string's further parts; nil after the last one.
         var string: StringReply?
     }
@@ -28,18 +28,10 @@ struct LongReplies {
     var sentTag: UInt64 = 0
     /// The held parts of long replies, keyed by the command's sequence number.
     private var parts: [UInt64: Part] = [:]
-    private(set) var heldBytes = 0
 
     var isEmpty: Bool { parts.isEmpty }
 
-    mutating func hold(_ part: Part, for sequence: UInt64) {
-        parts[sequence] = part
-        heldBytes += part.bytes.readableBytes
-    }
+    mutating func hold(_ part: Part, for sequence: UInt64) { parts[sequence] = part }
 
-    mutating func take(_ sequence: UInt64) -> Part? {
-        guard let part = parts.removeValue(forKey: sequence) else { return nil }
-        heldBytes -= part.bytes.readableBytes
-        return part
-    }
+    mutating func take(_ sequence: UInt64) -> Part? { parts.removeValue(forKey: sequence) }
 }

@@ -76,6 +76,8 @@ final class Aggregate {
     /// How many parts wrote something.
     var writes = 0
     var errorLine: String?
+    /// Whether the values together have exceeded their limit.
+    var isTooLong = false
     var outcome = 0
     /// For MGET and for EXEC over several slots: the position of each value in `bytes`; a negative count means null.
     var values: [ArgumentRange]

@@ -209,6 +209,7 @@ extension Aggregate {
         if reply.outcome == .done || reply.outcome == .found || reply.outcome == .number { sum += 1 }
         guard part < values.count, let value = reply.value else { return }
         guard bytes.count + value.count <= bytesMax else {
+            isTooLong = true
             errorLine = "ERR the reply would exceed the limit of \(bytesMax) bytes"
             return
         }

@@ -184,7 +184,10 @@ struct ReplyQueue: SessionPart {
         if reply.outcome == .opened { return openDownload(sequence, reply) }
         if slot.hasAggregate { return aggregate(tag, reply) }
         if slot.source != nil {
-            if reply.outcome == .result, reply.integer != 0 { return holdPart(sequence, reply) }
+            if reply.outcome == .result, reply.integer != 0 {
+                session.pipeline.beginLongReply()
+                return holdPart(sequence, reply)
+            }
             state.longReplies.commandCount -= 1
         }
         let outcome = reply.operationOutcome
@@ -205,7 +208,6 @@ struct ReplyQueue: SessionPart {
         }
         loop.record(slot.command, outcome, startedAt: slot.startedAt, of: session)
         session.markDirty()
-        checkOutput()
     }
 
     @inline(never)
@@ -221,6 +223,7 @@ struct ReplyQueue: SessionPart {
             return true
         }
         shared.reject(error)
+        if let error, state.pending.changesNothing(sequence) { session.readGuard.noteFailure(of: sequence, error) }
         if error?.code == .overloaded, session.pipeline.sendsMuch { session.reader.rest() }
         if session.subscriber.isListening { session.tracking.distrustOwnWrites() }
         if error?.code == .permissionDenied {
@@ -238,6 +241,7 @@ struct ReplyQueue: SessionPart {
         }
         if slot.shape.isWhole { return finish(sequence, slot, aggregate, reply) }
         aggregate.take(part: Int(tag & 0xfffff), reply, bytesMax: shared.settings.outputBytesMax)
+        if slot.shape == .values, aggregate.isTooLong { session.readGuard.noteFailure(of: sequence, .repliesTooMuch) }
         if slot.shape == .values, sendsValuesEarly(aggregate, sequence, slot) { return }
         guard aggregate.remaining == 0 else { return }
         if slot.shape == .watched { session.transaction.noteVersions(aggregate) }
@@ -256,9 +260,12 @@ struct ReplyQueue: SessionPart {
     ) {
         let now = shared.settings.now
         var outcome = reply.operationOutcome
-        if outcome == .ok, let capture = aggregate.capture, capture.isSingle, capture.changesNothing {
-            // A read that went through the log is a hit or a miss like any other.
-            try? ReplyFormat.decode(reply.value ?? .empty) { _, read in outcome = read.operationOutcome }
+        if outcome == .ok, let capture = aggregate.capture, capture.changesNothing {
+            try? ReplyFormat.decode(reply.value ?? .empty) { _, read in
+                if let error = read.error { session.readGuard.noteFailure(of: sequence, error) }
+                // A read that went through the log is a hit or a miss like any other.
+                if capture.isSingle { outcome = read.operationOutcome }
+            }
         }
         emit(sequence, slot, outcome) { output in
             output.write(reply, as: slot.shape, aggregate, isRESP3: slot.isRESP3, now: now)
@@ -290,7 +297,6 @@ struct ReplyQueue: SessionPart {
         }
         loop.record(slot.command, outcome, startedAt: slot.startedAt, of: session)
         session.markDirty()
-        checkOutput()
     }
 
     /// Turns a not-leader error into MOVED, for Redis Cluster clients.
@@ -320,6 +326,7 @@ struct ReplyQueue: SessionPart {
             state.output.writeArrayHead(aggregate.values.count)
         }
         if let line = aggregate.errorLine {
+            guard !session.hasClientLeft else { return false }
             abandonReply(because: line)
             return true
         }
@@ -335,12 +342,12 @@ struct ReplyQueue: SessionPart {
 
     /// Encodes one part of a long reply, and holds it until it can be sent.
     private func holdPart(_ sequence: UInt64, _ reply: borrowing Reply) {
-        var part = LongReplies.Part(bytes: ByteBuffer(), next: reply.integer)
+        var part = LongReplies.Part(bytes: ByteBuffer(), next: reply.integer == 0 ? nil : OwnedReply(copying: reply))
+        part.next?.value = nil
         let slot = state.pending[sequence]
         part.bytes.write(reply, as: slot.shape, isRESP3: slot.isRESP3) { shared.settings.now() }
         state.longReplies.hold(part, for: sequence)
         session.markDirty()
-        checkOutput()
     }
 
     /// Sends the buffered part of the oldest command's long reply, and requests the next part.
@@ -349,27 +356,45 @@ struct ReplyQueue: SessionPart {
     private func continueLongReply() {
         let sequence = state.pending.head
         guard session.backlog.isWritable, let part = state.longReplies.take(sequence) else { return }
+        guard !session.hasClientLeft else { return endLongReply(sequence, .ok) { _ in } }
         if let string = part.string { return send(part.bytes, andContinue: string, of: sequence) }
         let slot = state.pending[sequence]
-        guard part.next != 0, let source = slot.source else {
-            if slot.source != nil { state.longReplies.commandCount -= 1 }
-            return emit(sequence, slot, .ok) { $0.writeImmutableBuffer(part.bytes) }
+        guard let next = part.next, let source = slot.source else {
+            return endLongReply(sequence, .ok) { $0.writeImmutableBuffer(part.bytes) }
         }
         if !slot.isSilent { state.output.writeImmutableBuffer(part.bytes) }
         session.markDirty()
         var batch = RequestBatch()
-        batch.readOn(part.next, source.slot, tag: 0, consistency: source.consistency)
+        batch.readOn(next.integer, source.slot, tag: 0, consistency: source.consistency)
         let sink = GatheringSink(count: 1) { results in
-            loop.eventLoop.executeFairly { receivePart(results[0], of: sequence) }
+            loop.eventLoop.executeFairly { withExtendedLifetime(next) { receivePart(results[0], of: sequence) } }
         }
         service.submit(batch, to: sink)
+    }
+
+    /// Writes the end of a long reply, which lets the writes behind it run.
+    private func endLongReply(_ sequence: UInt64, _ outcome: OperationOutcome, _ write: (inout ByteBuffer) -> Void) {
+        let slot = state.pending[sequence]
+        if slot.source != nil { state.longReplies.commandCount -= 1 }
+        session.pipeline.endLongReply()
+        emit(sequence, slot, outcome, write)
+    }
+
+    /// Ends a long reply with an error, or with the connection if the client has got a part of the reply.
+    private func failLongReply(_ sequence: UInt64, _ error: ServiceError, hasBegun: Bool) {
+        let isAwaited = !session.hasClientLeft && !state.pending[sequence].isSilent
+        guard !hasBegun || !isAwaited else { return abandonReply(because: error.message) }
+        // The key has changed, so another read can succeed.
+        let error = error.code == .conflict ? ServiceError(.timeout, error.message) : error
+        session.readGuard.noteFailure(of: sequence, error)
+        endLongReply(sequence, .failed) { $0.writeError(error.respLine) }
     }
 
     private func receivePart(_ result: Result<OwnedReply, ServiceError>, of sequence: UInt64) {
         guard !session.isClosed else { return }
         switch result {
         case .success(let part): part.lend { holdPart(sequence, $0) }
-        case .failure(let error): abandonReply(because: error.message)
+        case .failure(let error): failLongReply(sequence, error, hasBegun: true)
         }
     }
 
@@ -377,11 +402,13 @@ struct ReplyQueue: SessionPart {
     @inline(never)
     private func openDownload(_ sequence: UInt64, _ reply: borrowing Reply) {
         let slot = state.pending[sequence]
-        guard !slot.isSilent else { return emit(sequence, slot, .ok) { _ in } }
+        session.pipeline.beginLongReply()
         let opened = OwnedReply(copying: reply)
         guard let download = ValueDownload(opened, from: service, consistency: consistency, timer: loop.timer) else {
-            return emit(sequence, slot, .failed) { $0.writeError("ERR internal: a long value cannot be opened") }
+            let error = ServiceError(.internalError, "a long value cannot be opened")
+            return failLongReply(sequence, error, hasBegun: false)
         }
+        guard !slot.isSilent else { return endLongReply(sequence, .ok) { _ in } }
         // DUMP is the only command that both converts its reply and opens a string.
         let string = StringReply(download, isPayload: slot.shape == .converted)
         state.longReplies.hold(LongReplies.Part(bytes: ByteBuffer(), string: string), for: sequence)
@@ -403,10 +430,7 @@ struct ReplyQueue: SessionPart {
         switch result {
         case .failure(let error):
             shared.reject(error)
-            guard !string.hasBegun else { return abandonReply(because: error.message) }
-            // The key has changed, so another read can succeed.
-            let line = error.code == .conflict ? "TRYAGAIN \(error.message)" : error.respLine
-            emit(sequence, state.pending[sequence], .failed) { $0.writeError(line) }
+            failLongReply(sequence, error, hasBegun: string.hasBegun)
         case .success(let part):
             var string = string
             let bytes = string.encode(part)
@@ -419,28 +443,16 @@ struct ReplyQueue: SessionPart {
     /// Closes the connection when a partly sent reply fails, because RESP cannot cancel a reply midway.
     private func abandonReply(because reason: String) {
         guard !session.isAborted else { return }
+        shared.brokenReplies.add()
         shared.logger.warning(
-            "client disconnected: a long reply could not be completed",
+            "client disconnected: a long reply could not be completed, so the commands that waited for it were dropped",
             metadata: .keys([.client: "\(info.id)", .error: reason])
         )
-        session.abort()
+        session.closeAfterOutput()
     }
 
     /// Frees the buffers that grew during a long pipeline.
     func freeBuffers() { state.pending.shrink() }
-
-    /// Disconnects a client whose unread replies exceed the output limit.
-    private func checkOutput() {
-        let waiting =
-            session.backlog.unreadBytes + state.output.readableBytes + state.pending.stash.readableBytes
-            + state.longReplies.heldBytes
-        guard waiting > shared.settings.outputBytesMax, session.abandon() else { return }
-        shared.outputOverflows.add()
-        shared.logger.warning(
-            "client disconnected: its unread replies exceeded the output limit",
-            metadata: .keys([.client: "\(info.id)"])
-        )
-    }
 
     func stash(pushes: ByteBuffer) {
         let offset = state.pending.stash.writerIndex

@@ -132,7 +132,9 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
 
     private func moveOrFail(after error: ServiceError, changesNothing: Bool) {
         if let move = placement.move(after: error) { return moveToLeader(move) }
-        fail((session.replies.moved(error) ?? (changesNothing ? error.withoutEffect : error)).respLine)
+        let shown = session.replies.moved(error) ?? (changesNothing ? error.withoutEffect : error)
+        if changesNothing { session.readGuard.noteFailure(of: sequence, shown) }
+        fail(shown.respLine)
     }
 
     // MARK: At this node

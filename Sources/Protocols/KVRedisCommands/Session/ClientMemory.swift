@@ -26,10 +26,11 @@ struct ClientMemory: SessionPart {
         if state.heldBytes + session.backlog.unreadBytes + state.chargedBytes > 0 { chargeChangedMemory() }
     }
 
-    private func chargeChangedMemory() {
+    func chargeChangedMemory() {
         let (limit, bytes) = (
             shared.oversight.clientMemory,
-            session.isClosed || !state.isEvictable ? 0 : state.heldBytes + session.backlog.unreadBytes
+            session.isClosed || !state.isEvictable
+                ? 0 : state.heldBytes + session.readAhead.byteCount + session.backlog.unreadBytes
         )
         guard exchange(&state.chargedBytes, with: bytes) != bytes, limit.isOn else { return }
         for client in limit.charge(session, bytes, dataBytesMax: shared.oversight.dataLimit.bytesMax) {

@@ -2,6 +2,7 @@ import KVAccess
 import KVBase
 package import KVRequests
 package import KVService
+import KVTelemetry
 package import NIOCore
 
 /// One Redis client, without its socket: takes the bytes of commands, and passes the bytes of replies to a transport.
@@ -53,11 +54,16 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     ///
     /// The transport keeps this value up to date.
     package var backlog = OutputBacklog() {
-        didSet { replies.charges?.noteUnread(bytes: backlog.unreadBytes) }
+        didSet {
+            replies.charges?.noteUnread(bytes: backlog.unreadBytes)
+            if !oldValue.isSocketFull, reader.isPaused { readAheadIfWanted() }
+        }
     }
     /// Whether the session has stopped taking commands.
     package private(set) var isClosing = false
     private(set) var isClosed = false
+    /// Whether the client has closed the connection, and the session only finishes its commands.
+    private(set) var hasClientLeft = false
     private(set) var hasOverflowed = false
     private var ending = Ending.orderly
     private var isDirty = false
@@ -66,6 +72,8 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     let readerState: CommandReader.State
     let pipelineState: Pipeline.State
     let repliesState: ReplyQueue.State
+    var readAheadState = ReadAhead.State()
+    var readGuardState = ReadGuard.State()
     var dispatcherState = Dispatcher.State()
     var uploadsState = Uploads.State()
     var destinationState = Destination.State()
@@ -123,7 +131,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
 
     // MARK: Input
 
-    /// Starts the session; the transport must later call `transportClosed`.
+    /// Starts the session; the transport must later call `transportClosed` or `clientLeft`.
     package func open(on transport: any SessionTransport) {
         self.transport = transport
         shared.attach(self)
@@ -136,7 +144,11 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     ///
     /// Reading continues while the client is blocked. Otherwise unread commands could keep us from noticing a
     /// disconnect.
-    package var wantsInput: Bool { !isClosing && (!reader.isPaused || blocking.isBlocked) }
+    package var wantsInput: Bool {
+        !isClosing && (!reader.isPaused || (blocking.isBlocked && readAhead.isEmpty) || readAhead.wantsInput)
+    }
+
+    private func readAheadIfWanted() { if !isClosing, readAhead.wantsInput { transport?.resumeReading() } }
 
     /// Runs all complete commands, and copies the rest of the input.
     ///
@@ -172,14 +184,14 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
 
     /// Whether the client must read replies before more of its commands run.
     var hasMuchUnread: Bool {
-        (!backlog.isWritable || backlog.queuedBytes > 0) && transport?.isCongested(adding: replies.outputBytes) == true
+        backlog.isSocketFull && transport?.isCongested(adding: replies.outputBytes) == true
     }
 
     /// Shows the current backlog in CLIENT LIST, and charges it to `maxmemory-clients`.
     package func reportBacklog() { statistics.noteLoad() }
 
     /// Continues the work that waited for the transport to become writable.
-    package func resumeOutput() { if reader.isPaused || replies.hasWaitingParts { markDirty() } }
+    package func resumeOutput() { if reader.isPaused || replies.hasWaitingParts || readGuard.isActive { markDirty() } }
 
     /// Schedules `turnEnded` for the end of the event loop's turn.
     package func markDirty() {
@@ -196,10 +208,14 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
             tracking.redirectInvalidations()
             pushes.releasePushes()
         }
+        if readGuard.isActive { readGuard.review() }
         replies.flushTurn()
         if uploads.areHeld { uploads.releaseAnswered() }
         pipeline.startLoneCommand()
-        if reader.isPaused, !isClosing, pipeline.mayResume { reader.resume() }
+        if reader.isPaused, !isClosing {
+            if pipeline.mayResume { reader.resume() }
+            if reader.isPaused { readAheadIfWanted() }
+        }
         if isClosed { return }
         pipeline.shrinkIfIdle()
         guard isClosing || (reader.inputHasEnded && !reader.isPaused) else { return }
@@ -258,6 +274,29 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         closeSoon()
     }
 
+    /// Runs and answers nothing more, but delivers the output so far before it closes.
+    func closeAfterOutput() {
+        isClosing = true
+        stopOutput()
+        eventLoop.execute { [self] in
+            reader.discardInput()
+            replies.writeOutputEarly()
+            transport?.finish(lingering: !reader.inputHasEnded)
+        }
+    }
+
+    /// Disconnects a client that has stopped reading; its waiting commands never run.
+    package func closeSlowReader(because reason: String) {
+        shared.logger.warning(
+            "client disconnected: it stopped reading its replies, and \(reason); a client must read while it sends",
+            metadata: .keys([
+                .client: "\(info.id)", .address: info.remoteAddress,
+                .action: "dropped \(reader.inputBytes + readAhead.byteCount) bytes of waiting commands",
+            ])
+        )
+        closeNow()
+    }
+
     /// Disconnects a client that is over an output limit; returns false if that is already under way.
     package func closeForOverflow() -> Bool {
         guard !exchange(&hasOverflowed, with: true) else { return false }
@@ -279,6 +318,18 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     func closeSoon() { eventLoop.execute { self.closeNow() } }
 
     package func closeNow() { transport?.close() }
+
+    /// Handles a connection that the client has closed or lost; as in Redis, the writes that have arrived still run.
+    ///
+    /// The transport must have released its backlog, and is not called again.
+    package func clientLeft() {
+        let hasWork = (reader.isPaused && !isClosing) || pipeline.hasUnfinishedEffects
+        guard hasWork, !isClosed, !isAborted, !hasOverflowed else { return transportClosed() }
+        (hasClientLeft, transport) = (true, DepartedClient(self))
+        backlog = OutputBacklog()
+        dispatcher.stopReplies()
+        endInput()
+    }
 
     /// Releases the session's memory and registrations; replies that arrive later are dropped.
     package func transportClosed() {

@@ -25,9 +25,11 @@ extension SessionPart {
 
 extension RedisSession {
     var reader: CommandReader { CommandReader(session: self) }
+    var readAhead: ReadAhead { ReadAhead(session: self) }
     var dispatcher: Dispatcher { Dispatcher(session: self) }
     var uploads: Uploads { Uploads(session: self) }
     var pipeline: Pipeline { Pipeline(session: self) }
+    var readGuard: ReadGuard { ReadGuard(session: self) }
     var destination: Destination { Destination(session: self) }
     var replies: ReplyQueue { ReplyQueue(session: self) }
     var transaction: Transaction { Transaction(session: self) }

@@ -18,6 +18,9 @@ package protocol SessionTransport: AnyObject {
     /// Resumes reading from the connection, which was paused while `RedisSession.wantsInput` was false.
     func resumeReading()
 
+    /// Whether input has reached this host that the session has not received yet.
+    var hasPendingInput: Bool { get }
+
     /// Whether the session should pause, given that it holds `bytes` of output in addition to the backlog.
     func isCongested(adding bytes: Int) -> Bool
 
@@ -33,6 +36,7 @@ extension SessionTransport {
     package var isLingering: Bool { false }
     package func finish(lingering: Bool) { close() }
     package func resumeReading() {}
+    package var hasPendingInput: Bool { false }
     package func isCongested(adding bytes: Int) -> Bool { false }
     package func countUnread(_ bytes: Int) {}
     package func recountUnread() {}
@@ -43,8 +47,10 @@ package struct OutputBacklog {
     package var isWritable = true
     /// Bytes that were sent while the transport was not writable.
     package var unreadBytes = 0
-    /// All undelivered bytes; counted only if the node limits the memory of replies.
+    /// All undelivered bytes.
     package var queuedBytes = 0
+
+    var isSocketFull: Bool { !isWritable || queuedBytes > 0 }
 }
 
 /// A client's recent activity, which the transport uses to check timeouts.

@@ -58,13 +58,13 @@ struct ClientStatistics: SessionPart {
 
     /// Records the sizes of the client's buffers and transaction.
     func noteLoad() {
-        let hasInput = session.reader.inputBytes > 0
+        let hasInput = session.reader.hasInput
         let load = ClientUsage.Load(
             queued: session.transaction.queue?.commands.count ?? -1,
             queuedBytes: session.transaction.queue?.byteCount ?? 0,
             watched: session.transaction.watchedCount,
-            inputBytes: session.reader.inputBytes,
-            inputCapacity: hasInput ? session.reader.inputCapacity : 0,
+            inputBytes: session.reader.inputBytes + session.readAhead.byteCount,
+            inputCapacity: hasInput ? session.reader.inputCapacity + session.readAhead.byteCount : 0,
             outputBytes: session.replies.outputBytes,
             unreadBytes: session.backlog.unreadBytes + session.replies.stashedBytes
         )

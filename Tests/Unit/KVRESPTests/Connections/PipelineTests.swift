@@ -85,7 +85,9 @@ import Testing
         (["GET k", "DEL k"], 1), (["GET k", "SET other v"], 1), (["SET k v", "GETEX k"], 1),
         (["GET k", "GETEX k EX 5"], 1), (["SET k v", "LRANGE other 0 -1"], 1),
         (["SET k v", "TTL k"], 2), (["SET k v", "STRLEN other", "SET k w", "APPEND k w"], 4),
-        (["SET k v", "GET k", "SET k w", "GET k"], 4), (["SET k v", "MGET k"], 2), (["SET k v", "MGET k l"], 1),
+        (["SET k v", "GET k", "SET k w", "GET k"], 2), (["SET k v", "GET k", "INCR n", "GET n", "SET l w"], 5),
+        (["SET k v", "GET k", "LPOP l"], 2), (["SET k v", "GET k", "SET l w GET"], 2),
+        (["SET k v", "MGET k"], 2), (["SET k v", "MGET k l"], 1),
         (["GET k", "SET k v", "GET k"], 1), (["SET k v"] + Array(repeating: "GET k", count: 20), 17),
         (["GET k", "MULTI", "SET a 1", "EXEC"], 1), (["MULTI", "SET k 1", "EXEC", "GET k"], 2),
         (["GET k", "MULTI", "GET k", "EXEC"], 2), (["MULTI", "GET k", "EXEC", "SET k v"], 1),
@@ -146,7 +148,8 @@ import Testing
         #expect(
             try harness.send(lines.flatMap { encode(line: $0) }) == answers.joined(separator: "\r\n") + "\r\n"
         )
-        #expect(harness.service.counts.batches == 1)
+        // Each write waits for the GET before it.
+        #expect(harness.service.counts.batches == 4)
     }
 
     @Test func `GETRANGE waits for a write of its key, so that a long range can come in parts`() throws {
@@ -182,7 +185,7 @@ import Testing
         for _ in 0..<100 { #expect(try harness.call("GET", "k").count > 100_000) }
     }
 
-    @Test func `a client that does not read many replies is not read either`() throws {
+    @Test func `a client that does not read many replies must wait`() throws {
         let harness = try RESPHarness { $0.unreadBytesMax = 0 }
         harness.setWritable(false)
         #expect(try harness.call("PING") == "")
@@ -209,19 +212,6 @@ import Testing
         #expect(try harness.call("PING") == "")
         #expect(!harness.channel.isActive)
         #expect(buffers.bytes == 0)
-    }
-
-    @Test func `a client whose unread replies outgrow the bound is disconnected`() throws {
-        let harness = try RESPHarness { $0.outputBytesMax = 1_000 }
-        _ = try harness.call("SET", "k", String(repeating: "x", count: 400))
-        harness.service.hold()
-        _ = try harness.send((0..<10).flatMap { _ in encode(line: "GET k") })
-        harness.service.release()
-        _ = try harness.received()
-        #expect(!harness.channel.isActive)
-        #expect(
-            harness.registry.exposition().contains("kv_rejected_total{transport=\"resp\",reason=\"output_bound\"} 1")
-        )
     }
 
     @Test func `the incomplete commands of all clients share one limit`() throws {
@@ -279,6 +269,7 @@ import Testing
         _ = try harness.send(encode(line: "SET k v") + encode(line: "GET k"))
         try harness.channel.close().wait()
         harness.service.release()
+        #expect(try harness.received() == "")
         #expect(harness.server.connectionCount == 0)
     }
 

@@ -33,16 +33,21 @@ struct CommandReader: SessionPart {
     private var state: State { session.readerState }
 
     private static let restTime = TimeAmount.milliseconds(500)
+    /// How many chunks of the `ReadAhead` run in one turn, so that other clients are not held up.
+    private static let chunksPerTurn = 4
 
     var isPaused: Bool { state.isPaused }
     var isProcessing: Bool { state.isProcessing }
     var inputHasEnded: Bool { state.inputHasEnded }
     var inputBytes: Int { state.input.readableBytes + state.borrowedBytes + state.longCommandBytes }
+    var hasInput: Bool { inputBytes > 0 || !session.readAhead.isEmpty }
     var inputCapacity: Int { state.input.capacity + state.borrowedBytes + state.longCommandBytes }
     /// When an incomplete command began to arrive, in nanoseconds of uptime; nil if there is none.
     var partSince: UInt64? { state.partSince }
 
+    /// Takes the next bytes; the reader stays paused for as long as the `ReadAhead` has earlier ones.
     func read(_ bytes: UnsafeRawBufferPointer) {
+        if state.isPaused, keepsAhead { return session.readAhead.append(bytes) }
         if state.input.readableBytes == 0, !state.isPaused, mayProcess() {
             state.borrowedBytes = bytes.count
             let (consumed, end) = runCommands(in: bytes)
@@ -57,18 +62,35 @@ struct CommandReader: SessionPart {
         if !state.isPaused { process() } else if session.blocking.blockedSequence != nil { boundInputWhileBlocked() }
     }
 
+    private var keepsAhead: Bool { session.backlog.isSocketFull || !session.readAhead.isEmpty }
+
     func noteEndOfInput() { state.inputHasEnded = true }
 
     func discardInput() {
         (state.input, state.borrowedBytes, state.longCommandBytes) = (ByteBuffer(), 0, 0)
         state.longCommand.take()?.cancel()
+        session.readAhead.discard()
     }
 
     func resume() {
         state.isPaused = false
         process()
+        if !session.readAhead.isEmpty { catchUp() }
+        if session.readGuard.isActive { session.readGuard.review() }
         session.pipeline.submitBatch()
         if !state.isPaused, !session.isClosing { session.transport?.resumeReading() }
+    }
+
+    /// Runs commands that were read ahead.
+    @inline(never)
+    private func catchUp() {
+        for _ in 0..<Self.chunksPerTurn {
+            guard !state.isPaused, !session.isClosing, let chunk = session.readAhead.takeFirst() else { return }
+            chunk.withUnsafeReadableBytes(read)
+        }
+        guard !state.isPaused, !session.readAhead.isEmpty else { return }
+        state.isPaused = true
+        session.markDirty()
     }
 
     /// Runs the command that the parser found in `bytes`, and returns false if it must wait.

@@ -48,7 +48,13 @@ struct Dispatcher: SessionPart {
         guard let index = session.table.find(arguments[0]) else { return refuseUnknown(arguments) }
         let entry = session.table.entries[index]
         let turn = session.pipeline.turn(of: index, entry, arguments)
-        if turn == .later { return false }
+        switch turn {
+        case .now, .behindWrite: break
+        case .later: return false
+        case .refused:
+            session.readGuard.refuse(index)
+            return true
+        }
         if session.authorization.refuses(index, entry, arguments) { return true }
         if entry.flags.contains(.container), let refusal = refusalOfPart(shared.table.commands[index], arguments) {
             reject(index, refusal.text)
@@ -212,8 +218,17 @@ struct Dispatcher: SessionPart {
     /// Turns replies back on, starting with the current command.
     func resumeReplies() { (state.replyMode, state.isSilent) = (.on, false) }
 
+    func stopReplies() { state.replyMode = .off }
+
+    /// Whether a command has no effect apart from its reply.
+    private func onlyReplies(_ arguments: Arguments) -> Bool {
+        guard !session.transaction.isOpen, let index = session.table.find(arguments[0]) else { return false }
+        return session.table.entries[index].flags.intersection([.readOnly, .script, .transaction]) == .readOnly
+    }
+
     /// Like `dispatch`, but without a reply.
     private func dispatchSilently(_ arguments: Arguments) -> Bool {
+        if session.hasClientLeft, onlyReplies(arguments) { return true }
         let mode = state.replyMode
         if mode == .skip { state.replyMode = .on }
         // Subscription confirmations are always sent, even if CLIENT REPLY has turned replies off.

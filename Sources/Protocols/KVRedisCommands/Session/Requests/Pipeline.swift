@@ -17,7 +17,7 @@ struct LoneCommand {
 /// Batches a client's requests, counts those in flight, and keeps them in order.
 ///
 /// At any time, a connection has only one of these in flight: one batch of reads, any number of writes, or one
-/// `LoneCommand`. The node keeps the first two in order.
+/// `LoneCommand`. The node keeps the first two in order. A read is in flight until the last part of its reply is written.
 struct Pipeline: SessionPart {
     final class State {
         fileprivate var batch = RequestBatch()
@@ -62,7 +62,15 @@ struct Pipeline: SessionPart {
     /// Whether the last batch was large.
     var sendsMuch: Bool { state.sendsMuch }
     var hasWritesInFlight: Bool { state.submitted.writes + state.batched.writes > 0 }
-    private var hasReadsInFlight: Bool { state.submitted.reads + state.batched.reads > 0 }
+    var hasReadsInFlight: Bool { state.submitted.reads + state.batched.reads > 0 }
+
+    /// Whether an unanswered command may still need the session to take effect.
+    var hasUnfinishedEffects: Bool {
+        if hasWritesInFlight { return true }
+        guard holdsCommands, let lone = state.loneCommand, session.blocking.blockedSequence == nil else { return false }
+        let (command, entries) = (Int(session.replies[lone.sequence].command), shared.table.entries)
+        return command < entries.count && !entries[command].flags.contains(.readOnly) && !lone.isSubscription
+    }
 
     var hasLongStrings: Bool { state.hasLongStrings }
 
@@ -120,7 +128,11 @@ struct Pipeline: SessionPart {
     }
 
     /// Frees the memory of a long pipeline if the client is idle and memory is scarce.
-    func shrinkIfIdle() { if session.replies.isEmpty, state.window.narrow() { session.replies.freeBuffers() } }
+    func shrinkIfIdle() {
+        guard session.replies.isEmpty, state.window.narrow() else { return }
+        session.replies.freeBuffers()
+        session.readGuard.freeBuffers()
+    }
 
     func discardRequests() {
         state.batch.removeAll()
@@ -132,6 +144,7 @@ struct Pipeline: SessionPart {
     /// Replies may arrive before this returns.
     func submitBatch() {
         guard !state.batch.items.isEmpty else { return }
+        if state.batched.reads > 0 { session.readGuard.noteSubmitted(reads: state.batch.items) }
         state.submitted.reads += state.batched.reads
         state.submitted.writes += state.batched.writes
         state.batched = (0, 0)
@@ -223,6 +236,8 @@ struct Pipeline: SessionPart {
         case later
         /// The read can run now, but must go through the log so that it is ordered after an earlier write.
         case behindWrite
+        /// The write must not run, because it could remove a value that an earlier read has failed to deliver.
+        case refused
     }
 
     /// Decides when a command may run, so that the command does not overtake an earlier one.
@@ -233,24 +248,35 @@ struct Pipeline: SessionPart {
         switch order {
         case .local: return .now
         // Inside MULTI, such a command waits before it is queued. Its EXEC then has nothing to overtake.
-        case .alone, .subscription, .byArguments: return hasReadsInFlight || hasWritesInFlight ? .later : .now
+        case .alone, .subscription, .byArguments:
+            return hasReadsInFlight || hasWritesInFlight ? .later : guardedTurn(of: index, entry, arguments)
         case .read, .write: break
         }
         if session.transaction.isOpen {
             guard entry.flags.contains(.transaction) else { return .now }
             // A read-only EXEC joins the reads of this batch, or else follows the writes through the log.
-            if session.transaction.onlyReads { return state.submitted.reads > 0 ? .later : .now }
+            if session.transaction.onlyReads {
+                guard state.submitted.reads == 0 else { return .later }
+                if hasWritesInFlight { session.readGuard.noteLoggedRead(index, arguments) }
+                return .now
+            }
         }
         guard order == .read else {
             state.loggedReadCount = 0
-            return hasReadsInFlight ? .later : .now
+            return hasReadsInFlight ? .later : guardedTurn(of: index, entry, arguments)
         }
         if state.submitted.reads + state.submitted.writes > 0 { return .later }
         if entry.flags.contains(.mayBeLong), !session.replies.hasRoomForLongReply { return .later }
         guard state.batched.writes > 0 else { return .now }
         guard mayFollowThroughLog(entry, arguments) else { return .later }
         state.loggedReadCount += 1
+        session.readGuard.noteLoggedRead(index, arguments)
         return .behindWrite
+    }
+
+    @inline(__always)
+    private func guardedTurn(of index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) -> Turn {
+        session.readGuard.isActive ? session.readGuard.turn(of: index, entry, arguments) : .now
     }
 
     /// Whether a read can join the batch's writes, which saves waiting for their commit.
@@ -272,6 +298,11 @@ struct Pipeline: SessionPart {
         holdCommands(until: sequence)
         return sequence
     }
+
+    /// Counts a reply that comes in parts as a read in flight, so that later writes wait for its last part.
+    func beginLongReply() { state.submitted.reads += 1 }
+
+    func endLongReply() { state.submitted.reads -= 1 }
 
     func countAnswered(_ access: PendingReply.Access) {
         state.requestsInFlight -= 1

@@ -1,0 +1,203 @@
+import KVBase
+import KVRequests
+import KVTelemetry
+
+/// Keeps a pipelined write from removing a value that an earlier read has not delivered.
+///
+/// The `Pipeline` makes writes wait for ordinary reads. This part covers the two remaining cases: a read that travels
+/// among the writes, and a read that has failed.
+struct ReadGuard: SessionPart {
+    struct State {
+        /// Whether there are logged or failed reads; ordinary commands check nothing else.
+        fileprivate var isActive = false
+        /// The last batch of reads, which tells the slots of a read that fails.
+        fileprivate var submitted: [RequestBatch.Item] = []
+        fileprivate var logged: LoggedReads?
+        fileprivate var failed: FailedReads?
+    }
+
+    /// The reads that go through the log, until the last of them is answered.
+    fileprivate final class LoggedReads {
+        var last: UInt64 = 0
+        /// Nil stands for all keys.
+        var keyHashes: Set<Int>? = []
+        var slots: [(sequence: UInt64, slot: Slot)] = []
+    }
+
+    /// The failed reads, until all commands that the client sent without knowing of them have been handled.
+    fileprivate final class FailedReads {
+        var last: UInt64 = 0
+        /// Nil stands for all slots.
+        var slots: Set<Slot>? = []
+        var areRetryable = true
+        /// Whether the socket has been empty since the last error was written.
+        var hasAllInput = false
+    }
+
+    let session: RedisSession
+    private var logged: LoggedReads? { session.readGuardState.logged }
+    private var failed: FailedReads? { session.readGuardState.failed }
+
+    /// More keys than this are not tracked one by one, and count as all keys.
+    private static let keysMax = 2_048
+
+    /// These writes return only a value that stays stored.
+    private static let counters: Set = [
+        "incr", "decr", "incrby", "decrby", "incrbyfloat", "hincrby", "hincrbyfloat", "zincrby",
+    ]
+
+    @inline(__always)
+    var isActive: Bool { session.readGuardState.isActive }
+    var hasLoggedReads: Bool { logged.map { $0.last >= session.replies.head && !session.replies.isEmpty } ?? false }
+
+    // MARK: Reads
+
+    func noteSubmitted(reads: [RequestBatch.Item]) {
+        session.readGuardState.submitted.removeAll(keepingCapacity: true)
+        if reads.count <= Self.keysMax { session.readGuardState.submitted.append(contentsOf: reads) }
+    }
+
+    func freeBuffers() { session.readGuardState.submitted = [] }
+
+    /// Notes that the next command only reads, but goes through the log.
+    @inline(never)
+    func noteLoggedRead(_ index: Int, _ arguments: Arguments) {
+        guard !onlyInspects(index) else { return }
+        let sequence = session.replies.tail
+        let reads = loggedReads(through: sequence)
+        if !visitKeys(index, arguments, { add($0, of: sequence, to: reads) }) { reads.keyHashes = nil }
+    }
+
+    /// Notes a write that has turned out only to read, such as SORT without STORE.
+    func noteLoggedRead(_ sequence: UInt64, ofStoredKey key: UnsafeRawBufferPointer) {
+        let name = UnsafeRawBufferPointer(rebasing: key.dropFirst(database.prefix.count))
+        add(name, of: sequence, to: loggedReads(through: sequence))
+    }
+
+    private func loggedReads(through sequence: UInt64) -> LoggedReads {
+        let reads = (hasLoggedReads ? logged : nil) ?? LoggedReads()
+        reads.last = sequence
+        (session.readGuardState.logged, session.readGuardState.isActive) = (reads, true)
+        return reads
+    }
+
+    private func add(_ key: UnsafeRawBufferPointer, of sequence: UInt64, to reads: LoggedReads) {
+        if reads.slots.count == Self.keysMax { (reads.keyHashes, reads.slots) = (nil, []) }
+        guard reads.keyHashes?.insert(Self.hash(key)) != nil else { return }
+        reads.slots.append((sequence, Slot(key: key)))
+    }
+
+    /// Notes the error of a command that only reads.
+    ///
+    /// An error that Redis would also give stops no write.
+    @inline(never)
+    func noteFailure(of sequence: UInt64, _ error: ServiceError) {
+        guard !error.isCommandsOwn, error.code != .moved, error.code != .unauthenticated,
+            !session.hasClientLeft, session.replies.contains(sequence), case let reply = session.replies[sequence],
+            !reply.isSilent, !onlyInspects(Int(reply.command))
+        else { return }
+        let (reads, isKnown) = (failed ?? FailedReads(), failed?.last == sequence)
+        (session.readGuardState.failed, session.readGuardState.isActive) = (reads, true)
+        (reads.last, reads.hasAllInput) = (max(reads.last, sequence), false)
+        reads.areRetryable = reads.areRetryable && error.isRetryable
+        guard !isKnown, reads.slots != nil else { return }
+        var slots = session.readGuardState.submitted.filter { $0.tag >> 20 == sequence }.map { $0.slot }
+        for read in logged?.slots ?? [] where read.sequence == sequence { slots.append(read.slot) }
+        if slots.isEmpty { reads.slots = nil } else { reads.slots?.formUnion(slots) }
+    }
+
+    /// Forgets the reads that no longer concern any write.
+    ///
+    /// Call it before replies are sent, so that a write with which the client reacts to an error is not refused.
+    @inline(never)
+    func review() {
+        if !hasLoggedReads { session.readGuardState.logged = nil }
+        if let failed, failed.last < session.replies.head, session.backlog.isWritable {
+            if session.transport?.hasPendingInput != true { failed.hasAllInput = true }
+            if failed.hasAllInput, !session.reader.hasInput { session.readGuardState.failed = nil }
+        }
+        session.readGuardState.isActive = logged != nil || failed != nil
+    }
+
+    // MARK: Writes
+
+    /// Decides about a command that the order of the connection would let run now.
+    @inline(never)
+    func turn(of index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) -> Pipeline.Turn {
+        guard entry.flags.contains(.write), entry.accepts(argumentCount: arguments.count),
+            !session.transaction.isOpen || entry.flags.contains(.transaction),
+            entry.collectionCommand?.changesNothing(count: arguments.count - 1, { arguments[$0 + 1] }) != true
+        else { return .now }
+        if hasLoggedReads {
+            // If a long reply is cut off, the replies behind it are lost too.
+            guard let hashes = logged?.keyHashes, !mayReturnRemovedValue(index, entry, arguments) else { return .later }
+            var overlaps = false
+            let namesAll = visitKeys(index, arguments) { if hashes.contains(Self.hash($0)) { overlaps = true } }
+            if overlaps || !namesAll { return .later }
+        }
+        guard let failed else { return .now }
+        var slots: [Slot] = []
+        let namesAll = visitKeys(index, arguments) { slots.append(Slot(key: $0)) }
+        guard !namesAll || slots.contains(where: { failed.slots?.contains($0) ?? true }) else { return .now }
+        // Later writes may rely on this one, as a DEL relies on the COPY before it.
+        failed.slots?.formUnion(slots)
+        return .refused
+    }
+
+    /// Answers a write whose turn is `refused`.
+    @inline(never)
+    func refuse(_ index: Int) {
+        shared.writesBehindFailedReads.add()
+        let line =
+            "\(failed?.areRetryable == true ? "TRYAGAIN" : "ERR") the write was not run, because an earlier read of"
+            + " this pipeline failed; handle that error, and then send the write again"
+        session.dispatcher.rejectOrAbort(index, line)
+        // KV.SESSION DO … EXEC also ends its transaction.
+        if session.transaction.isOpen { session.transaction.reset() }
+    }
+
+    // MARK: Keys
+
+    private static func hash(_ key: UnsafeRawBufferPointer) -> Int {
+        var hasher = Hasher()
+        hasher.combine(bytes: key)
+        return hasher.finalize()
+    }
+
+    /// Whether the command returns nothing of a value, as EXISTS does.
+    private func onlyInspects(_ index: Int) -> Bool { shared.table.commands[index].keys.uses.first == .inspect }
+
+    private func mayReturnRemovedValue(_ index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
+        guard !entry.flags.contains(.transaction) else { return true }
+        let use = shared.table.commands[index].keys.uses(in: arguments).first
+        return use == .readAndDelete
+            || (use == .readAndUpdate && !Self.counters.contains(shared.table.commands[index].name))
+    }
+
+    /// Visits the keys that a command names, and returns false if it may also use others.
+    private func visitKeys(_ index: Int, _ arguments: Arguments, _ visit: (UnsafeRawBufferPointer) -> Void) -> Bool {
+        guard session.table.entries[index].flags.contains(.transaction) else {
+            return visitOwnKeys(index, arguments, visit)
+        }
+        // The command is EXEC or KV.SESSION.
+        var namesAll = true
+        if let queue = session.transaction.queue {
+            for queued in queue.commands {
+                queued.withArguments { if !visitOwnKeys(queued.index, $0, visit) { namesAll = false } }
+            }
+        } else if arguments.count > 5, let inner = session.table.find(arguments[5]) {
+            namesAll = visitOwnKeys(inner, arguments.dropping(5), visit)
+        }
+        return namesAll
+    }
+
+    private func visitOwnKeys(_ index: Int, _ arguments: Arguments, _ visit: (UnsafeRawBufferPointer) -> Void) -> Bool {
+        let entry = session.table.entries[index]
+        if entry.firstKey == 1, entry.lastKey == 1, arguments.count > 1, !shared.table.commands[index].keys.areMovable {
+            visit(arguments[1])
+        } else {
+            for key in (try? shared.table.commands[index].keyIndices(in: arguments)) ?? [] { visit(arguments[key]) }
+        }
+        return entry.flags.isDisjoint(with: [.script, .alone])
+    }
+}
