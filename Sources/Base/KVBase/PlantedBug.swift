@@ -101,8 +101,6 @@ package enum PlantedBug: UInt8, CaseIterable, Sendable {
 
     // MARK: Joined requests
 
-    /// A transaction is split by slot even if one part could fail while the other parts succeed.
-    case chainsWhatMayFail = 50
     /// Writes that must be logged together are added to a partly filled entry, which may not have room for all of them.
     case joinsFullEntry = 51
     /// Writes that must be logged together time out separately while they wait for a leader.
@@ -112,7 +110,7 @@ package enum PlantedBug: UInt8, CaseIterable, Sendable {
 
     // MARK: Redis connections
 
-    /// A transaction of one slot is logged untried, although one of its commands could exceed a size limit.
+    /// A transaction of one slot is logged untried, although it writes.
     case logsWhatMayExceedLimit = 100
     /// The parts of a large write are applied with the random seed of the executor's previous round.
     case partsUseStaleSeed = 101

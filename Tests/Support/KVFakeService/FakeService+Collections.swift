@@ -70,7 +70,7 @@ extension FakeService.State: CollectionRows {
         guard let runner else { return failure(.unavailable, "no runner") }
         let keys = FakeProgramKeys(self)
         let outcome = program.withUnsafeBytes { runner.run($0, on: keys) }
-        if let error = keys.failure { return FakeReply(outcome: .failed, error: error) }
+        if let error = outcome.refusal { return FakeReply(outcome: .failed, error: error) }
         if outcome.isCommitted {
             self = keys.state
             for action in outcome.afterCommit { action() }
@@ -81,13 +81,10 @@ extension FakeService.State: CollectionRows {
 
 private final class FakeProgramKeys: ProgramKeys {
     var state: FakeService.State
-    private(set) var failure: ServiceError?
 
     init(_ state: FakeService.State) { self.state = state }
 
     var time: UInt64 { state.now }
-
-    func failRequest(with error: ServiceError) { failure = error }
 
     func countKeys(of _: Database?) -> KeyCensus {
         var census = KeyCensus()

@@ -17,14 +17,12 @@ struct AtomicRouteTests {
         var batch = RequestBatch()
         batch.collection(call.command, call.line.split(separator: " ").map { Array($0.utf8) }, tag: 0)
         Array(last.utf8).withUnsafeBytes { writes ? batch.increment($0, by: 1, tag: 0) : batch.get($0, tag: 0) }
-        return batch.atomicRoute(from: 0, in: layout, memberBytesMax: 4 << 20)
+        return batch.atomicRoute(from: 0, in: layout)
     }
 
-    @Test func `a command whose cost depends on the stored data is tried before it is logged`() {
+    @Test func `a transaction that writes is tried before it is logged, however cheap it looks`() {
         let calls: [Call] = [
-            (.lrange, "{a}k 0 -1"), (.hgetall, "{a}k"), (.hmget, "{a}k f g"), (.lpop, "{a}k 9"), (.ltrim, "{a}k 0 9"),
-            (.sunionstore, "{a}k {a}l"), (.zremrangebyscore, "{a}k 0 9"), (.xadd, "{a}k MAXLEN 9 * f v"),
-            (.sadd, "{a}k" + String(repeating: " m", count: 64)),
+            (.lrange, "{a}k 0 -1"), (.hset, "{a}k f v"), (.hget, "{a}k f"), (.lpop, "{a}k"), (.setbit, "{a}k 1 1"),
         ]
         for call in calls {
             #expect(route(call, then: "{a}n") == .tried, "\(call)")
@@ -32,12 +30,13 @@ struct AtomicRouteTests {
         }
     }
 
-    @Test func `commands of bounded cost are logged directly`() {
-        let calls: [Call] = [
-            (.hset, "{a}k f v"), (.hget, "{a}k f"), (.lpop, "{a}k"), (.xadd, "{a}k * f v"), (.setbit, "{a}k 1 1"),
-        ]
-        for call in calls { #expect(route(call, then: "{a}n") == .transaction, "\(call)") }
-        #expect(route((.hset, "{a}k f v"), then: "{b}n") == .chain)
+    @Test func `an error undoes a transaction unless its code marks it as the command's own`() {
+        let codes = ServiceError.Code.all + [.init(rawValue: "of_a_later_release")]
+        let own = Set(codes.filter { ServiceError($0, "").isCommandsOwn })
+        #expect(
+            own == [.badRequest, .notAnInteger, .notANumber, .outOfRange, .wrongType, .notFound, .permissionDenied]
+        )
+        #expect(!Decision.Failure.decimalTooLarge.error.isCommandsOwn && !ServiceError.listingApart.isCommandsOwn)
     }
 
     @Test func `reads alone need no trial`() {

@@ -61,31 +61,15 @@ struct JoinedRequestTests {
         #expect(found.refused.count == count)
     }
 
-    /// One transaction on these keys, split into a chain at each change of slot.
+    /// An EXEC on these keys, as nodes of earlier releases send it.
     private func transaction(_ keys: [String]) -> RequestBatch {
         var batch = RequestBatch()
-        for key in keys {
+        for (index, key) in keys.enumerated() {
             Array(key.utf8).withUnsafeBytes { batch.increment($0, by: 1, tag: 0) }
+            _ = batch.joinAsTransaction(from: index, tag: UInt64(5 + index))
         }
-        let length = batch.chainLength(from: 0)
-        batch.joinAsChain(from: 0, tag: 5)
-        #expect(batch.items.count == length)
+        batch.joinLast(keys.count)
         return batch
-    }
-
-    @Test func `a transaction of several slots becomes one for each run of a slot, joined`() throws {
-        let batch = transaction(["{a}1", "{a}2", "{b}1", "{a}3"])
-        #expect(batch.items.map(\.tag) == [5, 6, 7])
-        #expect(batch.items.map(\.joinsPrevious) == [false, true, true])
-        #expect(batch.items.map(\.slot) == ["a", "b", "a"].map { Slot(key: Array($0.utf8)) })
-        let keys = try batch.bytes.withUnsafeBytes { bytes in
-            try batch.items.map { item in
-                let view = UnsafeRawBufferPointer(rebasing: bytes[Int(item.offset)..<Int(item.offset + item.length)])
-                guard case .transaction(let inner) = try Request(view).body else { return [String]() }
-                return try Request.requests(ofTransaction: inner).map { String(decoding: $0.key, as: UTF8.self) }
-            }
-        }
-        #expect(keys == [["{a}1", "{a}2"], ["{b}1"], ["{a}3"]])
     }
 
     @Test func `a transaction whose slots are not at home together is taken out; an MSET stays`() {

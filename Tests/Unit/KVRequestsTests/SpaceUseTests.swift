@@ -65,10 +65,4 @@ struct SpaceUseTests {
         #expect(use(after: [((.lrange, "late 0 99"), .array(100)), trim, record]).fits(.bookkeeping))
         #expect(!use(after: [((.lrange, "late 0 99"), .array(0)), trim, record]).fits(.bookkeeping))
     }
-
-    @Test func `no chain is formed if a full disk would misjudge it by its first part`() {
-        for calls: [Call] in [[(.hdel, "a f"), (.hset, "b f v")], [(.zadd, "a 1 job"), (.zrem, "b job")]] {
-            #expect(batch(calls).atomicRoute(from: 0, in: ShardLayout(), memberBytesMax: 4 << 20) == .tried)
-        }
-    }
 }

@@ -129,13 +129,13 @@ import Testing
         #expect(lengths == [100 << 20, 512 << 20, 512 << 20])
     }
 
-    @Test func `a chain is not sure of a collection's room after the pages of a put`() throws {
+    @Test func `joined writes are not sure of room for pages after the pages of a put`() throws {
         var load = EntryLoad()
         func fits(_ batch: RequestBatch) throws -> Bool {
             try batch.bytes.withUnsafeBytes { load.add(try Request($0), to: ShardID(0)) }
         }
         let long = put([UInt8](repeating: 1, count: 2 << 20))
-        #expect(try fits(long) && fits(long))
+        #expect(try fits(long) && !fits(long))
         #expect(try !fits(command(.sadd, "key member")))
         #expect(try !fits(put(reference(owner: 7), owner: 7)))
     }

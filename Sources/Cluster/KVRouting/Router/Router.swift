@@ -94,7 +94,6 @@ package final class Router: @unchecked Sendable {
         if let rest = batch.withoutOutgrown({ sink.complete($0, .failed(RequestBatch.outgrownError(bytes: $1))) }) {
             return routePastGate(rest, to: sink)
         }
-        if let undivided = withoutDivided(batch, to: sink) { return routePastGate(undivided, to: sink) }
         countMultiSlotRequests(in: batch.items)
         var items = batch.items
         if core.controller.hasFurtherGroups { items.joinByGroup { core.cluster.shardMap.locate($0).group } }

@@ -88,12 +88,11 @@ extension CollectionCommand {
         let rawValue: UInt8
 
         static let quick = Flags(rawValue: 1 << 0)
-        static let shortReply = Flags(rawValue: 1 << 1)
-        static let revealsContent = Flags(rawValue: 1 << 2)
-        static let namesMoments = Flags(rawValue: 1 << 3)
-        static let needsSeed = Flags(rawValue: 1 << 4)
-        static let changesBitmap = Flags(rawValue: 1 << 5)
-        static let joinsSeries = Flags(rawValue: 1 << 6)
+        static let revealsContent = Flags(rawValue: 1 << 1)
+        static let namesMoments = Flags(rawValue: 1 << 2)
+        static let needsSeed = Flags(rawValue: 1 << 3)
+        static let changesBitmap = Flags(rawValue: 1 << 4)
+        static let joinsSeries = Flags(rawValue: 1 << 5)
     }
 
     /// Which arguments are keys.

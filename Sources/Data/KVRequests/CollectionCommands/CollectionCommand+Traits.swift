@@ -52,9 +52,6 @@ extension CollectionCommand {
     /// Whether the work grows with the number of arguments, and at most logarithmically with the collection's size.
     package var isQuick: Bool { traits.flags.contains(.quick) }
 
-    /// Whether the reply is known to be short, whatever the stored values are.
-    var hasShortReply: Bool { traits.flags.contains(.shortReply) }
-
     /// Whether this is a write that returns or compares stored content, and so also needs read permission.
     package var revealsContent: Bool { traits.flags.contains(.revealsContent) }
 

@@ -21,9 +21,6 @@ package protocol ProgramKeys: AnyObject {
     /// Like `serve`, for a command that has not been encoded.
     func serve(call: CollectionCall, _ body: (borrowing Reply) -> Void)
 
-    /// Fails the whole request that contains the program, so that none of that request takes effect.
-    func failRequest(with error: ServiceError)
-
     /// Counts the keys of a database, or of all databases, with the program's own changes.
     func countKeys(of database: Database?) throws(ServiceError) -> KeyCensus
 
@@ -48,6 +45,13 @@ package struct ProgramOutcome: Sendable {
     package var isCommitted: Bool
     /// Callbacks that the leader runs after applying the writes and before replying.
     package var afterCommit: [@Sendable () -> Void]
+    /// Set if the program has met an error that is not its own, which also undoes a transaction around it.
+    package private(set) var refusal: ServiceError?
+
+    package init(refusal: ServiceError) {
+        self.init(answer: [], isCommitted: false)
+        self.refusal = refusal
+    }
 
     package init(answer: [UInt8], isCommitted: Bool, afterCommit: [@Sendable () -> Void] = []) {
         (self.answer, self.isCommitted, self.afterCommit) = (answer, isCommitted, afterCommit)

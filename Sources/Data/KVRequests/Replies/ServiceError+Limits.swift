@@ -8,6 +8,14 @@ extension ServiceError {
     /// Whether a higher `limits.atomic_bytes` or `limits.atomic_read_bytes` would have let the request pass.
     package var needsAllowance: Bool { excess != nil }
 
+    /// The length that a string would have had, if it was refused as too long for its key's row.
+    package var refusedStringBytes: Int? {
+        guard code == .tooLarge else { return nil }
+        // The text is part of a stored format, so it never changes.
+        let length = Int(message.drop { !$0.isNumber }.prefix(while: \.isNumber)) ?? 0
+        return self == Decision.Failure.valueTooLong(length).error ? length : nil
+    }
+
     /// The message to show.
     ///
     /// If raising a setting would avoid the error, the message names that setting.

@@ -42,10 +42,9 @@ package struct EntryLoad {
             return !exchange(&shard.hasChangedCollection, with: true)
                 && addRow(bytes: shortRowBytesMax + (request.strings?.pageSize.editedInRowBytesMax ?? 0))
         case .put(let value, _, _):
-            // A put always fits: shards check puts against a higher limit, which is larger than any entry.
+            // A put's row always fits: shards check it against a higher limit, which is larger than any entry.
             _ = addRow(bytes: shortRowBytesMax + value.count)
-            if request.strings != nil { shard.hasChangedCollection = true }
-            return true
+            return request.strings == nil || !exchange(&shard.hasChangedCollection, with: true)
         case .delete: return addRow(bytes: 0)
         case .increment, .addDecimal: return addRow(bytes: shortRowBytesMax)
         case .expire, .append, .setRange: return addRow(bytes: shortRowBytesMax + Limits.valueBytesMax)
@@ -58,53 +57,5 @@ package struct EntryLoad {
             shard = Shard(rowBytes: Limits.batchBytesMax, hasChangedCollection: true)
             return false
         }
-    }
-}
-
-extension RequestBatch {
-    /// The longest encoded reply that holds a number or an error.
-    private static let shortReplyBytesMax = 512
-
-    /// Whether `joinAsChain` can send `items[first...]` atomically; if not, the items need the leader executor.
-    ///
-    /// A chain is atomic only if none of its transactions can fail while the others succeed. All writes must therefore
-    /// fit into one empty entry, and all replies must fit within the reply limit.
-    package func mayChain(from first: Int, in layout: ShardLayout, memberBytesMax: Int) -> Bool {
-        let parts = items[first...]
-        if layout.isDivided {
-            // The leader refuses a chain that spans shards. Even slots that share a shard now could be separated by a
-            // split, so use the leader executor if there is one.
-            if layout.hasLeaderExecutor { return false }
-            let shard = layout.locate(items[first].slot).shard
-            guard parts.allSatisfy({ layout.locate($0.slot).shard == shard }) else { return false }
-        }
-        if layout.hasLeaderExecutor, mayOutgrowChain(from: first) { return false }
-        if onlyReads(from: first) || !layout.hasLeaderExecutor || layout.plantedBugs.contains(.chainsWhatMayFail) {
-            return true
-        }
-        guard parts.count * Self.shortReplyBytesMax <= SessionLimits.transactionReplyBytesMax,
-            !mayExceedLimitInPart(from: first, memberBytesMax: memberBytesMax)
-        else { return false }
-        var (load, space, firstSpace) = (EntryLoad(), SpaceUse(), SpaceUse?.none)
-        let fits = parts.allSatisfy { item in
-            withRequest(item) { bytes in
-                guard let request = try? Request(bytes, from: .logged), request.hasShortReply else { return false }
-                if firstSpace == nil, item.slot != items[first].slot { firstSpace = space }
-                space.add(request, bytes: bytes.count)
-                return load.add(request, to: layout.locate(item.slot).shard)
-            }
-        }
-        // A leader with a full disk judges a chain by its first transaction.
-        return fits && space.fits(.bookkeeping) == (firstSpace ?? space).fits(.bookkeeping)
-    }
-}
-
-extension Request {
-    /// Whether the reply holds no stored value or element.
-    fileprivate var hasShortReply: Bool {
-        guard case .collection(let collection) = body else {
-            return operation != .get && !flags.contains(.returnPrevious)
-        }
-        return collection.command.hasShortReply
     }
 }

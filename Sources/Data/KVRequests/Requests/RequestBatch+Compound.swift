@@ -114,35 +114,6 @@ extension RequestBatch {
         requireForLast(needs.featureLevel)
     }
 
-    /// How many transactions `joinAsChain` would make.
-    package func chainLength(from first: Int) -> Int {
-        items.indices[first...].reduce(0) { $0 + ($1 == first || items[$1].slot != items[$1 - 1].slot ? 1 : 0) }
-    }
-
-    /// Turns `items[first...]` into a chain of transactions, one for each run of consecutive requests with the same
-    /// slot.
-    ///
-    /// The transactions are joined, which means that they share a log entry if their shards are in one group. They get
-    /// consecutive tags, starting at `tag`. Concatenating their replies gives the replies to the original requests.
-    package mutating func joinAsChain(from first: Int, tag: UInt64) {
-        var links: [(slot: Slot, body: [UInt8], needs: Needs)] = []
-        links.reserveCapacity(items.count - first)
-        var rest = items[first...]
-        while let head = rest.first {
-            let run = rest.prefix { $0.slot == head.slot }
-            links.append((head.slot, transactionBody(run), Needs(run)))
-            rest = rest.dropFirst(run.count)
-        }
-        removeItems(from: first)
-        for (index, link) in links.enumerated() {
-            add(.transaction, [], .empty, link.slot, tag: tag + UInt64(index)) { $0.append(contentsOf: link.body) }
-            pass(link.needs)
-            guard index > 0 else { continue }
-            items[items.count - 1].joinsPrevious = true
-            joins = true
-        }
-    }
-
     /// Encodes the requests as the body of a transaction.
     func transactionBody(_ items: ArraySlice<Item>) -> [UInt8] {
         var body: [UInt8] = []

@@ -20,12 +20,6 @@ extension RequestBatch {
             || size(from: first, overhead: 4) > Limits.batchBytesMax
     }
 
-    /// Whether `items[first...]` could exceed the batch size limit after `joinAsChain` wraps each item in a
-    /// transaction.
-    func mayOutgrowChain(from first: Int) -> Bool {
-        size(from: first, overhead: Self.joinedOverheadBytes + 16) > Limits.batchBytesMax
-    }
-
     /// Whether `items[first...]` are too long to be joined.
     package func outgrowsJoining(from first: Int) -> Bool { joinedSize(first..<items.count) > Limits.batchBytesMax }
 
@@ -78,7 +72,8 @@ extension RequestBatch {
 
     /// Removes joined transactions that cannot be atomic because their slots belong to different shards.
     ///
-    /// The `home` closure maps a slot to its shard. The `refuse` closure is called for each removed request.
+    /// Only nodes of earlier releases send an EXEC in that form. The `home` closure maps a slot to its shard. The
+    /// `refuse` closure is called for each removed request.
     ///
     /// - Returns: the remaining requests in order; nil if nothing was removed.
     package func withoutDivided(

@@ -192,9 +192,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     private func noteRefusals(_ faults: [ServiceError]) {
         for fault in faults where fault.code == .tooLarge {
             if fault.needsAllowance { hasRefusedForSize = true }
-            // The text is part of a stored format, so it never changes.
-            let length = Int(fault.message.drop { !$0.isNumber }.prefix(while: \.isNumber)) ?? 0
-            if fault == Decision.Failure.valueTooLong(length).error { refusedStringBytes = length }
+            if let length = fault.refusedStringBytes { refusedStringBytes = length }
         }
     }
 

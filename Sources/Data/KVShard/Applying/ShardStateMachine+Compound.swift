@@ -178,7 +178,7 @@ extension ShardStateMachine {
         for (position, request) in requests.enumerated() {
             var answer = request.operation == .check ? StagedReply(outcome: .done) : try performOnKeys(request)
             if entry.collections.needsWorker { return answer }
-            let isFull = answer.fault >= 0 && Self.endsTransaction(entry.faults[answer.fault], of: request)
+            let isFull = answer.fault >= 0 && endsTransaction(entry.faults[answer.fault], of: request)
             if isFull || isAllOrNothing && (answer.outcome == .failed || answer.outcome == .conditionFailed) {
                 goBack(to: before)
                 answer.integer = Int64(position)
@@ -202,8 +202,10 @@ extension ShardStateMachine {
 
     /// Whether a request's failure undoes its whole transaction.
     ///
-    /// A size limit does so only for requests that could not reach one in earlier releases, which apply the same log.
-    private static func endsTransaction(_ error: ServiceError, of request: Request) -> Bool {
+    /// In the log, a size limit does so only for requests that could not reach one in earlier releases, which apply the
+    /// same entries. A trial may be stricter, because a request that it refuses is not logged.
+    private func endsTransaction(_ error: ServiceError, of request: Request) -> Bool {
+        if isTrying { return !error.isCommandsOwn }
         guard error.needsAllowance else { return error.isOfUnfinishedWrite }
         return switch request.body {
         case .collection(let collection):
@@ -486,7 +488,7 @@ extension ShardStateMachine {
 
 extension ServiceError {
     /// Whether a write found its entry full or its upload lost; it had no effect, and may succeed if it is sent again.
-    var isOfUnfinishedWrite: Bool { code == .overloaded || self == .uploadLost }
+    fileprivate var isOfUnfinishedWrite: Bool { code == .overloaded || self == .uploadLost }
 }
 
 extension KnownRow {

@@ -27,6 +27,7 @@ extension ShardStateMachine {
     /// Starts a speculative entry, to which `trial` adds commands one at a time.
     func beginTrials(_ stamp: EntryStamp) {
         precondition(isOnWorker, "only an overlay may block")
+        isTrying = true
         entry.begin(stamp, after: mark)
         // Most overlays serve a few commands, for which growing the buffers would cost more than running the commands.
         entry.known.reserveCapacity(12)

@@ -39,6 +39,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var trialInputs = TrialInputs()
     /// Whether the running command is refused if it meets a damaged collection; only `trial` sets this.
     var stopsAtDamage = false
+    /// Whether this is an overlay that tries requests before they are logged.
+    var isTrying = false
     /// The lock row as of the last applied entry; nil until it is first needed.
     var cachedLock: ShardLock?
     /// Whether this is an overlay on a worker, which may read the disk and run for a long time.

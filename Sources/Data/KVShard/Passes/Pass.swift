@@ -133,7 +133,7 @@ final class Pass {
             result.append(token: .null)
             result.withUnsafeBytes { body(Reply(.result, value: $0)) }
         case .rename: body(Reply(.done))
-        default: body(.failed(ServiceError(.unavailable, "a page has not been fetched yet")))
+        default: body(.failed(ServiceError(.notFound, "a page has not been fetched yet")))
         }
         return true
     }

@@ -96,8 +96,6 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         perform(request, bytes, body)
     }
 
-    package func failRequest(with error: ServiceError) { trial.fail(error) }
-
     package func countKeys(of database: Database?) throws(ServiceError) -> KeyCensus {
         try trial.countKeys(of: database)
     }
@@ -134,7 +132,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         case .program(let code):
             switch runProgram(code) {
             case .success(let reply): reply.lend(body)
-            case .failure(let error): body(.failed(error))
+            case .failure(let error): body(.failed(trial.failing(with: error)))
             }
         case .claim(let stamp, let inner): claim(stamp, in: request.slot, inner, body)
         case .across(let bytes):
@@ -181,16 +179,17 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             trial.fail(error)
             return .failure(error)
         }
-        var answer: [UInt8] = []
+        var (answer, refusal) = ([UInt8](), ServiceError?.none)
         trial.pass?.beginProgram()
         trial.attempt {
             let spaceBefore = space
             let outcome = runner.run(code, on: self)
             if !outcome.isCommitted { space = spaceBefore }
-            answer = outcome.answer
+            (answer, refusal) = (outcome.answer, outcome.refusal)
             if outcome.isCommitted, !outcome.afterCommit.isEmpty { afterCommit += outcome.afterCommit }
             return outcome.isCommitted
         }
+        if let refusal { return .failure(refusal) }
         return .success(OwnedReply(.done, integer: trial.pass?.jobSpansGroups == true ? 1 : 0, value: answer))
     }
 

@@ -34,8 +34,8 @@ extension GroupTrial: CollectionRows {
                 try store(outcome, context).withUnsafeBytes { body(Reply(.result, value: $0)) }
             default: body(.failed(Decision.Failure.isCompound.error))
             }
-        } catch let refusal as ServiceError {
-            body(.failed(refusal))
+        } catch let error as ServiceError {
+            body(.failed(error.isCommandsOwn ? error : failing(with: error)))
         } catch Interruption.needsMemory {
             body(.failed(failing(with: limits.working.exceeded)))
         } catch {

@@ -317,7 +317,7 @@ package final class GroupTrial<Store: RowStore> {
         let isChanged = try overlay.trial(request, workEnd: before + workBytesLeft) { reply in
             if overlay.entry.allowance.use == .exceeded { fail(limits.tooLarge) }
             // Fail the whole job, so that it is not partly applied.
-            if let error = reply.error, error.isOfUnfinishedWrite { fail(error) }
+            if let refusal = reply.refusal { fail(refusal) }
             guard let guess = pass?.guess(insteadOf: reply, to: request, in: overlay.shard) else { return body(reply) }
             guess.lend(body)
         }

@@ -133,7 +133,7 @@ struct Authorization: SessionPart {
         for queued in queue.commands {
             var message: String?
             queued.withArguments { message = refusal(of: queued.index, $0, .multi) }
-            if let message { throw .line("EXECABORT Transaction discarded because of: NOPERM \(message)") }
+            if let message { throw .discarding(becauseOf: "NOPERM \(message)") }
         }
     }
 

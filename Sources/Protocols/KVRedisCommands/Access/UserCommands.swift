@@ -17,7 +17,7 @@ struct UserCommands: CommandHandlers {
         } catch {
             // A malformed rule may be a mistyped password, so no rule is logged.
             session.auditor.audit(action: "ACL SETUSER", subject: "\(name) (malformed)")
-            throw .line(error.respLine)
+            throw RESPError(error)
         }
         session.auditor.audit(action: "ACL SETUSER", subject: edit.redacted)
         let isDefault = edit.name == AccessUser.defaultName && service.name == edit.name
@@ -31,7 +31,7 @@ struct UserCommands: CommandHandlers {
     func deleteUsers(_ arguments: Arguments) throws(RESPError) {
         session.auditor.audit(arguments)
         let names = Set((2..<arguments.count).map(arguments.text)).filter { AccessLimits.fault(ofName: $0) == nil }
-        guard !names.contains(AccessUser.defaultName) else { throw .line("ERR The 'default' user cannot be removed") }
+        guard !names.contains(AccessUser.defaultName) else { throw .own("ERR The 'default' user cannot be removed") }
         guard names.count <= AccessLimits.usersMax else {
             throw .line("ERR at most \(AccessLimits.usersMax) users can be removed together")
         }
@@ -43,7 +43,7 @@ struct UserCommands: CommandHandlers {
         _ command: AccessCommand,
         _ write: @escaping @Sendable (_ removedCount: Int, inout ByteBuffer) -> Void
     ) throws(RESPError) {
-        guard let changeUsers = shared.settings.changeUsers else { throw .line("ERR this server cannot change users") }
+        guard let changeUsers = shared.settings.changeUsers else { throw .own("ERR this server cannot change users") }
         let sequence = session.pipeline.expectCustom()
         changeUsers(command) { result in
             // Finish in a later task, because the current command must first be removed from the input buffer.

@@ -167,9 +167,9 @@ struct Command: Sendable {
         guard arguments.count > 1 else { return nil }
         guard let found = index.map({ subcommands[$0] }) else {
             let word = String(decoding: arguments[1].prefix(32), as: UTF8.self).lowercased()
-            if let line = table.refusalLine("\(name)|\(word)") { return .line(line) }
+            if let line = table.refusalLine("\(name)|\(word)") { return .own(line) }
             let asked = String(decoding: arguments[1].prefix(128), as: UTF8.self)
-            return .line("ERR unknown subcommand '\(asked)'. Try \(name.uppercased()) HELP.")
+            return .own("ERR unknown subcommand '\(asked)'. Try \(name.uppercased()) HELP.")
         }
         return found.accepts(argumentCount: arguments.count) ? nil : .wrongArity("\(name)|\(found.name)")
     }

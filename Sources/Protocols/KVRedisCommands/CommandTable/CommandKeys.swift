@@ -108,7 +108,7 @@ extension Command {
             return Array(3..<(3 + count))
         }
         if !subcommands.isEmpty, arguments.count > 1 {
-            guard let found = subcommand(arguments[1]) else { throw .line("ERR Invalid command specified") }
+            guard let found = subcommand(arguments[1]) else { throw .own("ERR Invalid command specified") }
             guard found.accepts(argumentCount: arguments.count) else { throw .badCount }
             guard found.keys.first > 0 else { throw .keyless }
             return [found.keys.first]
@@ -139,15 +139,15 @@ extension Arguments {
     func scriptKeyCount() throws(RESPError) -> Int {
         let count = try self.integer(2)
         guard count <= self.count - 3 else {
-            throw .line("ERR Number of keys can't be greater than number of args")
+            throw .own("ERR Number of keys can't be greater than number of args")
         }
-        guard count >= 0 else { throw .line("ERR Number of keys can't be negative") }
+        guard count >= 0 else { throw .own("ERR Number of keys can't be negative") }
         return Int(count)
     }
 }
 
 extension RESPError {
-    fileprivate static let badCount = RESPError.line("ERR Invalid number of arguments specified for command")
-    fileprivate static let badArguments = RESPError.line("ERR Invalid arguments specified for command")
-    fileprivate static let keyless = RESPError.line("ERR The command has no key arguments")
+    fileprivate static let badCount = RESPError.own("ERR Invalid number of arguments specified for command")
+    fileprivate static let badArguments = RESPError.own("ERR Invalid arguments specified for command")
+    fileprivate static let keyless = RESPError.own("ERR The command has no key arguments")
 }

@@ -16,7 +16,7 @@ private let entries: [Command] = [
         try ACLCommands(session: session).acl(arguments)
     }.nested { (session, arguments) throws(RESPError) in
         guard !arguments.matches(1, "SETUSER"), !arguments.matches(1, "DELUSER") else {
-            throw .line("ERR users cannot be changed inside MULTI; send the command on its own, which is atomic")
+            throw .own("ERR users cannot be changed inside MULTI; send the command on its own, which is atomic")
         }
         try ACLCommands(session: session).acl(arguments)
     }
@@ -71,7 +71,7 @@ struct ACLCommands: CommandHandlers {
         if arguments.matches(1, "WHOAMI") { return reply { [name = service.name] output, _ in output.writeBulk(name) } }
         if arguments.matches(1, "CAT") { return try listCategories(arguments) }
         if arguments.matches(1, "GENPASS") { return try generatePassword(arguments) }
-        guard service.mayAdminister else { throw .line("NOPERM only administrators may inspect or change users") }
+        guard service.mayAdminister else { throw .own("NOPERM only administrators may inspect or change users") }
         if arguments.matches(1, "SETUSER") { return try UserCommands(session: session).setUser(arguments) }
         if arguments.matches(1, "DELUSER") { return try UserCommands(session: session).deleteUsers(arguments) }
         if arguments.matches(1, "SAVE") { return replyOK() }
@@ -85,7 +85,7 @@ struct ACLCommands: CommandHandlers {
                 if let user { user.write(to: &output, isRESP3: isRESP3) } else { output.writeNull(isRESP3: isRESP3) }
             }
         }
-        guard let user else { throw .line("ERR User '\(arguments.shown(2, bytesMax: 128))' not found") }
+        guard let user else { throw .own("ERR User '\(arguments.shown(2, bytesMax: 128))' not found") }
         try dryRun(arguments.dropping(3), as: user)
     }
 
@@ -102,7 +102,7 @@ struct ACLCommands: CommandHandlers {
         guard arguments.count == 3 else { return reply(Set(commands.flatMap(\.categories)).ordered()) }
         let asked = arguments.shown(2, bytesMax: 128)
         let names = commands.filter { $0.categories.contains(asked.lowercased()) }.map(\.name)
-        guard !names.isEmpty else { throw .line("ERR Unknown category '\(asked)'") }
+        guard !names.isEmpty else { throw .own("ERR Unknown category '\(asked)'") }
         reply(names)
     }
 
@@ -110,7 +110,7 @@ struct ACLCommands: CommandHandlers {
         guard arguments.count <= 3 else { throw .syntax }
         let bits = arguments.count == 3 ? try arguments.integer(2) : 256
         guard (1...4_096).contains(bits) else {
-            throw .line(
+            throw .own(
                 "ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096"
             )
         }
@@ -161,7 +161,7 @@ struct ACLCommands: CommandHandlers {
     /// ACL DRYRUN; `arguments` starts with the name of the command.
     private func dryRun(_ arguments: Arguments, as user: ACLUser) throws(RESPError) {
         guard let index = shared.table.find(arguments[0]) else {
-            throw .line("ERR Command '\(arguments.shown(0, bytesMax: 128))' not found")
+            throw .own("ERR Command '\(arguments.shown(0, bytesMax: 128))' not found")
         }
         let command = shared.table.commands[index]
         guard command.accepts(argumentCount: arguments.count) else { throw .wrongArity(command.name) }

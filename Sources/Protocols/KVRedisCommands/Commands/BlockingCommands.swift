@@ -75,14 +75,14 @@ private func popping(_ name: String, _ command: CollectionCommand, _ end: String
 private func poppingSeveral(_ name: String, _ command: CollectionCommand, _ summary: String) -> Command {
     let keys = CommandKeys(first: 0, last: 0, step: 0, uses: [.readAndDelete], movable: command, movableOffset: 1)
     return blocking(name, -5, keys: keys, summary) { (commands, arguments) throws(RESPError) in
-        guard let count = decimal(arguments[2]), count > 0 else { throw .line("ERR numkeys should be greater than 0") }
+        guard let count = decimal(arguments[2]), count > 0 else { throw .own("ERR numkeys should be greater than 0") }
         guard count < arguments.count - 3 else { throw .syntax }
         let end = 3 + Int(count)
         let ends: [StaticString] = command == .lmpop ? ["LEFT", "RIGHT"] : ["MIN", "MAX"]
         guard ends.contains(where: { arguments.matches(end, $0) }) else { throw .syntax }
         if end + 1 < arguments.count {
             guard end + 2 < arguments.count, arguments.matches(end + 1, "COUNT") else { throw .syntax }
-            guard decimal(arguments[end + 2]) ?? 0 > 0 else { throw .line("ERR count should be greater than 0") }
+            guard decimal(arguments[end + 2]) ?? 0 > 0 else { throw .own("ERR count should be greater than 0") }
             guard end + 3 == arguments.count else { throw .syntax }
         }
         let options = (end..<arguments.count).map { Array(arguments[$0]) }
@@ -137,7 +137,7 @@ struct BlockingCommands: CommandHandlers {
         // If both keys must be in one group, check now; the leader would check only once the source has an element.
         if spans, var group = TransactionGroup(service.shardLayout, watching: WatchedKeys()) {
             for key in keys {
-                if let refusal = key.withUnsafeBytes({ group.admit($0) }) { throw .line(refusal.respLine) }
+                if let refusal = key.withUnsafeBytes({ group.admit($0) }) { throw RESPError(refusal) }
             }
         }
         var batch = RequestBatch()
@@ -164,12 +164,12 @@ struct BlockingCommands: CommandHandlers {
     /// Parses a timeout in fractional seconds, and returns milliseconds; 0 means no timeout.
     private func timeout(_ arguments: Arguments, _ index: Int) throws(RESPError) -> UInt64 {
         guard let seconds = ScoreText.read(arguments[index]) else {
-            throw .line("ERR timeout is not a float or out of range")
+            throw .own("ERR timeout is not a float or out of range")
         }
         let milliseconds = (seconds * 1_000).rounded(.up)
-        guard milliseconds >= 0 else { throw .line("ERR timeout is negative") }
+        guard milliseconds >= 0 else { throw .own("ERR timeout is negative") }
         guard milliseconds + Double(shared.settings.now()) < Double(Int64.max) else {
-            throw .line("ERR timeout is out of range")
+            throw .own("ERR timeout is out of range")
         }
         return UInt64(milliseconds)
     }

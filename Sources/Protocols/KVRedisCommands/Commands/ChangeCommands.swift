@@ -40,13 +40,13 @@ private struct ChangesRequest {
     var waitMilliseconds: UInt64? = 0
 
     init(_ arguments: Arguments, in database: Database) throws(RESPError) {
-        do { query.start = try .init(parsing: arguments.text(1)) } catch { throw .line(error.respLine) }
+        do { query.start = try .init(parsing: arguments.text(1)) } catch { throw RESPError(error) }
         var (keys, prefixes, databases) = ([[UInt8]](), [[UInt8]](), DatabaseSet(database))
         var index = 2
         /// Moves on to the option's value.
         func value() throws(RESPError) -> Int {
             index += 1
-            guard index < arguments.count else { throw .line(Self.usage) }
+            guard index < arguments.count else { throw .own(Self.usage) }
             return index
         }
         while index < arguments.count {
@@ -56,7 +56,7 @@ private struct ChangesRequest {
                 keys.append(Array(arguments[try value()]))
             } else if arguments.matches(index, "COUNT") {
                 let count = try arguments.integer(try value())
-                guard count > 0 else { throw .line("ERR count should be greater than 0") }
+                guard count > 0 else { throw .own("ERR count should be greater than 0") }
                 query.limit = min(Int(count), ChangeLimits.pageEventsMax)
             } else if arguments.matches(index, "BLOCK") {
                 let timeout = try arguments.timeout(try value())
@@ -66,7 +66,7 @@ private struct ChangesRequest {
             } else if arguments.matches(index, "ALLDBS") {
                 databases = .all
             } else {
-                throw .line(Self.usage)
+                throw .own(Self.usage)
             }
             index += 1
         }

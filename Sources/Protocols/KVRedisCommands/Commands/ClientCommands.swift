@@ -14,13 +14,13 @@ struct ClientCommands: CommandHandlers {
         guard arguments.count <= 4 else { throw .syntax }
         let isError = arguments.count == 4 && arguments.matches(3, "ERROR")
         guard arguments.count == 3 || isError || arguments.matches(3, "TIMEOUT") else {
-            throw .line("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
+            throw .own("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
         }
         let id = try arguments.integer(2)
         let target = shared.sessions.first { $0.info.id == id && $0.info.names.withLock(\.isBlocked) }
         // Ordinary users may unblock their own connections, because client libraries rely on that.
         guard service.mayAdminister || target == nil || target?.service.name == service.name else {
-            throw .line("NOPERM only administrators may unblock the connections of other users")
+            throw .own("NOPERM only administrators may unblock the connections of other users")
         }
         target?.loop.eventLoop.execute {
             target?.blocking.interrupt(isError ? "UNBLOCKED client unblocked via CLIENT UNBLOCK" : nil)
@@ -30,13 +30,13 @@ struct ClientCommands: CommandHandlers {
 
     /// CLIENT PAUSE milliseconds [WRITE|ALL], and CLIENT UNPAUSE.
     private func pauseClients(_ arguments: Arguments) throws(RESPError) {
-        guard service.mayAdminister else { throw .line("NOPERM only administrators may pause clients") }
+        guard service.mayAdminister else { throw .own("NOPERM only administrators may pause clients") }
         if arguments.matches(1, "UNPAUSE") {
             shared.oversight.pause.end()
         } else {
             let isWrite = arguments.count == 4 && arguments.matches(3, "WRITE")
             guard arguments.count == 3 || isWrite || (arguments.count == 4 && arguments.matches(3, "ALL")) else {
-                throw .line("ERR CLIENT PAUSE mode must be WRITE or ALL")
+                throw .own("ERR CLIENT PAUSE mode must be WRITE or ALL")
             }
             let duration = TimeAmount.milliseconds(min(try arguments.timeout(2), Self.pauseMillisecondsMax))
             shared.oversight.pause.begin(isWrite ? .write : .all, for: duration, on: loop.eventLoop)
@@ -49,7 +49,7 @@ struct ClientCommands: CommandHandlers {
     }
 
     func clientInTransaction(_ arguments: Arguments) throws(RESPError) {
-        if arguments.matches(1, "REPLY") { throw .line("ERR CLIENT REPLY is not allowed inside MULTI; send it before") }
+        if arguments.matches(1, "REPLY") { throw .own("ERR CLIENT REPLY is not allowed inside MULTI; send it before") }
         try client(arguments)
         guard arguments.matches(1, "TRACKING"), arguments.matches(2, "ON") else { return }
         // Tracking takes effect only once the other nodes know about it, and a transaction cannot wait for that.
@@ -81,7 +81,7 @@ struct ClientCommands: CommandHandlers {
             tell(of: [info])
         } else if arguments.matches(1, "LIST") || arguments.matches(1, "KILL") {
             guard service.mayAdminister else {
-                throw .line("NOPERM only administrators may list or close other connections")
+                throw .own("NOPERM only administrators may list or close other connections")
             }
             if arguments.matches(1, "KILL") { session.auditor.audit(arguments) }
             if arguments.matches(1, "LIST") { try listClients(arguments) } else { try killClients(arguments) }
@@ -108,7 +108,7 @@ struct ClientCommands: CommandHandlers {
         } else if arguments.matches(2, "LIB-VER") {
             info.names.withLock { $0.libraryVersion = value }
         } else {
-            throw .line("ERR Unrecognized option '\(arguments.text(2))'")
+            throw .own("ERR Unrecognized option '\(arguments.text(2))'")
         }
         replyOK()
     }
@@ -116,7 +116,7 @@ struct ClientCommands: CommandHandlers {
     /// Validates a client name; it must be printable ASCII without spaces, because it appears in CLIENT LIST.
     static func clientName(_ arguments: Arguments, _ index: Int) throws(RESPError) -> String {
         guard arguments[index].count <= 256, arguments[index].allSatisfy({ $0 >= 0x21 && $0 <= 0x7e }) else {
-            throw .line("ERR Client names cannot contain spaces, newlines or special characters.")
+            throw .own("ERR Client names cannot contain spaces, newlines or special characters.")
         }
         return arguments.text(index)
     }
@@ -139,7 +139,7 @@ struct ClientCommands: CommandHandlers {
         guard arguments.count > 3, arguments.matches(2, "ID") else { throw .syntax }
         var asked: Set<UInt64> = []
         for index in 3..<arguments.count {
-            guard let id = decimal(arguments[index]), id > 0 else { throw .line("ERR Invalid client ID") }
+            guard let id = decimal(arguments[index]), id > 0 else { throw .own("ERR Invalid client ID") }
             asked.insert(UInt64(id))
         }
         tell(of: shared.clients.filter { asked.contains($0.id) })
@@ -154,7 +154,7 @@ struct ClientCommands: CommandHandlers {
         guard
             arguments.matches(index, "MASTER") || arguments.matches(index, "REPLICA")
                 || arguments.matches(index, "SLAVE")
-        else { throw .line("ERR Unknown client type '\(arguments.text(index))'") }
+        else { throw .own("ERR Unknown client type '\(arguments.text(index))'") }
         return { _ in false }
     }
 
@@ -165,7 +165,7 @@ struct ClientCommands: CommandHandlers {
         let own = info.id
         let found = shared.sessions.filter { chosen.includes($0.info) && !(chosen.sparesOwn && $0.info.id == own) }
         for other in found where other !== session { other.closeSoon() }
-        if arguments.count == 3, found.isEmpty { throw .line("ERR No such client") }
+        if arguments.count == 3, found.isEmpty { throw .own("ERR No such client") }
         reply { [isLegacy = arguments.count == 3] output, _ in
             if isLegacy { output.writeStaticString("+OK\r\n") } else { output.writeNumber(Int64(found.count)) }
         }
@@ -178,7 +178,7 @@ struct ClientCommands: CommandHandlers {
             guard index + 1 < arguments.count else { throw .syntax }
             if arguments.matches(index, "ID") {
                 guard let id = decimal(arguments[index + 1]), id > 0 else {
-                    throw .line("ERR client-id should be greater than 0")
+                    throw .own("ERR client-id should be greater than 0")
                 }
                 chosen.id = UInt64(id)
             } else if arguments.matches(index, "TYPE") {
@@ -189,13 +189,13 @@ struct ClientCommands: CommandHandlers {
                 chosen.localAddress = arguments.text(index + 1)
             } else if arguments.matches(index, "USER") {
                 let name = arguments.text(index + 1)
-                guard shared.isUser(name) else { throw .line("ERR No such user '\(name)'") }
+                guard shared.isUser(name) else { throw .own("ERR No such user '\(name)'") }
                 chosen.user = name
             } else if arguments.matches(index, "MAXAGE") {
                 guard let seconds = decimal(arguments[index + 1]) else {
-                    throw .line("ERR maxage is not an integer or out of range")
+                    throw .own("ERR maxage is not an integer or out of range")
                 }
-                guard seconds > 0 else { throw .line("ERR maxage should be greater than 0") }
+                guard seconds > 0 else { throw .own("ERR maxage should be greater than 0") }
                 let now = shared.settings.now()
                 chosen.connectedBy = now - min(now / 1_000, UInt64(seconds)) * 1_000
             } else if arguments.matches(index, "SKIPME") {

@@ -19,7 +19,7 @@ private let entries: [Command] = [
         try ClusterCommands(session: session).cluster(arguments)
     }.nested { (session, arguments) throws(RESPError) in
         guard arguments.matches(1, "KEYSLOT") else {
-            throw .line("ERR This Redis command is not allowed from script: of CLUSTER, only KEYSLOT is")
+            throw .own("ERR This Redis command is not allowed from script: of CLUSTER, only KEYSLOT is")
         }
         try ClusterCommands(session: session).cluster(arguments)
     },
@@ -104,14 +104,14 @@ struct ClusterCommands: CommandHandlers {
         } else {
             // GETKEYSINSLOT.
             let limit = try arguments.integer(3)
-            guard limit >= 0 else { throw .line("ERR Invalid number of keys") }
+            guard limit >= 0 else { throw .own("ERR Invalid number of keys") }
             try keysInSlot(try slot(arguments, 2), limit: Int(clamping: limit))
         }
     }
 
     private func slot(_ arguments: Arguments, _ index: Int) throws(RESPError) -> Slot {
         let number = try arguments.integer(index)
-        guard number >= 0, number < Slot.count else { throw .line("ERR Invalid or out of range slot") }
+        guard number >= 0, number < Slot.count else { throw .own("ERR Invalid or out of range slot") }
         return Slot(rawValue: UInt16(number))
     }
 

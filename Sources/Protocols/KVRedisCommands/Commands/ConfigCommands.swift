@@ -27,9 +27,9 @@ struct ConfigCommands: CommandHandlers {
 
     /// Changes the cluster's eviction rules; the command's other `changes` take effect only if that succeeds.
     private func changeRules(_ settings: EvictionSettings, then changes: [() -> Void]) throws(RESPError) {
-        guard let eviction = shared.service.eviction else { throw .line("ERR this server cannot evict keys") }
+        guard let eviction = shared.service.eviction else { throw .own("ERR this server cannot evict keys") }
         guard !session.destination.isCapturing else {
-            throw .line("ERR eviction rules cannot be changed inside MULTI or a script; send CONFIG SET by itself")
+            throw .own("ERR eviction rules cannot be changed inside MULTI or a script; send CONFIG SET by itself")
         }
         let (sequence, limit) = (session.pipeline.expectCustom(), shared.oversight.dataLimit)
         let (changes, nodeBytesMax) = (NIOLoopBound(changes, eventLoop: loop.eventLoop), limit.nodeBytesMax)
@@ -78,7 +78,7 @@ struct ConfigCommands: CommandHandlers {
     /// Validates a value of `notify-keyspace-events`, and returns a closure that applies it to all nodes.
     private func keyspaceChange(to value: String) throws(RESPError) -> () -> Void {
         guard let flags = KeyspaceFlags(letters: value) else {
-            throw .line(
+            throw .own(
                 "ERR CONFIG SET failed (possibly related to argument '\(Self.keyspaceSetting)')"
                     + " - Invalid event class character. Use 'A\(KeyspaceFlags.letters)'."
             )
@@ -102,7 +102,7 @@ struct ConfigCommands: CommandHandlers {
                 return replyOK()
             }
             if arguments.matches(1, "SET") { return try setConfiguration(arguments) }
-            throw .line(
+            throw .own(
                 "ERR CONFIG REWRITE is not supported; use 'kvctl config set --persist', or edit the configuration file"
             )
         }
@@ -147,7 +147,7 @@ struct ConfigCommands: CommandHandlers {
         var limits = EvictionSettings()
         for word in stride(from: 2, to: arguments.count, by: 2).map(arguments.text)
         where !named.insert(word.lowercased()).inserted {
-            throw .line("ERR CONFIG SET failed (possibly related to argument '\(word)') - duplicate parameter")
+            throw .own("ERR CONFIG SET failed (possibly related to argument '\(word)') - duplicate parameter")
         }
         let present = Dictionary(configuration()) { first, _ in first }
         for index in stride(from: 2, to: arguments.count, by: 2) {
@@ -189,15 +189,15 @@ struct ConfigCommands: CommandHandlers {
                     packing.set(name, to: number)
                 })
             case "requirepass":
-                throw .line(
+                throw .own(
                     "ERR CONFIG SET 'requirepass' is not supported; use ACL SETUSER default resetpass >PASSWORD"
                 )
             default:
                 guard let fixed = present[name] else {
-                    throw .line("ERR Unknown option or number of arguments for CONFIG SET - '\(name)'")
+                    throw .own("ERR Unknown option or number of arguments for CONFIG SET - '\(name)'")
                 }
                 guard fixed == value else {
-                    throw .line("ERR CONFIG SET '\(name)' - the setting is immutable, and stays '\(fixed)'")
+                    throw .own("ERR CONFIG SET '\(name)' - the setting is immutable, and stays '\(fixed)'")
                 }
             }
         }
@@ -221,7 +221,7 @@ struct ConfigCommands: CommandHandlers {
 
     private func number(_ text: String, _ bounds: ClosedRange<Int64>, _ name: String) throws(RESPError) -> Int64 {
         guard let number = Int64(text), bounds.contains(number) else {
-            throw .line(
+            throw .own(
                 "ERR CONFIG SET '\(name)' - the value must be between \(bounds.lowerBound) and \(bounds.upperBound)"
             )
         }

@@ -174,7 +174,7 @@ struct ConnectionCommands: CommandHandlers {
         let name = arguments.count == 3 ? arguments.text(1) : "default"
         if isDefaultOpen, name == "default" {
             guard arguments.count == 3 else {
-                throw .line(
+                throw .own(
                     "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration"
                         + " is correct?"
                 )
@@ -205,9 +205,9 @@ struct ConnectionCommands: CommandHandlers {
         var credentials: (name: String, password: [UInt8])?
         if arguments.count > 1 {
             guard let number = decimal(arguments[1]) else {
-                throw .line("ERR Protocol version is not an integer or out of range")
+                throw .own("ERR Protocol version is not an integer or out of range")
             }
-            guard number == 2 || number == 3 else { throw .line("NOPROTO unsupported protocol version") }
+            guard number == 2 || number == 3 else { throw .own("NOPROTO unsupported protocol version") }
             version = number
         }
         var index = 2
@@ -219,7 +219,7 @@ struct ConnectionCommands: CommandHandlers {
                 name = try ClientCommands.clientName(arguments, index + 1)
                 index += 2
             } else {
-                throw .line("ERR Syntax error in HELLO option '\(arguments.text(index))'")
+                throw .own("ERR Syntax error in HELLO option '\(arguments.text(index))'")
             }
         }
         let wanted = version.map { $0 == 3 } ?? isRESP3
@@ -228,7 +228,7 @@ struct ConnectionCommands: CommandHandlers {
                 greet(&output, isRESP3: wanted, name)
             }
         } else if credentials == nil, service.isLocked {
-            throw .line(
+            throw .own(
                 "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass>"
                     + " option can be used to authenticate the client and select the RESP protocol version at the same time"
             )

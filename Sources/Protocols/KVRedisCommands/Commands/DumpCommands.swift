@@ -49,11 +49,11 @@ private struct RestoreOptions {
                 isTimeAbsolute = true
             } else if arguments.matches(index, "IDLETIME"), hasValue, !hasFrequency {
                 (index, hasIdleTime) = (index + 1, true)
-                guard try arguments.integer(index) >= 0 else { throw .line("ERR Invalid IDLETIME value, must be >= 0") }
+                guard try arguments.integer(index) >= 0 else { throw .own("ERR Invalid IDLETIME value, must be >= 0") }
             } else if arguments.matches(index, "FREQ"), hasValue, !hasIdleTime {
                 (index, hasFrequency) = (index + 1, true)
                 guard (0...255).contains(try arguments.integer(index)) else {
-                    throw .line("ERR Invalid FREQ value, must be >= 0 and <= 255")
+                    throw .own("ERR Invalid FREQ value, must be >= 0 and <= 255")
                 }
             } else {
                 throw .syntax
@@ -98,7 +98,7 @@ struct DumpCommands: CommandHandlers {
             }
             payload = try self.payload(arguments[3])
         } catch {
-            guard !options.replaces else { throw error }
+            guard !options.replaces, error.isCommandsOwn else { throw error }
             // The TTL or the payload is invalid. Look up the key anyway, because Redis reports BUSYKEY instead if the
             // key exists.
             detail.convert = { reply, output, _ in output.writeError(reply.outcome == .found ? busyKey : error.text) }
@@ -144,7 +144,7 @@ struct DumpCommands: CommandHandlers {
 
     private func restoredExpiry(_ arguments: Arguments, _ options: RestoreOptions) throws(RESPError) -> Expiry {
         let time = try arguments.integer(2)
-        guard time >= 0 else { throw .line("ERR Invalid TTL value, must be >= 0") }
+        guard time >= 0 else { throw .own("ERR Invalid TTL value, must be >= 0") }
         guard time > 0 else { return .none }
         if options.isTimeAbsolute { return .at(milliseconds: UInt64(time)) }
         guard time <= Int64.max - Int64(clamping: shared.settings.now()) else { throw .invalidExpire("restore") }
@@ -156,7 +156,7 @@ struct DumpCommands: CommandHandlers {
         let bytesMax = shared.settings.argumentBytesMax
         do { payload = try DumpPayload(decoding: Array(bytes), bytesMax: bytesMax + DumpPayload.bytesPerElement) } catch
         {
-            throw .line(ServiceError(error).respLine)
+            throw RESPError(ServiceError(error))
         }
         // Check the decoded sizes, because a short payload can decompress to a long string.
         let longest = payload.elements.lazy.map { max($0.member.count, $0.value.count) }.max() ?? 0
@@ -177,7 +177,7 @@ extension ServiceError {
             case .unsupportedType: "Bad data format: arrays and module types are not supported"
             case .tooLarge: "the value is too large for RESTORE; raise limits.atomic_bytes, or use kvctl import"
             }
-        self.init(.badRequest, message)
+        self.init(failure == .tooLarge ? .tooLarge : .badRequest, message)
     }
 }
 

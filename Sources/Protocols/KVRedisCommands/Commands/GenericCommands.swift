@@ -208,7 +208,7 @@ struct GenericCommands: CommandHandlers {
         guard parts > 1 else { return batch.delete(arguments[1], tag: expect(.flag, .write)) }
         // Each key is a separate request, so check first that the user may delete all of them.
         guard (1...parts).allSatisfy({ service.mayWrite(arguments[$0]) }) else {
-            throw .line(ClientSession.deniedError.respLine)
+            throw RESPError(ClientSession.deniedError)
         }
         try session.destination.addJoinedWrites(of: arguments) {
             let tag = expect(parts: parts, .sum, .write)
@@ -287,13 +287,13 @@ struct GenericCommands: CommandHandlers {
             } else if arguments.matches(index, "LT") {
                 isLT = true
             } else {
-                throw .line("ERR Unsupported option \(arguments.shown(index, bytesMax: 128))")
+                throw .own("ERR Unsupported option \(arguments.shown(index, bytesMax: 128))")
             }
         }
         if isNX && (isXX || isGT || isLT) {
-            throw .line("ERR NX and XX, GT or LT options at the same time are not compatible")
+            throw .own("ERR NX and XX, GT or LT options at the same time are not compatible")
         }
-        if isGT && isLT { throw .line("ERR GT and LT options at the same time are not compatible") }
+        if isGT && isLT { throw .own("ERR GT and LT options at the same time are not compatible") }
         if isXX && isLT { return .ifSomeAndEarlier }
         if isNX { return .ifNone }
         // GT implies XX, because a key without an expiry counts as having an infinite TTL.
@@ -358,7 +358,7 @@ struct GenericCommands: CommandHandlers {
             batch.get(key, tag: expect(.references, .read), consistency: consistency)
         } else {
             // IDLETIME and FREQ.
-            throw .line("ERR kv does not report the idle time or the frequency of a key")
+            throw .own("ERR kv does not report the idle time or the frequency of a key")
         }
     }
 
@@ -388,7 +388,7 @@ struct GenericCommands: CommandHandlers {
 
     /// MOVE key db.
     func move(_ arguments: Arguments) throws(RESPError) {
-        guard !shared.settings.isRedirecting else { throw .line("ERR MOVE is not allowed in cluster mode") }
+        guard !shared.settings.isRedirecting else { throw .own("ERR MOVE is not allowed in cluster mode") }
         let target = try session.databases.namedDatabase(arguments, 2, refusal: "MOVE")
         try transfer(try key(arguments, 1), as: arguments[1], to: target, .onlyIfAbsent)
     }
@@ -403,7 +403,7 @@ struct GenericCommands: CommandHandlers {
         _ options: RenameOptions
     ) throws(RESPError) {
         let stored = target.stored(destination.dropFirst(database.prefix.count))
-        guard !stored.elementsEqual(source) else { throw .line("ERR source and destination objects are the same") }
+        guard !stored.elementsEqual(source) else { throw .own("ERR source and destination objects are the same") }
         try requireLength(ofKey: stored)
         let failure = stored.withUnsafeBytes { stored -> RESPError? in
             do throws(RESPError) { try rename(source, to: stored, options, .flag) } catch { return error }

@@ -53,7 +53,7 @@ struct IntrospectionCommands: CommandHandlers {
 
     /// COMMAND GETKEYS and GETKEYSANDFLAGS; `arguments` starts with the name of the inspected command.
     private func commandKeys(_ arguments: Arguments, withFlags: Bool) throws(RESPError) {
-        guard let index = shared.table.find(arguments[0]) else { throw .line("ERR Invalid command specified") }
+        guard let index = shared.table.find(arguments[0]) else { throw .own("ERR Invalid command specified") }
         let command = shared.table.commands[index]
         let indices = try command.keyIndices(in: arguments)
         let uses = command.keys.uses(in: arguments)

@@ -131,7 +131,7 @@ struct PubSubCommands: CommandHandlers {
 
     private func listChannels(_ kind: Subscription.Kind, _ arguments: Arguments) throws(RESPError) {
         guard arguments.count <= 3 else {
-            throw .line(
+            throw .own(
                 "ERR unknown subcommand or wrong number of arguments for '\(arguments.text(1))'. Try PUBSUB HELP."
             )
         }

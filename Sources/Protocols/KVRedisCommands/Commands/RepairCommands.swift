@@ -42,7 +42,7 @@ struct RepairCommands: CommandHandlers {
     /// Returns the key, unless the command is part of a request that could be logged as it is.
     private func soleKey(_ arguments: Arguments) throws(RESPError) -> [UInt8] {
         guard !session.destination.isCapturing else {
-            throw .line("ERR a transaction, a script or a session cannot hold this command: send it on its own")
+            throw .own("ERR a transaction, a script or a session cannot hold this command: send it on its own")
         }
         return Array(try key(arguments, 1))
     }

@@ -139,7 +139,7 @@ private let refusals = [RefusedCommands(of: "script", "debug", "there is no debu
 private let writingScript: Command.Flags = [.write, .script]
 private let readingScript: Command.Flags = [.readOnly, .script]
 
-private let unknownScript = RESPError.line("NOSCRIPT No matching script. Please use EVAL.")
+private let unknownScript = RESPError.own("NOSCRIPT No matching script. Please use EVAL.")
 
 extension Arguments {
     fileprivate func digest(_ index: Int) -> String {
@@ -267,10 +267,10 @@ struct ScriptingCommands: CommandHandlers {
     /// Authorizes SCRIPT FLUSH, and empties this listener's cache.
     private func flushCache(_ arguments: Arguments) throws(RESPError) {
         let isKnown = arguments.count == 2 || arguments.matches(2, "SYNC") || arguments.matches(2, "ASYNC")
-        guard isKnown, arguments.count <= 3 else { throw .line("ERR SCRIPT FLUSH only support SYNC|ASYNC option") }
+        guard isKnown, arguments.count <= 3 else { throw .own("ERR SCRIPT FLUSH only support SYNC|ASYNC option") }
         // Only administrators may flush the script cache, because all users share it.
         guard service.mayAdminister else {
-            throw .line("NOPERM only administrators may run this command")
+            throw .own("NOPERM only administrators may run this command")
         }
         session.auditor.audit(action: "SCRIPT FLUSH")
         shared.forgetScripts()

@@ -307,7 +307,7 @@ struct ServerCommands: CommandHandlers {
             var limit = 10
             if arguments.count == 3 {
                 guard let asked = decimal(arguments[2]), asked >= -1 else {
-                    throw .line("ERR count should be greater than or equal to -1")
+                    throw .own("ERR count should be greater than or equal to -1")
                 }
                 limit = asked == -1 ? .max : Int(asked)
             }
@@ -318,7 +318,7 @@ struct ServerCommands: CommandHandlers {
                 for entry in entries { output.write(entry, names) }
             }
         } else {
-            throw .line(
+            throw .own(
                 "ERR unknown subcommand or wrong number of arguments for '\(arguments.text(1))'. Try SLOWLOG HELP."
             )
         }

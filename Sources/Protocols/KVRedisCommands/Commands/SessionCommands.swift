@@ -42,7 +42,7 @@ struct SessionCommands: CommandHandlers {
     fileprivate func manage(_ arguments: Arguments) throws(RESPError) {
         if arguments.matches(1, "DO"), arguments.count >= 6 { return try doInSession(arguments) }
         guard !session.transaction.isOpen else {
-            throw .line("ERR inside MULTI, KV.SESSION is only allowed as KV.SESSION DO … EXEC")
+            throw .own("ERR inside MULTI, KV.SESSION is only allowed as KV.SESSION DO … EXEC")
         }
         if arguments.matches(1, "OPEN"), arguments.count <= 4 {
             try openSession(arguments)
@@ -51,7 +51,7 @@ struct SessionCommands: CommandHandlers {
         } else if arguments.matches(1, "CLOSE"), arguments.count == 3 {
             submit(.endSession(try sessionNumber(arguments, 2)))
         } else {
-            throw .line(
+            throw .own(
                 "ERR KV.SESSION takes OPEN [ms [key]], KEEP session, CLOSE session, or DO session sequence lowest command …"
             )
         }
@@ -62,7 +62,7 @@ struct SessionCommands: CommandHandlers {
         if arguments.count >= 3 {
             guard let asked = UInt64(arguments.text(2)), SessionLimits.lifeMilliseconds.contains(asked) else {
                 let bounds = SessionLimits.lifeMilliseconds
-                throw .line(
+                throw .own(
                     "ERR a session's time to live must be between \(bounds.lowerBound) and \(bounds.upperBound) ms"
                 )
             }
@@ -94,7 +94,7 @@ struct SessionCommands: CommandHandlers {
 
     private func sessionNumber(_ arguments: Arguments, _ index: Int) throws(RESPError) -> UInt64 {
         guard let number = UInt64(arguments.text(index)) else {
-            throw .line("ERR session ids and sequence numbers must be unsigned integers")
+            throw .own("ERR session ids and sequence numbers must be unsigned integers")
         }
         return number
     }
@@ -107,27 +107,27 @@ struct SessionCommands: CommandHandlers {
             lowestOutstanding: try sessionNumber(arguments, 4)
         )
         guard stamp.sequence > 0, stamp.lowestOutstanding <= stamp.sequence else {
-            throw .line("ERR 'sequence' must be at least 1, and 'lowest' must not exceed it")
+            throw .own("ERR 'sequence' must be at least 1, and 'lowest' must not exceed it")
         }
         let table = shared.table
         let inner = arguments.dropping(5)
-        guard let index = table.find(inner[0]) else { throw .line("ERR unknown command '\(inner.text(0))'") }
+        guard let index = table.find(inner[0]) else { throw .own("ERR unknown command '\(inner.text(0))'") }
         let command = table.commands[index]
         guard command.accepts(argumentCount: inner.count) else { throw .wrongArity(command.name) }
         if let message = session.authorization.refusal(of: index, inner, .toplevel) {
             if command.name == "exec" { session.transaction.reset() }
-            throw .line("NOPERM \(message)")
+            throw .own("NOPERM \(message)")
         }
         if command.name == "exec" { return try session.transaction.exec(in: stamp, home: SessionHome(of: id)) }
         guard !session.transaction.isOpen else {
-            throw .line("ERR inside MULTI, KV.SESSION is only allowed as KV.SESSION DO … EXEC")
+            throw .own("ERR inside MULTI, KV.SESSION is only allowed as KV.SESSION DO … EXEC")
         }
         guard command.flags.isDisjoint(with: [.blocking, .script]) else {
-            throw .line("ERR a session cannot hold '\(command.name)': send it without a session")
+            throw .own("ERR a session cannot hold '\(command.name)': send it without a session")
         }
         let namesKeys = command.keys.first > 0 || command.keys.countedStep != nil
         guard command.flags.contains(.write), namesKeys, !command.flags.contains(.transaction) else {
-            throw .line("ERR '\(command.name)' does not write a key: send it without a session")
+            throw .own("ERR '\(command.name)' does not write a key: send it without a session")
         }
         if session.admission.hasDataLimit { try session.admission.refuseIfGrowing(index, inner) }
         if session.admission.lacksReplicas { throw ReplicaMinimum.refusal }
@@ -160,7 +160,7 @@ struct SessionCommands: CommandHandlers {
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.capture = capture
         let tag = expect(.transaction, .write, detail)
-        _ = batch.joinAsTransaction(from: first, tag: tag)
+        _ = batch.joinAsTransaction(from: first, flags: .allOrNothing, tag: tag)
         batch.putLastInSession(stamp)
     }
 }

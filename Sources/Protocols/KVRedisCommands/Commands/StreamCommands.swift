@@ -36,7 +36,7 @@ private func readOptions(_ command: CollectionCommand, _ arguments: Arguments) t
     do throws(ServiceError) {
         return try StreamReadOptions(command, count: arguments.count - 1) { arguments[$0 + 1] }
     } catch {
-        throw .line(error.respLine)
+        throw RESPError(error)
     }
 }
 

@@ -241,7 +241,7 @@ struct StringCommands: CommandHandlers {
             !session.destination.capturesOneCommand
                 || (0..<parts).allSatisfy({ service.mayWrite(arguments[2 * $0 + 1]) })
         else {
-            throw .line(ClientSession.deniedError.respLine)
+            throw RESPError(ClientSession.deniedError)
         }
         try session.destination.addJoinedWrites(of: arguments) {
             let tag = expect(parts: parts, .allOK, .write)
@@ -282,7 +282,7 @@ struct StringCommands: CommandHandlers {
     fileprivate func setRange(_ arguments: Arguments) throws(RESPError) {
         let key = try key(arguments, 1)
         let offset = try arguments.integer(2)
-        guard offset >= 0 else { throw .line("ERR offset is out of range") }
+        guard offset >= 0 else { throw .own("ERR offset is out of range") }
         let bytes = arguments[3]
         // An empty value writes nothing, whatever the offset; the reply is the current length.
         if bytes.isEmpty { return batch.setRange(key, at: 0, bytes, tag: expect(.number, .write)) }
@@ -305,7 +305,7 @@ struct StringCommands: CommandHandlers {
     fileprivate func incrementBy(_ arguments: Arguments, isNegated: Bool) throws(RESPError) {
         let amount = try arguments.integer(2)
         guard isNegated else { return try increment(arguments, by: amount) }
-        guard amount != .min else { throw .line("ERR decrement would overflow") }
+        guard amount != .min else { throw .own("ERR decrement would overflow") }
         try increment(arguments, by: -amount)
     }
 
@@ -320,10 +320,10 @@ struct StringCommands: CommandHandlers {
     /// If Redis would accept the number but this server cannot add it exactly, the error states the supported range.
     private static func noDecimal(_ text: String) -> RESPError {
         guard let first = text.first, !first.isWhitespace, let number = Double(text), !number.isNaN else {
-            return .line("ERR value is not a valid float")
+            return .own("ERR value is not a valid float")
         }
         let isInfinite = text.lowercased().contains("inf")
-        if isInfinite { return .line("ERR increment would produce NaN or Infinity") }
+        if isInfinite { return .own("ERR increment would produce NaN or Infinity") }
         return .line("ERR value is not a valid float: decimal numbers below 10^21 are supported")
     }
 }

@@ -60,10 +60,10 @@ struct ConditionalWrites: CommandHandlers {
     /// MSETEX count key value … [NX | XX] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL].
     func setManyExpiring(_ arguments: Arguments) throws(RESPError) {
         guard let count = decimal(arguments[1]).flatMap(Int32.init(exactly:)), count > 0 else {
-            throw .line("ERR invalid numkeys value")
+            throw .own("ERR invalid numkeys value")
         }
         let end = 2 + 2 * Int(count)
-        guard end <= arguments.count else { throw .line("ERR wrong number of key-value pairs") }
+        guard end <= arguments.count else { throw .own("ERR wrong number of key-value pairs") }
         let options = try WriteOptions(arguments, from: end, of: .msetex)
         let expiry = try options.expiry(arguments, "msetex", now: shared.settings.now())
         try setTogether(arguments, pairsIn: 2..<end, "MSETEX", options.condition, expiry)
@@ -85,7 +85,7 @@ struct ConditionalWrites: CommandHandlers {
         for index in keys where condition != .none { batch.check(arguments[index], condition, tag: 0) }
         for index in keys { batch.put(arguments[index], arguments[index + 1], tag: 0, expiry: expiry) }
         let tag = expect(.flag, .write)
-        if batch.joinAsTransaction(from: first, tag: tag) {
+        if batch.joinAsTransaction(from: first, flags: .allOrNothing, tag: tag) {
             session.destination.sendLastIfLong()
             return
         }

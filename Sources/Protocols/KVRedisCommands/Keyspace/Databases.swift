@@ -102,9 +102,9 @@ struct Databases: CommandHandlers {
     func namedDatabase(_ arguments: Arguments, _ index: Int, refusal: String) throws(RESPError) -> Database {
         let number = try arguments.databaseIndex(index)
         guard number == 0 || !shared.settings.isRedirecting else {
-            throw .line("ERR \(refusal) is not allowed in cluster mode")
+            throw .own("ERR \(refusal) is not allowed in cluster mode")
         }
-        guard let database = Database(number) else { throw .line("ERR DB index is out of range") }
+        guard let database = Database(number) else { throw .own("ERR DB index is out of range") }
         return database
     }
 

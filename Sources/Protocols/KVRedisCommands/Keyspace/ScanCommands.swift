@@ -41,7 +41,7 @@ struct ScanCommands: CommandHandlers {
 
     /// SCAN cursor [MATCH pattern] [COUNT n] [TYPE type].
     func scan(_ arguments: Arguments) throws(RESPError) {
-        guard let cursor = scanCursor(arguments[1]) else { throw .line("ERR invalid cursor") }
+        guard let cursor = scanCursor(arguments[1]) else { throw .own("ERR invalid cursor") }
         let options = try ScanOptions(arguments)
         let sequence = expectCustom()
         let scan = { @Sendable [consistency, database] (position: ScanPosition) in

@@ -33,6 +33,6 @@ struct ScanOptions: Sendable {
 
 extension GlobPattern {
     init(argument: [UInt8]) throws(RESPError) {
-        do { try self.init(argument) } catch { throw .line(error.respLine) }
+        do { try self.init(argument) } catch { throw RESPError(error) }
     }
 }

@@ -105,7 +105,7 @@ struct Admission: SessionPart {
         for queued in queue.commands where refusal == nil {
             queued.withArguments { refusal = growthRefusal(queued.index, $0, in: target(of: queued.index, $0)) }
         }
-        if let refusal { throw .line("EXECABORT Transaction discarded because of: \(refusal.text)") }
+        if let refusal { throw .discarding(becauseOf: refusal.text) }
     }
 
     /// Whether the script's commands must be checked against `maxmemory`, because that limit is exceeded.

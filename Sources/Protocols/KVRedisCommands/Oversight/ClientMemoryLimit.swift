@@ -19,10 +19,10 @@ final class ClientMemoryLimit: Sendable {
             if let bytes = DataLimit.bytes(in: text) {
                 self = .bytes(bytes)
             } else if text.hasSuffix("%"), let percent = UInt64(text.dropLast()) {
-                guard percent <= 100 else { throw .line(failure + "percentage argument must be less or equal to 100") }
+                guard percent <= 100 else { throw .own(failure + "percentage argument must be less or equal to 100") }
                 self = .percent(percent)
             } else {
-                throw .line(failure + "argument must be a memory or percent value, such as 100mb, or 0 for no limit")
+                throw .own(failure + "argument must be a memory or percent value, such as 100mb, or 0 for no limit")
             }
         }
 

@@ -43,7 +43,7 @@ struct EvictionSettings: Sendable {
     /// Records one setting of CONFIG SET; returns false if it is not an eviction setting.
     mutating func take(_ name: String, _ value: String) throws(RESPError) -> Bool {
         func failure(_ reason: String) -> RESPError {
-            .line("ERR CONFIG SET failed (possibly related to argument '\(name)') - \(reason)")
+            .own("ERR CONFIG SET failed (possibly related to argument '\(name)') - \(reason)")
         }
         if let scope = Self.scope(in: name, after: Self.limitName) {
             guard let bytes = DataLimit.bytes(in: value) else {

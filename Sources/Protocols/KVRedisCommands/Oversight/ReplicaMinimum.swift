@@ -10,7 +10,7 @@ import Synchronization
 final class ReplicaMinimum: Sendable {
     static let setting = "min-replicas-to-write"
     static let interval = TimeAmount.seconds(1)
-    static let refusal = RESPError.line(
+    static let refusal = RESPError.own(
         "NOREPLICAS Not enough good replicas to write. Start the missing nodes, or lower \(setting)."
     )
 

@@ -2,7 +2,7 @@ import KVService
 import NIOCore
 
 extension RESPError {
-    static let channelDenied = RESPError.line(
+    static let channelDenied = RESPError.own(
         "NOPERM this user lacks permission for the channel; channels follow the user's grants on key prefixes"
     )
 }

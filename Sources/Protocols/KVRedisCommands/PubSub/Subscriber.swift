@@ -118,7 +118,7 @@ struct Subscriber: CommandHandlers {
     /// Parses and authorizes the names to subscribe to.
     func subscriptions(toAdd kind: Subscription.Kind, _ arguments: Arguments) throws(RESPError) -> [Subscription] {
         do { try shared.messages.hub.limits.check(count: arguments.count - 1, of: kind) } catch {
-            throw .line(error.respLine)
+            throw RESPError(error)
         }
         return try (1..<arguments.count).map { (index) throws(RESPError) in
             try allowedSubscription(kind, arguments[index])
@@ -129,7 +129,7 @@ struct Subscriber: CommandHandlers {
     func subscribe(_ kind: Subscription.Kind, _ arguments: Arguments) throws(RESPError) {
         let asked = try subscriptions(toAdd: kind, arguments)
         let confirmations = Confirmations(asked, kind, isOn: true, startListening().subscriptions)
-        do { try subscribe(to: asked) } catch { throw .line(error.respLine) }
+        do { try subscribe(to: asked) } catch { throw RESPError(error) }
         replyWhenSettled(confirmations.write)
     }
 

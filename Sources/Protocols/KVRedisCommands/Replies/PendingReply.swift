@@ -52,8 +52,6 @@ enum ReplyShape: UInt8 {
     case memory
     /// The replies of the commands in `Aggregate.capture`: an array (EXEC), or a single reply (KV.SESSION).
     case transaction
-    /// Like `transaction`, but assembled from several requests, because the keys are in several slots.
-    case chain
     /// The command's handler writes the reply itself.
     case custom
 

@@ -62,7 +62,7 @@ extension ByteBuffer {
             }
         case .references:
             if let value = reply.value { writeNumber(references(value)) } else { writeNull(isRESP3: isRESP3) }
-        case .sum, .values, .allOK, .watched, .range, .memory, .transaction, .chain, .errorWherePresent, .result,
+        case .sum, .values, .allOK, .watched, .range, .memory, .transaction, .errorWherePresent, .result,
             .converted, .custom:
             writeError("ERR internal: a reply of the wrong kind")
         }
@@ -112,7 +112,6 @@ extension ByteBuffer {
 
     /// Writes the reply to a command that was executed as several requests.
     mutating func write(_ aggregate: Aggregate, as shape: ReplyShape, isRESP3: Bool, now: @Sendable () -> UInt64) {
-        if shape == .chain { return writeChain(aggregate, isRESP3: isRESP3, now: now) }
         if let line = aggregate.errorLine {
             return writeError(
                 aggregate.isPartlyApplied ? "UNKNOWN the command was only partly applied: \(line)" : line
@@ -136,25 +135,6 @@ extension ByteBuffer {
                     writeBulk(UnsafeRawBufferPointer(rebasing: bytes[value.offset..<(value.offset + value.count)]))
                 }
             }
-        }
-    }
-
-    /// Combines the replies to the parts of a transaction, and writes them as a single reply.
-    private mutating func writeChain(_ aggregate: Aggregate, isRESP3: Bool, now: @Sendable () -> UInt64) {
-        if let line = aggregate.errorLine {
-            let isPartial = aggregate.isPartlyApplied
-            return writeError(isPartial ? "UNKNOWN the transaction was only partly applied: \(line)" : line)
-        }
-        guard let capture = aggregate.capture else { return writeError("ERR internal: a transaction without commands") }
-        var replies: [UInt8] = []
-        replies.reserveCapacity(aggregate.bytes.count)
-        for value in aggregate.values where value.count > 0 {
-            replies += aggregate.bytes[value.offset..<(value.offset + value.count)]
-        }
-        replies.withUnsafeBytes { replies in
-            var reply = Reply(.done)
-            reply.value = replies
-            write(reply, capture, isRESP3: isRESP3, now: now)
         }
     }
 }

@@ -242,7 +242,6 @@ struct ReplyQueue: SessionPart {
         guard aggregate.remaining == 0 else { return }
         if slot.shape == .watched { session.transaction.noteVersions(aggregate) }
         let outcome: OperationOutcome = aggregate.errorLine == nil ? .ok : .failed
-        if outcome == .failed, DividedChains(session: session).takes(aggregate) { return }
         let now = shared.settings.now
         emit(sequence, slot, outcome) { $0.write(aggregate, as: slot.shape, isRESP3: slot.isRESP3, now: now) }
     }

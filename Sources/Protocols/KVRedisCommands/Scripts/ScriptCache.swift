@@ -131,7 +131,7 @@ final class ScriptCache: Sendable {
         let script = try CachedScript(source)
         let job = ScriptJob(script.code, .compile)
         switch engine.run(job) {
-        case .malformed(let reason): throw .line("ERR Error compiling script (new function): \(reason)")
+        case .malformed(let reason): throw .own("ERR Error compiling script (new function): \(reason)")
         case .exceeded(let resource, _):
             throw .line("ERR compiling the script exceeded the limit of \(resource.limit(in: job.limits)); simplify it")
         default: return script

@@ -194,7 +194,7 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
             (answer, actions) = (bytes, afterCommit)
             end = .answered(hasRoom: room.admits(bytes: answer.count))
         case .interrupted(let interruption): end = .interrupted(interruption)
-        case .failure(let line): end = .failed(line)
+        case .failure(let line), .refused(let line): end = .failed(line)
         case .exhausted(let line):
             end = .exhausted(line, mayRunLonger: !isLast && (keys.first ?? []).withUnsafeBytes(session.service.mayUse))
         }

@@ -36,7 +36,7 @@ struct ScriptHeader {
     /// Returns nil if the source has no shebang line.
     init?(_ source: [UInt8]) throws(RESPError) {
         guard Self.begins(source) else { return nil }
-        guard let end = source.firstIndex(of: 0x0a) else { throw .line("ERR Invalid script shebang") }
+        guard let end = source.firstIndex(of: 0x0a) else { throw .own("ERR Invalid script shebang") }
         text = Array(source[end...])
         // Truncate the line, because error messages quote it.
         let line = String(decoding: source[2..<end].prefix(1_024), as: UTF8.self)
@@ -47,16 +47,16 @@ struct ScriptHeader {
     /// Parses the flags in a script's shebang line.
     func flags() throws(RESPError) -> ScriptFlags {
         guard engine == "lua" else {
-            throw .line("ERR Unexpected engine in script shebang: \(engine.isEmpty ? "#!" : engine)")
+            throw .own("ERR Unexpected engine in script shebang: \(engine.isEmpty ? "#!" : engine)")
         }
         var flags = ScriptFlags()
         for option in options {
-            guard option.hasPrefix("flags=") else { throw .line("ERR Unknown lua shebang option: \(option)") }
+            guard option.hasPrefix("flags=") else { throw .own("ERR Unknown lua shebang option: \(option)") }
             let names = option.dropFirst("flags=".count)
             if names.isEmpty { continue }
             for name in names.split(separator: ",", omittingEmptySubsequences: false) {
                 guard let flag = ScriptFlags(name: name) else {
-                    throw .line("ERR Unexpected flag in script shebang: \(name)")
+                    throw .own("ERR Unexpected flag in script shebang: \(name)")
                 }
                 flags.insert(flag)
             }
@@ -69,15 +69,15 @@ struct ScriptHeader {
         var name: String?
         for option in options {
             guard option.lowercased().hasPrefix("name=") else {
-                throw .line("ERR Invalid metadata value given: \(option)")
+                throw .own("ERR Invalid metadata value given: \(option)")
             }
-            guard name == nil else { throw .line("ERR Invalid metadata value, name argument was given multiple times") }
+            guard name == nil else { throw .own("ERR Invalid metadata value, name argument was given multiple times") }
             let value = option.dropFirst("name=".count)
             let isQuoted = value.count > 1 && value.first == value.last && (value.first == "\"" || value.first == "'")
             name = String(isQuoted ? value.dropFirst().dropLast() : value)
         }
-        guard let name else { throw .line("ERR Library name was not given") }
-        guard engine.lowercased() == "lua" else { throw .line("ERR Engine '\(engine)' not found") }
+        guard let name else { throw .own("ERR Library name was not given") }
+        guard engine.lowercased() == "lua" else { throw .own("ERR Engine '\(engine)' not found") }
         return name
     }
 }

@@ -11,6 +11,8 @@ enum ScriptOutcome {
     case failure(String)
     /// The script hit a limit, which may be higher at the leader; the string is the error line.
     case exhausted(String)
+    /// A command got an error that is not its own, which even `redis.pcall` cannot catch; the string is its line.
+    case refused(String)
     case interrupted(ScriptInterruption)
 }
 
@@ -30,8 +32,6 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     /// Collects the side effects that only operators see; if this is nil, they happen immediately.
     var traces: ScriptTraces?
     private(set) var isOutOfTime = false
-    /// Whether the result, or the reply of a command, has exceeded the size limit.
-    private(set) var hasLongReply = false
     private let watched: WatchedScript?
     private let order: ScriptOrder
     /// A session that is used only to translate commands into requests, and replies into RESP; it sends nothing.
@@ -95,9 +95,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         case .failed(let error, let line):
             buffers.tally.passOnError(error.utf8)
             return .failure(error + place(line))
-        case .exceeded(.reply, _):
-            hasLongReply = true
-            return endAtLongReply ?? .failure(longReplyLine)
+        case .exceeded(.reply, _): return endAtLongReply ?? .refused(longReplyLine)
         case .exceeded(let resource, let line):
             isOutOfTime = resource == .time
             return exhausted(resource, resource.limit(in: limits), line)
@@ -154,9 +152,13 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             earlyEnd = .interrupted(interruption)
             return nil
         } catch {
+            let error = error as? RESPError ?? .line("ERR internal: a command produced an invalid request")
+            guard error.isCommandsOwn else {
+                earlyEnd = earlyEnd ?? .refused(error.text)
+                return nil
+            }
             output.clear()
-            output.writeError((error as? RESPError)?.text ?? "ERR internal: a command produced an invalid request")
-            if earlyEnd != nil { return nil }
+            output.writeError(error.text)
         }
         handledBytes = argumentBytes + keys.handledBytes
         // Limit the total size, because requests and written values stay in memory until the script ends.
@@ -210,29 +212,29 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private func perform(_ arguments: Arguments, of request: ScriptRequest, _ reply: ScriptReplyArena) throws {
         let (table, isRESP3) = (session.shared.table, request.isRESP3)
         guard let index = table.find(arguments[0]) else {
-            throw RESPError.line(refusal(of: arguments) ?? "ERR Unknown Redis command called from script")
+            throw RESPError.own(refusal(of: arguments) ?? "ERR Unknown Redis command called from script")
         }
         attempt = (index, false)
         let entry = table.entries[index]
         let listsKeys = !entry.isPlainInScripts && (arguments.matches(0, "KEYS") || arguments.matches(0, "SCAN"))
         let asksServer = entry.flags.contains(.alone) && ScriptInfo.answers(arguments)
         if !entry.isPlainInScripts, let reason = table.commands[index].reasonAgainstScripts, !listsKeys, !asksServer {
-            throw RESPError.line("ERR This Redis command is not allowed from script: \(reason)")
+            throw RESPError.own("ERR This Redis command is not allowed from script: \(reason)")
         }
         guard entry.accepts(argumentCount: arguments.count) else {
-            throw RESPError.line("ERR Wrong number of args calling Redis command from script")
+            throw RESPError.own("ERR Wrong number of args calling Redis command from script")
         }
         if let message = session.authorization.refusal(of: index, arguments, .lua) {
-            throw RESPError.line("ERR ACL failure in script: \(message)")
+            throw RESPError.own("ERR ACL failure in script: \(message)")
         }
         if order.isReadOnly, entry.flags.contains(.write) {
-            throw RESPError.line("ERR Write commands are not allowed from read-only scripts.")
+            throw RESPError.own("ERR Write commands are not allowed from read-only scripts.")
         }
         if order.lacksReplicas, entry.flags.contains(.write) { throw ReplicaMinimum.refusal }
         if refusesGrowth, entry.flags.contains(.write) {
             if session.admission.mayGrow(index, arguments) {
                 trace { $0.dataLimitRefusals += 1 }
-                throw RESPError.line(Admission.shortDataLimitLine)
+                throw RESPError.own(Admission.shortDataLimitLine)
             }
             // As in Redis, `maxmemory` no longer applies after a script's first write. A job queue's script can
             // therefore pop a job and store it under another key, even when the limit is exceeded.
@@ -289,33 +291,38 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     /// Serves a command, and passes its reply as a value if possible.
     private func serve(_ call: CollectionCall, isRESP3: Bool, _ arena: ScriptReplyArena) throws {
         let (time, bytesMax) = (keys.time, limits.replyBytesMax)
-        var fits = true
+        var (fits, refusal) = (true, ServiceError?.none)
         try keys.serve(call: call) { reply in
+            refusal = reply.refusal
             fits = reply.bytesInScript <= bytesMax
             guard fits else { return }
             hasValue = arena.setValue(of: reply)
             if !hasValue { buffers.output.write(reply, as: .result, isRESP3: isRESP3) { time } }
         }
+        if let refusal { throw RESPError(refusal) }
         guard fits else { throw refuseLongReply() }
     }
 
     private func refuseLongReply() -> RESPError {
-        hasLongReply = true
         earlyEnd = endAtLongReply
         return .line(longReplyLine)
     }
 
     /// Serves the requests in the connection's batch, and writes their command's reply.
     private func serve(_ capture: Capture, isRESP3: Bool) throws {
+        if let refusal = capture.refusal { throw refusal }
         var (writer, room) = (CaptureWriter(capture, isRESP3: isRESP3, time: keys.time), limits.replyBytesMax)
         let batch = session.pipeline.batch
         try batch.bytes.withUnsafeBytes { bytes in
             for item in batch.items {
                 let range = Int(item.offset)..<(Int(item.offset) + Int(item.length))
+                var refusal: ServiceError?
                 try keys.serve(UnsafeRawBufferPointer(rebasing: bytes[range])) { reply in
+                    refusal = reply.refusal
                     room -= reply.bytesInScript
                     if room >= 0 { writer.take(reply, to: &buffers.output) }
                 }
+                if let refusal { throw RESPError(refusal) }
                 // Limit the reply's size, because even a short command can ask for the same long value many times.
                 guard room >= 0 else { throw refuseLongReply() }
             }
@@ -344,7 +351,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         let table = session.shared.table
         guard let index = table.find(arguments[0]) else {
             if refusal(of: arguments) != nil { return false }
-            throw .line("ERR Invalid command passed to redis.acl_check_cmd()")
+            throw .own("ERR Invalid command passed to redis.acl_check_cmd()")
         }
         let command = table.commands[index]
         guard session.authorization.denial(of: index, arguments, in: session.database) == nil else { return false }

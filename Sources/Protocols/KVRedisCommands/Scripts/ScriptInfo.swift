@@ -22,7 +22,7 @@ struct ScriptInfo: SessionPart {
         to output: inout ByteBuffer
     ) throws {
         guard arguments.matches(0, "INFO") else {
-            guard service.mayCount else { throw RESPError.line(ClientSession.countingDeniedError.respLine) }
+            guard service.mayCount else { throw RESPError(ClientSession.countingDeniedError) }
             return output.writeNumber(Int64(clamping: try keys.countKeys(of: database)[database].keys))
         }
         guard let status = shared.latestStatus else { throw RESPError.line("TRYAGAIN the node is still starting") }

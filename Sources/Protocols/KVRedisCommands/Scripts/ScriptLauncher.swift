@@ -42,10 +42,10 @@ struct ScriptLauncher: CommandHandlers {
     ) throws(RESPError) -> ScriptOrder {
         let flags = function?.flags ?? script.flags
         guard !flags.contains(.noCluster) || !shared.settings.isRedirecting else {
-            throw .line("ERR Can not run script on cluster, 'no-cluster' flag is set.")
+            throw .own("ERR Can not run script on cluster, 'no-cluster' flag is set.")
         }
         guard function == nil || !input.isReadOnly || flags.contains(.noWrites) else {
-            throw .line("ERR Can not execute a script with write flag using *_ro command.")
+            throw .own("ERR Can not execute a script with write flag using *_ro command.")
         }
         return ScriptOrder(
             script: script,
@@ -105,7 +105,7 @@ struct ScriptLauncher: CommandHandlers {
         if !service.isAdministrator {
             var isAllowed = undeclaredKey?.withUnsafeBytes(service.mayUse) ?? true
             order.visitStoredKeys { isAllowed = isAllowed && service.mayUse($0) }
-            guard isAllowed else { throw .line(ClientSession.deniedError.respLine) }
+            guard isAllowed else { throw RESPError(ClientSession.deniedError) }
         }
         let isBrief = order.words.keyCount == 0 && undeclaredKey == nil && !service.mayUse(.empty)
         return ScriptProgram(order, user: service.principal, isBrief: isBrief, answerBytesMax: answerBytesMax)

@@ -46,9 +46,9 @@ struct ScriptListing {
             }
             return all.write(to: &output)
         }
-        guard let cursor = scanCursor(arguments[1]) else { throw RESPError.line("ERR invalid cursor") }
+        guard let cursor = scanCursor(arguments[1]) else { throw RESPError.own("ERR invalid cursor") }
         guard let positions = service.ownScanPositions else {
-            throw RESPError.line("ERR this server keeps no cursors for scripts; use KEYS")
+            throw RESPError.own("ERR this server keeps no cursors for scripts; use KEYS")
         }
         let options = try ScanOptions(arguments)
         // Looking up another node's cursor blocks the thread, so it must not happen on an event loop. Reading an empty

@@ -52,12 +52,15 @@ final class ScriptRunner: ProgramRunner {
                 return ProgramOutcome(answer: AnswerRoom.refusal(bytes: answer.count), isCommitted: false)
             case .answer(let answer, let actions):
                 return ProgramOutcome(answer: answer, isCommitted: true, afterCommit: actions)
-            case .failure(let line), .exhausted(let line): return Self.failure(line)
-            case .interrupted(.undone(let error)): return Self.failure(error.respLine)
+            case .failure(let line): return Self.failure(line)
+            case .exhausted(let line), .refused(let line): return ProgramOutcome(refusal: ServiceError(line: line))
+            case .interrupted(.undone(let error)): return ProgramOutcome(refusal: error)
             case .interrupted: return Self.failure(RESPError.crossSlot.text)
             }
         } catch {
-            return Self.failure((error as? RESPError)?.text ?? "ERR internal: the script cannot be decoded: \(error)")
+            let error = error as? RESPError ?? .line("ERR internal: the script cannot be decoded: \(error)")
+            return error.isCommandsOwn
+                ? Self.failure(error.text) : ProgramOutcome(refusal: ServiceError(line: error.text))
         }
     }
 
@@ -88,7 +91,7 @@ final class ScriptRunner: ProgramRunner {
         if let user = program.user, let control = shared.authenticator?.control, !control.isRequired,
             control.renewed(user) == nil
         {
-            return .failure("TRYAGAIN the node that runs the script does not know this login, so nothing was done")
+            return .refused("TRYAGAIN the node that runs the script does not know this login, so nothing was done")
         }
         let translator = takeTranslator(for: program.user)
         let (session, seed) = (translator.session, keys.seed)
@@ -105,15 +108,11 @@ final class ScriptRunner: ProgramRunner {
         case .answer(let answer, _) where answer.count > program.answerBytesMax ?? .max: return outcome
         case .interrupted(.undone(let error)):
             if let level = ScriptUpgrade.level(askedBy: error) {
-                keys.failRequest(with: error)
                 keys.unlessDiscarded { [shared, eventLoop = loop.eventLoop] in
                     eventLoop.execute { ScriptUpgrade.request(level, from: shared.service) }
                 }
             }
             return outcome
-        case .failure(let line) where host.hasLongReply:
-            // At a size limit, a transaction that holds the script must change nothing either.
-            keys.failRequest(with: ServiceError(.tooLarge, String(line.trimmingPrefix("ERR "))))
         case .exhausted: host.traces?.isOverrun = true
         default: break
         }
@@ -133,11 +132,20 @@ final class ScriptRunner: ProgramRunner {
 }
 
 extension ServiceError {
-    /// Whether the leader undoes a script whose command got this error, even if the script would catch the error.
-    fileprivate var undoesScript: Bool { isApart || code == .overloaded || code == .moving }
+    /// An error that reaches the client as this line.
+    fileprivate init(line: String) {
+        let retry = "TRYAGAIN "
+        self.init(
+            line.hasPrefix(retry) ? .timeout : .tooLarge,
+            String(line.trimmingPrefix(retry).trimmingPrefix("ERR "))
+        )
+    }
+
+    /// Whether a script whose command got this error may run again, later or elsewhere.
+    fileprivate var postponesScript: Bool { isApart || code == .overloaded || code == .moving }
 
     /// The error to throw from a script's command.
-    fileprivate var inScript: any Error { undoesScript ? ScriptInterruption.undone(self) : RESPError.line(respLine) }
+    fileprivate var inScript: any Error { postponesScript ? ScriptInterruption.undone(self) : RESPError(self) }
 }
 
 /// Gives a script access to the leader's keys, and enforces its user's permissions.
@@ -225,7 +233,7 @@ struct LeaderKeys: ScriptKeys {
     }
 
     private mutating func settle(_ receipt: Receipt) throws(ScriptInterruption) {
-        if let failure = receipt.failure, failure.undoesScript { throw .undone(failure) }
+        if let failure = receipt.failure, failure.postponesScript { throw .undone(failure) }
         handledBytes += receipt.byteCount
     }
 }

@@ -87,7 +87,7 @@ private struct SentinelCommands: CommandHandlers {
             return isKnown ? tellAddress() : reply(.notFound) { $0.writeNullArray(isRESP3: $1) }
         }
         guard isKnown else {
-            throw .line(
+            throw .own(
                 "ERR No such master with that name; use '\(sentinel.masterName)', or change resp_sentinel.master_name"
             )
         }

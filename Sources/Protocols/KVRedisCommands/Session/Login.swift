@@ -49,7 +49,7 @@ struct Login: SessionPart {
         _ password: [UInt8],
         _ answer: @escaping @Sendable (inout ByteBuffer, Bool) -> Void
     ) throws(RESPError) {
-        guard let authenticator = shared.authenticator else { throw .line(Self.wrongPassword) }
+        guard let authenticator = shared.authenticator else { throw .own(Self.wrongPassword) }
 
         state.isAuthenticating = true
         let sequence = session.pipeline.expectCustom()

@@ -46,7 +46,7 @@ struct Tracking: CommandHandlers {
             stopTracking()
             return replyOK()
         }
-        if session.subscriber.closeIfCutOff() { throw .line(ServiceError.cutOff.respLine) }
+        if session.subscriber.closeIfCutOff() { throw RESPError(ServiceError.cutOff) }
         guard !shared.messages.hub.hasOlderPeer else {
             throw .line("ERR a node runs an older version that does not report changes; finish the upgrade first")
         }
@@ -57,7 +57,7 @@ struct Tracking: CommandHandlers {
         if state.tracker == nil {
             // Process pending events first, so that the client gets no invalidations for earlier changes.
             session.subscriber.subscribers.drain()
-            do { try trackedKeys.add(tracker) } catch { throw .line(error.respLine) }
+            do { try trackedKeys.add(tracker) } catch { throw RESPError(error) }
         }
         (tracker.options, tracker.isRedirectBroken, state.tracker) = (options, false, tracker)
         shared.messages.tracking.change { $0.prefixes += options.prefixes.count - (before?.prefixes.count ?? 0) }
@@ -69,7 +69,7 @@ struct Tracking: CommandHandlers {
     /// Throws unless the target of REDIRECT exists and belongs to the same user; administrators may choose any target.
     private func checkRedirect(to id: UInt64) throws(RESPError) {
         guard let target = shared.session(id), service.isAdministrator || target.service.name == service.name else {
-            throw .line("ERR The client ID you want redirect to does not exist")
+            throw .own("ERR The client ID you want redirect to does not exist")
         }
     }
 
@@ -83,7 +83,7 @@ struct Tracking: CommandHandlers {
 
     private func setCaching(_ arguments: Arguments) throws(RESPError) {
         guard let tracker = state.tracker else {
-            throw .line(
+            throw .own(
                 "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled"
             )
         }
@@ -91,7 +91,7 @@ struct Tracking: CommandHandlers {
         guard isYes || arguments.matches(2, "NO") else { throw .syntax }
         guard isYes ? tracker.options.isOptIn : tracker.options.isOptOut else {
             let (answer, mode) = isYes ? ("YES", "OPTIN") : ("NO", "OPTOUT")
-            throw .line("ERR CLIENT CACHING \(answer) is only valid when tracking is enabled in \(mode) mode.")
+            throw .own("ERR CLIENT CACHING \(answer) is only valid when tracking is enabled in \(mode) mode.")
         }
         tracker.hasException = true
         replyOK()

@@ -19,7 +19,7 @@ struct TrackingOptions {
         while index < arguments.count {
             let hasValue = index + 1 < arguments.count
             if arguments.matches(index, "REDIRECT"), hasValue {
-                guard redirect == nil else { throw .line("ERR A client can only redirect to a single other client") }
+                guard redirect == nil else { throw .own("ERR A client can only redirect to a single other client") }
                 index += 1
                 redirect = UInt64(clamping: try arguments.integer(index))
             } else if arguments.matches(index, "PREFIX"), hasValue {
@@ -49,15 +49,15 @@ struct TrackingOptions {
     mutating func follow(_ present: TrackingOptions?) throws(RESPError) {
         let advice = "before disabling tracking for this client, and then re-enabling it with a different mode."
         guard isBroadcast || prefixes.isEmpty else {
-            throw .line("ERR PREFIX option requires BCAST mode to be enabled")
+            throw .own("ERR PREFIX option requires BCAST mode to be enabled")
         }
         if let present, present.isBroadcast != isBroadcast {
-            throw .line("ERR You can't switch BCAST mode on/off \(advice)")
+            throw .own("ERR You can't switch BCAST mode on/off \(advice)")
         }
-        if isBroadcast, isOptIn || isOptOut { throw .line("ERR OPTIN and OPTOUT are not compatible with BCAST") }
-        if isOptIn, isOptOut { throw .line("ERR You can't use both OPTIN and OPTOUT") }
+        if isBroadcast, isOptIn || isOptOut { throw .own("ERR OPTIN and OPTOUT are not compatible with BCAST") }
+        if isOptIn, isOptOut { throw .own("ERR You can't use both OPTIN and OPTOUT") }
         if let present, (isOptIn && present.isOptOut) || (isOptOut && present.isOptIn) {
-            throw .line("ERR You can't switch OPTIN/OPTOUT mode \(advice)")
+            throw .own("ERR You can't switch OPTIN/OPTOUT mode \(advice)")
         }
         let kept = present?.prefixes ?? []
         for (index, prefix) in prefixes.enumerated() {
@@ -82,7 +82,7 @@ struct TrackingOptions {
     ) throws(RESPError) {
         guard let other = others.first(where: { $0.starts(with: prefix) || prefix.starts(with: $0) }) else { return }
         let texts = [prefix, other].map { String(decoding: $0.prefix(128), as: UTF8.self) }
-        throw .line(
+        throw .own(
             "ERR Prefix '\(texts[0])' overlaps with \(kind) prefix '\(texts[1])'. Prefixes for a single client must not overlap."
         )
     }

@@ -46,7 +46,7 @@ struct Transaction: CommandHandlers {
     func restore(_ keys: WatchedKeys) { state.watch = keys }
 
     func multi(_ arguments: Arguments) throws(RESPError) {
-        guard !isOpen else { throw .line("ERR MULTI calls can not be nested") }
+        guard !isOpen else { throw .own("ERR MULTI calls can not be nested") }
         var queue = CommandQueue()
         if !shared.settings.isRedirecting {
             queue.group = TransactionGroup(service.shardLayout, watching: watch)
@@ -56,7 +56,7 @@ struct Transaction: CommandHandlers {
     }
 
     func discard(_ arguments: Arguments) throws(RESPError) {
-        guard isOpen else { throw .line("ERR DISCARD without MULTI") }
+        guard isOpen else { throw .own("ERR DISCARD without MULTI") }
         reset()
         replyOK()
     }
@@ -67,14 +67,14 @@ struct Transaction: CommandHandlers {
     }
 
     func watchKeys(_ arguments: Arguments) throws(RESPError) {
-        guard !isOpen else { throw .line("ERR WATCH inside MULTI is not allowed") }
+        guard !isOpen else { throw .own("ERR WATCH inside MULTI is not allowed") }
         let parts = arguments.count - 1
-        let watchedKeysMax = shared.current(\.watchedKeysMax)
-        guard watchedCount + parts <= watchedKeysMax else {
-            throw .line("ERR at most \(watchedKeysMax) keys can be watched; see limits.watched_keys")
+        let keys: [[UInt8]]
+        do { keys = try keysToWatch(arguments) } catch {
+            // The EXEC may already be on its way, and must not run unguarded.
+            state.watch.noteRefusal()
+            throw error
         }
-        var keys: [[UInt8]] = []
-        for index in 1...parts { keys.append(Array(try key(arguments, index))) }
         let slots = Set((state.watch.keys.prefix(1).map(\.key) + keys).map { Slot(key: $0) })
         if slots.count > 1 { try requireSpanning() }
         let tag = expect(parts: parts, .watched, .read)
@@ -87,11 +87,20 @@ struct Transaction: CommandHandlers {
         for part in 0..<parts { batch.head(arguments[part + 1], tag: tag + UInt64(part)) }
     }
 
+    /// Returns the keys of a WATCH, or throws if they exceed a limit.
+    private func keysToWatch(_ arguments: Arguments) throws(RESPError) -> [[UInt8]] {
+        let watchedKeysMax = shared.current(\.watchedKeysMax)
+        guard watchedCount + arguments.count - 1 <= watchedKeysMax else {
+            throw .line("ERR at most \(watchedKeysMax) keys can be watched; see limits.watched_keys")
+        }
+        return try (1..<arguments.count).map { index throws(RESPError) in Array(try key(arguments, index)) }
+    }
+
     func exec(_ arguments: Arguments) throws(RESPError) { try exec(in: nil) }
 
     /// Submits the queued commands as one request; a stamp from KV.SESSION makes it safe to retry.
     func exec(in stamp: SessionStamp?, home: SessionHome? = nil) throws(RESPError) {
-        guard let queue = state.queue else { throw .line("ERR EXEC without MULTI") }
+        guard let queue = state.queue else { throw .own("ERR EXEC without MULTI") }
         let watched = state.watch
         reset()
         guard !queue.isRefused else {
@@ -101,7 +110,7 @@ struct Transaction: CommandHandlers {
         if session.admission.hasDataLimit { try session.admission.refuseIfGrowing(queue) }
         if session.admission.lacksReplicas, queue.commands.contains(where: { session.admission.isPlainWrite($0.index) })
         {
-            throw .line("EXECABORT Transaction discarded because of: \(ReplicaMinimum.refusal.text)")
+            throw .discarding(becauseOf: ReplicaMinimum.refusal.text)
         }
         if let survey = queue.commands.first, isSurvey(survey.index) {
             guard stamp == nil else { throw .line("EXECABORT a session cannot hold this command; send it on its own") }
@@ -114,7 +123,12 @@ struct Transaction: CommandHandlers {
             key.withUnsafeBytes { batch.check($0, .version(version), tag: 0) }
         }
         capture.checks = watched.keys.count
-        for command in queue.commands { session.destination.run(command, capture) }
+        for command in queue.commands {
+            session.destination.run(command, capture)
+            guard let refusal = capture.refusal else { continue }
+            if batch.items.count > first { batch.removeItems(from: first) }
+            throw .discarding(becauseOf: refusal.text)
+        }
         defer { batch.redirects = shared.settings.isRedirecting }
         if let home, batch.items.count == first, !capture.unrepeatableActions.isEmpty, service.mayWrite(.empty) {
             // Only a shard can recognize a retry, so a transaction without keys goes to one that has the session.

@@ -3,7 +3,7 @@ struct WatchedKeys {
     private(set) var keys: [(key: [UInt8], version: UInt64)] = []
     private var names: Set<[UInt8]>
     private var asked: [[UInt8]] = []
-    /// Whether reading the version of a watched key failed, in which case EXEC must not run the transaction.
+    /// Whether a WATCH exceeded a limit or could not read a key, in which case EXEC must not run the transaction.
     private(set) var isBroken = false
     /// The approximate memory that the keys take.
     private(set) var byteCount = 0
@@ -39,6 +39,8 @@ struct WatchedKeys {
         }
         asked = []
     }
+
+    mutating func noteRefusal() { isBroken = true }
 
     mutating func removeAll() { self = WatchedKeys() }
 }

@@ -41,15 +41,15 @@ struct Arguments {
 
     /// An argument as a timeout in milliseconds.
     func timeout(_ index: Int) throws(RESPError) -> Int64 {
-        guard let timeout = decimal(self[index]) else { throw .line("ERR timeout is not an integer or out of range") }
-        guard timeout >= 0 else { throw .line("ERR timeout is negative") }
+        guard let timeout = decimal(self[index]) else { throw .own("ERR timeout is not an integer or out of range") }
+        guard timeout >= 0 else { throw .own("ERR timeout is negative") }
         return timeout
     }
 
     /// Parses an argument as a database index, which must fit in 32 bits, as in Redis.
     func databaseIndex(_ index: Int) throws(RESPError) -> Int32 {
         guard let number = Int32(exactly: try integer(index)) else {
-            throw .line("ERR value is out of range, value must between -2147483648 and 2147483647")
+            throw .own("ERR value is out of range, value must between -2147483648 and 2147483647")
         }
         return number
     }

@@ -10,8 +10,25 @@ enum RESPError: Error, Equatable, Sendable {
     case invalidExpire(String)
     /// The keys must be in one slot, but are not.
     case crossSlot
-    /// A full error line without the leading `-`.
+    /// An error that Redis would give too, or an unsupported option; the value is its line without the leading `-`.
+    case own(String)
+    /// Any other error, such as an exceeded limit; it undoes the command's transaction or script.
     case line(String)
+
+    init(_ error: ServiceError) { self = error.isCommandsOwn ? .own(error.respLine) : .line(error.respLine) }
+
+    /// Whether a transaction or script may continue after this error; see `ServiceError.isCommandsOwn`.
+    var isCommandsOwn: Bool {
+        switch self {
+        case .wrongArity, .syntax, .notAnInteger, .invalidExpire, .crossSlot, .own: true
+        case .line: false
+        }
+    }
+
+    /// The error of an EXEC that has no effect, because one of its commands got the error `line`.
+    static func discarding(becauseOf line: String) -> RESPError {
+        .line("EXECABORT Transaction discarded because of: \(line.trimmingPrefix("ERR "))")
+    }
 
     /// The error for a request that exceeds `limits.atomic_bytes`.
     static func overAtomicBytes(_ what: String, _ bytesMax: Int) -> RESPError {
@@ -26,7 +43,7 @@ enum RESPError: Error, Equatable, Sendable {
         case .notAnInteger: "ERR value is not an integer or out of range"
         case .invalidExpire(let command): "ERR invalid expire time in '\(command)' command"
         case .crossSlot: "CROSSSLOT Keys in request don't hash to the same slot"
-        case .line(let line): line
+        case .own(let line), .line(let line): line
         }
     }
 }

@@ -63,7 +63,7 @@ package final class AtomicityRun: @unchecked Sendable {
         _ = try ask(host) { batch in
             batch.increment(["{a}", "{b}"])
             for _ in 0..<130 { KeyCommand.get("{b}large").append(to: &batch) }
-            batch.exec(from: 0, at: host)
+            batch.joinForExecutor(from: 0, tag: 0)
         }
         try requireAlike(["{a}", "{b}"], at: host)
     }
@@ -75,7 +75,7 @@ package final class AtomicityRun: @unchecked Sendable {
             "{b}large".withBytes { batch.setRange($0, at: UInt64(Limits.valueBytesMax - $0.count), $0, tag: 0) }
             batch.put("{b}rest", [UInt8](repeating: 1, count: Limits.batchBytesMax - Limits.valueBytesMax))
             batch.increment(["{a}", "{b}"])
-            batch.exec(from: 2, at: host)
+            batch.joinForExecutor(from: 2, tag: 0)
             batch.deleteAll(doomed)
         }
         try requireAlike(["{a}", "{b}"], at: host)
@@ -186,14 +186,5 @@ extension RequestBatch {
     fileprivate mutating func getAll(_ keys: [String], _ consistency: Consistency = .linearizable) {
         for key in keys { KeyCommand.get(key).append(to: &self, consistency: consistency) }
         joinLast(keys.count)
-    }
-
-    /// Joins requests as EXEC does.
-    fileprivate mutating func exec(from first: Int, at host: SimulatedCluster.Host) {
-        if let layout = host.node?.shardLayout, mayChain(from: first, in: layout, memberBytesMax: 4 << 20) {
-            joinAsChain(from: first, tag: 0)
-        } else {
-            joinForExecutor(from: first, tag: 0)
-        }
     }
 }

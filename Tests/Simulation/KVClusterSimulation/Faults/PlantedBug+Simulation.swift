@@ -86,7 +86,7 @@ extension PlantedBug {
         case .rollbackKeepsPages, .collectorOverlooksRename, .releasesExecutorEarly, .decidesConditionsAtApply:
             options.collections = true
         case .logsCollectionsEarly: (options.collections, options.upgrades) = (true, true)
-        case .chainsWhatMayFail, .joinsFullEntry, .partsWaitApart, .readsKeysApart: options.checksAtomicity = true
+        case .joinsFullEntry, .partsWaitApart, .readsKeysApart: options.checksAtomicity = true
         case .proposesRoundInLaterTerm, .popsWithoutClaim, .retryPopsSecondKey, .pushWakesNobody:
             options.useApplications()
         case .trimOvertakesReader: options.changes = true

@@ -17,8 +17,8 @@ import Testing
     @Test(
         .thorough,
         arguments: zip(
-            [PlantedBug.chainsWhatMayFail, .joinsFullEntry, .partsWaitApart, .readsKeysApart],
-            AtomicityRun.Scenario.allCases
+            [PlantedBug.joinsFullEntry, .partsWaitApart, .readsKeysApart],
+            [AtomicityRun.Scenario.fullEntry, .lateLeader, .concurrentReads]
         )
     )
     func `are torn by a planted bug`(bug: PlantedBug, scenario: AtomicityRun.Scenario) {

@@ -77,8 +77,12 @@ import Testing
         for id in placed.running { placed.deafen(id, to: GroupID(1), for: .seconds(4)) }
         try placed.run(for: .seconds(3))
         var batch = RequestBatch()
-        for key in ["a", "b"] { Array(key.utf8).withUnsafeBytes { batch.put($0, $0, tag: 0) } }
-        batch.joinAsChain(from: 0, tag: 0)
+        // Nodes of earlier releases send an EXEC in this form.
+        for (index, key) in ["a", "b"].enumerated() {
+            Array(key.utf8).withUnsafeBytes { batch.put($0, $0, tag: 0) }
+            _ = batch.joinAsTransaction(from: index, tag: UInt64(index))
+        }
+        batch.joinLast(2)
         let result: Result<Bool, ServiceError> = try placed.ask(placed.leader(of: .controller)) { [batch] node, done in
             node.submit(batch, to: ShardReplies(count: 2, done))
             node.addGroup(nil) { _ in }

@@ -44,28 +44,6 @@ import Testing
         }
     }
 
-    /// Sends commands to a cluster of one group, whose node refuses them because it has just been divided.
-    private func sendWhileDividing(_ lines: String) throws -> String {
-        harness.service.fail(with: RequestBatch.dividedError)
-        harness.service.hold()
-        let early = try send(lines)
-        divide()
-        harness.service.fail(with: nil)
-        harness.service.release(reversed: true)
-        return try early + harness.received()
-    }
-
-    @Test func `are repeated in order if the cluster divides during EXEC`() throws {
-        let (exec, queued) = ("MULTI; INCR a; INCR b; EXEC", "+OK\r\n+QUEUED\r\n+QUEUED\r\n")
-        let output = try sendWhileDividing("\(exec); \(exec); RENAME a c; GET c")
-        #expect(output == "\(queued)*2\r\n:1\r\n:1\r\n\(queued)*2\r\n:2\r\n:2\r\n+OK\r\n$1\r\n2\r\n")
-    }
-
-    @Test func `are not repeated after a later write of the pipeline`() throws {
-        #expect(try sendWhileDividing("MULTI; INCR a; INCR b; EXEC; SET a 5").contains("QUEUED\r\n-TRYAGAIN "))
-        #expect(try send("GET b") == "$-1\r\n")
-    }
-
     @Test func `count TIME and PTTL in an EXEC from the time that the coordinator reports`() {
         let capture = Capture()
         capture.reply({ output, _ in output.writeTime(milliseconds: 1) }, isRESP3: false)

@@ -54,9 +54,7 @@ import Testing
         _ = try harness.call("MULTI")
         _ = try harness.send([[UInt8]](repeating: encode(["COMMAND"]), count: count).flatMap { $0 })
         let answer = try harness.call("EXEC")
-        #expect(answer.hasPrefix("*\(count)\r\n"))
-        #expect(answer.hasSuffix("-ERR the transaction's replies are too long\r\n"))
-        #expect(answer.utf8.count < Self.bytesMax + 2 * one + count * 50)
+        #expect(answer.hasPrefix("-EXECABORT") && answer.contains("the transaction's replies are too long"))
     }
 
     @Test func `replies of one turn: the rest come with the next, and none is lost`() throws {

@@ -24,17 +24,12 @@ import Testing
     }
 
     @Test(arguments: [
-        ("DECRBY a 10; INCRBY b 10", false), ("SADD a x; LPUSH b job", false), ("GET a; HGETALL b", false),
-        ("HSET a f v; EXPIRE a 9; INCR b; EXPIRE b 9; DEL c", false), ("DECRBY a 10; GET b", true),
-        ("SET a 1; GETSET b 1", true), ("SET a 1; LPOP b", true), ("SET a 1; APPEND b x; APPEND b y", true),
-        ("SET a 1; SADD b x; SADD {b}2 x", true), ("SET a 1; COPY b {b}2", true),
+        "MULTI; INCR a", "MULTI; DECRBY a 10; INCRBY b 10", "MULTI; HSET a f v; EXPIRE a 9", "MULTI; GET a; HGETALL b",
+        "MULTI; SET a 1; COPY b {b}2", "WATCH a; MULTI; SET b 1",
     ])
-    func `use the leader executor only if one part of an EXEC could fail alone`(
-        lines: String,
-        needsExecutor: Bool
-    ) throws {
-        #expect(try send("MULTI; \(lines); EXEC").last?.hasPrefix("*") == true)
-        #expect((harness.service.lastItems.map(\.operation) == [.across]) == needsExecutor)
+    func `are tried by the leader executor in an EXEC, which needs no feature level`(lines: String) throws {
+        #expect(try send("\(lines); EXEC").last?.hasPrefix("*") == true)
+        #expect(harness.service.lastItems.map(\.operation) == [.across])
         #expect(harness.service.lastItems.allSatisfy { $0.featureLevel < FeatureLevel.applications })
     }
 

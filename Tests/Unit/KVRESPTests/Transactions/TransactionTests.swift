@@ -1,6 +1,5 @@
 import KVBase
 import KVRequests
-import NIOCore
 import Testing
 
 @testable import KVRedisCommands
@@ -77,6 +76,18 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
         #expect(try last(harness, "GET a") == "$-1\r\n")
     }
 
+    @Test func `a WATCH that exceeds a limit makes the next EXEC fail`() throws {
+        let (harness, long) = (try RESPHarness(), String(repeating: "k", count: Limits.keyBytesDefault + 1))
+        #expect(try last(harness, "WATCH a \(long)", "MULTI", "SET a 1", "EXEC").hasPrefix("-EXECABORT"))
+        #expect(try last(harness, "MULTI", "INCR a", "EXEC") == "*1\r\n:1\r\n")
+    }
+
+    @Test func `a transaction that exceeds a limit selects no database`() throws {
+        let (harness, long) = (try RESPHarness(), String(repeating: "k", count: Limits.keyBytesDefault + 1))
+        #expect(try last(harness, "SET a 1", "MULTI", "SELECT 2", "GET \(long)", "EXEC").hasPrefix("-EXECABORT"))
+        #expect(try last(harness, "GET a") == "$1\r\n1\r\n")
+    }
+
     @Test func `nested MULTI and WATCH within are refused, and the queue goes on`() throws {
         let harness = try RESPHarness()
         #expect(try last(harness, "MULTI", "MULTI") == "-ERR MULTI calls can not be nested\r\n")
@@ -106,15 +117,6 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
         #expect(harness.service.counts.batches == before.batches + 1)
         let failing = try last(harness, "MULTI", "INCR a", "SET b x", "INCR b", "GET a", "EXEC")
         #expect(failing.hasPrefix("*4\r\n:3\r\n+OK\r\n-ERR value is not an integer"))
-    }
-
-    @Test func `where a part of a transaction fails on its way, the answer is that the outcome is unknown`() {
-        let aggregate = Aggregate(parts: 2, keepsValues: true)
-        aggregate.take(part: 0, Reply(.done), bytesMax: 10)
-        aggregate.take(part: 1, .failed(ServiceError(.overloaded, "full")), bytesMax: 10)
-        var output = ByteBuffer()
-        output.write(aggregate, as: .chain, isRESP3: false) { 0 }
-        #expect(String(buffer: output).hasPrefix("-UNKNOWN the transaction was only partly applied"))
     }
 
     @Test(arguments: [["WATCH a"], ["HELLO 3", "WATCH {b}1"]])

@@ -22,6 +22,8 @@ final class ExecutorRound: @unchecked Sendable {
     private(set) var outcomes: [ExecutorOutcome] = []
     /// How many of those requests used several slots.
     private(set) var spanningCount = 0
+    /// The length of a string that one of those requests could have written only in pages.
+    private(set) var refusedStringBytes: Int?
     let trial: GroupTrial<Tablet>
     /// The writes of the last request that ran, if they are too large for one entry and must be logged in parts.
     var parted: PartedWrite?
@@ -109,6 +111,7 @@ final class ExecutorRound: @unchecked Sendable {
                     changesNothing: trial.writes.count == writeCount && !mayBeRetry
                 )
             )
+            if case .failure(let error) = answer, let bytes = error.refusedStringBytes { refusedStringBytes = bytes }
             if trial.spansSlots { spanningCount += 1 }
             if trial.needsParts { parted = trial.takeParts() }
             if trial.needsParts || trial.writtenBytes >= Self.bytesMax || clock.monotonicNanoseconds >= end { return }

@@ -10,7 +10,8 @@ import KVStorage
 /// neither programs nor writes starve. If no writes were held, the next round starts immediately, on top of the
 /// previous round's unapplied changes.
 struct LeaderExecutor {
-    static let countMax = 4_096
+    /// Every connection of the cluster may have a transaction or script here.
+    static let countMax = 65_536
     static let bytesMax = 64 << 20
     /// If at most this many programs are queued, they run in one round instead of being split into two.
     ///
@@ -28,7 +29,7 @@ struct LeaderExecutor {
     mutating func add(_ program: HeldRequest) {
         guard waiting.count < Self.countMax, waitingBytes + program.item.queuedBytes <= Self.bytesMax else {
             let text =
-                "\(waiting.count) scripts or requests over several slots are already waiting; try again, or reduce the load"
+                "\(waiting.count) transactions and scripts are already waiting; try again, or reduce the load"
             return program.origin.fail(ServiceError(.overloaded, text))
         }
         waiting.append(program)

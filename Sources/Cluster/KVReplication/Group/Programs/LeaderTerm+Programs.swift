@@ -192,6 +192,7 @@ extension LeaderTerm {
         let unlogged = outcomes.indices.filter { !outcomes[$0].isLogged }
         for position in unlogged where outcomes[position].isMoving { group.returnMoving(programs[position]) }
         defer { for position in unlogged { passOn(programs[position], after: outcomes[position], in: group) } }
+        if let bytes = round.refusedStringBytes { group.requestPages(forStringOf: bytes) }
         let filled = round.entry()
         guard !filled.entry.isEmpty else { return }
         guard let index = try? group.propose(filled.entry.payload, for: filled, time: round.entryTime(in: group)) else {

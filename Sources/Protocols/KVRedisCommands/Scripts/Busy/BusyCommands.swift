@@ -15,11 +15,11 @@ struct BusyCommands: CommandHandlers {
     /// SCRIPT KILL and FUNCTION KILL.
     func killScript(isFunction: Bool) throws(RESPError) {
         let busy = shared.oversight.busy
-        guard let script = busy.running else { throw .line("NOTBUSY No scripts in execution right now.") }
-        guard script.isFunction == isFunction else { throw .line(script.busyLine) }
-        guard controls(script) else { throw .line("NOPERM only administrators may kill another user's script") }
+        guard let script = busy.running else { throw .own("NOTBUSY No scripts in execution right now.") }
+        guard script.isFunction == isFunction else { throw .own(script.busyLine) }
+        guard controls(script) else { throw .own("NOPERM only administrators may kill another user's script") }
         guard busy.kill(script) else {
-            throw .line(
+            throw .own(
                 "UNKILLABLE The script has ended, or runs at a leader that may already have logged its writes."
                     + " It ends automatically, so wait for it."
             )
@@ -34,7 +34,7 @@ struct BusyCommands: CommandHandlers {
         let order = script.order
         guard let name = order.function else {
             guard shared.oversight.restraints.contains(.busyScript) else { return nil }
-            throw .line(script.busyLine)
+            throw .own(script.busyLine)
         }
         var command = [order.isNamedReadOnly ? "fcall_ro" : "fcall", name].map { Array($0.utf8) }
         if controls(script) {

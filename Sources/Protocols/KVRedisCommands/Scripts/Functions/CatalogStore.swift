@@ -119,7 +119,7 @@ struct CatalogStore: SessionPart {
         session.pipeline.gather(batch, from: shared.service) { result in
             switch result {
             case .success(let replies): next(replies[0])
-            case .failure(let error): completion(.failure(.line(error.respLine)))
+            case .failure(let error): completion(.failure(RESPError(error)))
             }
         }
     }

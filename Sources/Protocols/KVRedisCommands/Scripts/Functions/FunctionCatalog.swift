@@ -17,7 +17,7 @@ struct FunctionCatalog: Equatable, Sendable {
     static func == (a: Self, b: Self) -> Bool { a.libraries == b.libraries }
 
     func find(_ name: String) throws(RESPError) -> (script: CachedScript, function: LibraryFunction) {
-        guard let entry = entries[name.lowercased()] else { throw .line("ERR Function not found") }
+        guard let entry = entries[name.lowercased()] else { throw .own("ERR Function not found") }
         return entry
     }
 
@@ -27,7 +27,7 @@ struct FunctionCatalog: Equatable, Sendable {
         }
         for function in library.functions {
             guard entries.updateValue((library.script, function), forKey: function.name.lowercased()) == nil else {
-                throw .line("ERR Function \(function.name) already exists")
+                throw .own("ERR Function \(function.name) already exists")
             }
         }
         libraries.append(library)

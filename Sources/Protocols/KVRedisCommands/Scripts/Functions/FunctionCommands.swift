@@ -13,7 +13,7 @@ struct FunctionCommands: CommandHandlers {
         _ arguments: Arguments,
         isReadOnly: Bool
     ) throws(RESPError) -> @Sendable (KnownCatalog) throws(RESPError) -> ScriptOrder {
-        guard (try? arguments.integer(2)) != nil else { throw .line("ERR Bad number of keys provided") }
+        guard (try? arguments.integer(2)) != nil else { throw .own("ERR Bad number of keys provided") }
         let (name, input) = (arguments.text(1), try session.scripts.scriptInput(arguments, isReadOnly: isReadOnly))
         return { known throws(RESPError) in
             let (script, function) = try known.intact().find(name)
@@ -68,7 +68,7 @@ struct FunctionCommands: CommandHandlers {
     ///
     /// Only administrators, and users whose ACL rules allow it, may change the libraries, because all users share them.
     private func permitChange(_ subcommand: String, _ subject: String = "") throws(RESPError) {
-        guard service.mayAdminister else { throw .line("NOPERM only administrators may change libraries") }
+        guard service.mayAdminister else { throw .own("NOPERM only administrators may change libraries") }
         if session.admission.lacksReplicas { throw ReplicaMinimum.refusal }
         session.auditor.audit(action: "FUNCTION \(subcommand)", subject: subject)
     }
@@ -94,7 +94,7 @@ struct FunctionCommands: CommandHandlers {
     /// FUNCTION LOAD [REPLACE] source.
     private func loadLibrary(_ arguments: Arguments) throws(RESPError) {
         for index in 2..<(arguments.count - 1) where !arguments.matches(index, "REPLACE") {
-            throw .line("ERR Unknown option given: \(arguments.shown(index, bytesMax: 128))")
+            throw .own("ERR Unknown option given: \(arguments.shown(index, bytesMax: 128))")
         }
         // Write the first line of the source to the audit log, because that line contains the library's name.
         try permitChange("LOAD", String(arguments.shown(arguments.count - 1, bytesMax: 128).prefix { !$0.isNewline }))
@@ -105,7 +105,7 @@ struct FunctionCommands: CommandHandlers {
             var catalog = try known.intact()
             if let present = catalog.library(library.name) {
                 if present == library, replaces || acceptsRepeat { return catalog }
-                guard replaces else { throw .line("ERR Library '\(library.name)' already exists") }
+                guard replaces else { throw .own("ERR Library '\(library.name)' already exists") }
                 catalog.remove(library.name)
             }
             try catalog.add(library)
@@ -117,7 +117,7 @@ struct FunctionCommands: CommandHandlers {
         try permitChange("DELETE", name)
         replyAfterChange { [acceptsRepeat = acceptsRepeatedChanges] known throws(RESPError) in
             var catalog = try known.intact()
-            guard acceptsRepeat || catalog.library(name) != nil else { throw .line("ERR Library not found") }
+            guard acceptsRepeat || catalog.library(name) != nil else { throw .own("ERR Library not found") }
             catalog.remove(name)
             return catalog
         }
@@ -127,7 +127,7 @@ struct FunctionCommands: CommandHandlers {
     private func flushLibraries(_ arguments: Arguments) throws(RESPError) {
         guard arguments.count <= 3 else { throw Self.tooManyArguments("flush") }
         guard arguments.count == 2 || arguments.matches(2, "SYNC") || arguments.matches(2, "ASYNC") else {
-            throw .line("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
+            throw .own("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
         }
         try permitChange("FLUSH")
         let isLazy = arguments.count == 3 && arguments.matches(2, "ASYNC")
@@ -145,7 +145,7 @@ struct FunctionCommands: CommandHandlers {
         guard arguments.count <= 4 else { throw Self.tooManyArguments("restore") }
         let policy = arguments.count == 4 ? arguments.shown(3, bytesMax: 16).lowercased() : "append"
         guard ["flush", "append", "replace"].contains(policy) else {
-            throw .line("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
+            throw .own("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
         }
         try permitChange("RESTORE", policy)
         if session.admission.isOverDataLimit { throw session.admission.dataLimitRefusal() }
@@ -155,7 +155,7 @@ struct FunctionCommands: CommandHandlers {
             for library in restored.libraries {
                 guard let present = catalog.library(library.name) else { continue }
                 guard policy == "replace" || (acceptsRepeat && present == library) else {
-                    throw .line("ERR Library \(library.name) already exists")
+                    throw .own("ERR Library \(library.name) already exists")
                 }
                 catalog.remove(library.name)
             }
@@ -169,17 +169,17 @@ struct FunctionCommands: CommandHandlers {
         do {
             sources = try FunctionPayload(decoding: payload, bytesMax: FunctionCatalog.bytesMax).sources
         } catch .wrongVersionOrChecksum {
-            throw .line("ERR payload version or checksum are wrong")
+            throw .own("ERR payload version or checksum are wrong")
         } catch .tooLarge {
             throw .line("ERR the payload has over \(FunctionCatalog.bytesMax) bytes of libraries; load fewer of them")
         } catch {
-            throw .line("ERR the payload holds no libraries; pass the reply of FUNCTION DUMP")
+            throw .own("ERR the payload holds no libraries; pass the reply of FUNCTION DUMP")
         }
         var catalog = FunctionCatalog()
         for source in sources {
             let library = try FunctionLibrary(source, shared.scripts.functionEngine)
             guard catalog.library(library.name) == nil else {
-                throw .line("ERR Library \(library.name) already exists")
+                throw .own("ERR Library \(library.name) already exists")
             }
             try catalog.add(library)
         }
@@ -187,7 +187,7 @@ struct FunctionCommands: CommandHandlers {
     }
 
     private static func tooManyArguments(_ subcommand: String) -> RESPError {
-        .line("ERR unknown subcommand or wrong number of arguments for '\(subcommand)'. Try FUNCTION HELP.")
+        .own("ERR unknown subcommand or wrong number of arguments for '\(subcommand)'. Try FUNCTION HELP.")
     }
 
     private func showCatalog(_ write: @escaping @Sendable (FunctionCatalog, inout ByteBuffer, Bool) -> Void) {
@@ -210,11 +210,11 @@ struct FunctionCommands: CommandHandlers {
                 hasCode = true
             } else if pattern == nil, arguments.matches(index, "LIBRARYNAME") {
                 index += 1
-                guard index < arguments.count else { throw .line("ERR library name argument was not given") }
+                guard index < arguments.count else { throw .own("ERR library name argument was not given") }
                 let text = Array(arguments.text(index).lowercased().utf8)
-                do { pattern = try GlobPattern(text) } catch { throw .line(error.respLine) }
+                do { pattern = try GlobPattern(text) } catch { throw RESPError(error) }
             } else {
-                throw .line("ERR Unknown argument \(arguments.shown(index, bytesMax: 128))")
+                throw .own("ERR Unknown argument \(arguments.shown(index, bytesMax: 128))")
             }
             index += 1
         }

@@ -20,7 +20,7 @@ extension FunctionLibrary {
     /// Runs the source to find its functions.
     init(_ source: [UInt8], _ engine: ScriptEngine) throws(RESPError) {
         guard let header = try ScriptHeader(source) else {
-            throw .line("ERR Missing library metadata: begin the source with a line like #!lua name=mylib")
+            throw .own("ERR Missing library metadata: begin the source with a line like #!lua name=mylib")
         }
         name = try header.libraryName()
         try requireName(Array(name.utf8))
@@ -28,15 +28,15 @@ extension FunctionLibrary {
         let (job, registration) = (ScriptJob(script.code, .register), Registration())
         switch engine.run(job, registration) {
         case .returned, .interrupted: functions = registration.functions
-        case .malformed(let reason): throw .line("ERR Error compiling function: \(reason)")
-        case .failed(let error, _): throw .line("ERR Error registering functions: \(error)")
+        case .malformed(let reason): throw .own("ERR Error compiling function: \(reason)")
+        case .failed(let error, _): throw .own("ERR Error registering functions: \(error)")
         case .exceeded(let resource, _):
             throw .line(
                 "ERR FUNCTION LOAD timeout: the library exceeded the limit of \(resource.limit(in: job.limits));"
                     + " move its work into its functions"
             )
         }
-        guard !functions.isEmpty else { throw .line("ERR No functions registered") }
+        guard !functions.isEmpty else { throw .own("ERR No functions registered") }
     }
 }
 
@@ -45,7 +45,7 @@ private func requireName(_ name: [UInt8]) throws(RESPError) {
         byte == UInt8(ascii: "_") || (0x30...0x39).contains(byte) || (0x61...0x7a).contains(byte | 0x20)
     }
     guard isValid, !name.isEmpty else {
-        throw .line(
+        throw .own(
             "ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long"
         )
     }
@@ -73,13 +73,13 @@ private final class Registration: ScriptDelegate {
         var flags = ScriptFlags()
         for word in words.dropFirst(2) {
             guard let flag = ScriptFlags(name: String(decoding: word, as: UTF8.self).lowercased()) else {
-                throw .line("ERR unknown flag given")
+                throw .own("ERR unknown flag given")
             }
             flags.insert(flag)
         }
         let name = String(decoding: words[0], as: UTF8.self)
         guard names.insert(name.lowercased()).inserted else {
-            throw .line("ERR Function already exists in the library")
+            throw .own("ERR Function already exists in the library")
         }
         functions.append(LibraryFunction(name: name, description: words[1], flags: flags))
     }

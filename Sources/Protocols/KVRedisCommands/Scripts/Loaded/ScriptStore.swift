@@ -212,7 +212,7 @@ struct ScriptStore: Sendable {
         for (tag, key) in keys.enumerated() { key.withUnsafeBytes { batch.get($0, tag: UInt64(tag)) } }
         let (leaseEnd, before) = (eventLoop.now + lease, shared.loadedScripts.withLock { $0.flushedAt })
         session.pipeline.gather(batch, from: shared.service) { replies in
-            let result = replies.map { Self.decode($0, of: keys) }.mapError { RESPError.line($0.respLine) }
+            let result = replies.map { Self.decode($0, of: keys) }.mapError { RESPError($0) }
             if let time = try? result.get().summary.flushedAt {
                 shared.loadedScripts.withLock { loaded in
                     if loaded.learn(flushedAt: time, before: before) { shared.scripts.removeAll(sentBefore: time) }
@@ -266,7 +266,7 @@ struct ScriptStore: Sendable {
         session.pipeline.gather(batch, from: shared.service) { result in
             switch result {
             case .success(let replies): if replies[0].outcome == .conditionFailed { retry() } else { done(nil) }
-            case .failure(let error): done(.line(error.respLine))
+            case .failure(let error): done(RESPError(error))
             }
         }
     }

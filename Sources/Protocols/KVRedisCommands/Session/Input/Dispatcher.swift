@@ -257,6 +257,6 @@ struct Dispatcher: SessionPart {
     func rejectOrAbort(_ index: Int, _ line: String) {
         guard shared.table.commands[index].name == "exec" else { return reject(index, line) }
         session.transaction.reset()
-        reject(index, "EXECABORT Transaction discarded because of: \(line.dropFirst(line.hasPrefix("ERR ") ? 4 : 0))")
+        reject(index, RESPError.discarding(becauseOf: line).text)
     }
 }

@@ -107,7 +107,7 @@ struct Uploads: CommandHandlers {
         case .failure(let error):
             shared.reject(error)
             session.auditor.noteDenial(.key, of: place.command)
-            throw .line(error.respLine)
+            throw RESPError(error)
         case .success(let upload):
             // The options follow the value, and IFEQ needs a value that fits into its request.
             let mayCompare = command.name == "set" && announced.argumentCount >= 5

@@ -34,8 +34,8 @@ final class Capture {
     var onlyReads = false
     /// Whether one of the commands is known to use several groups.
     var spansGroups = false
-    /// The requests of a chain in flight, kept so that `DividedChains` can resend them if a node refuses the chain.
-    var chain: DividedChains.Requests?
+    /// An error that is not a command's own; if it is set, none of the requests may be submitted.
+    private(set) var refusal: RESPError?
     /// The closures to run after the commands have taken effect.
     var actions: [@Sendable () -> Void] = []
     /// The positions in `actions` of those that a retry must not repeat, because they reach beyond the connection.
@@ -59,7 +59,7 @@ final class Capture {
     func reuse() {
         parts.removeAll(keepingCapacity: true)
         if !actions.isEmpty { (actions, unrepeatableActions) = ([], []) }
-        answerBytes = 0
+        (answerBytes, refusal) = (0, nil)
     }
 
     /// Runs the deferred actions, if the reply that was written reported success.
@@ -70,14 +70,12 @@ final class Capture {
         }
     }
 
-    /// The size limit that a read has exceeded, which must also stop the deferred actions.
-    fileprivate func exceededLimit(in reply: borrowing Reply) -> ServiceError? {
+    /// A read's error that is not its own; nothing has to be undone, but the deferred actions must not run.
+    fileprivate func refusedRead(in reply: borrowing Reply) -> ServiceError? {
         guard onlyReads, !actions.isEmpty else { return nil }
-        var exceeded: ServiceError?
-        try? ReplyFormat.decode(reply.value ?? .empty) { _, part in
-            if part.error?.needsAllowance == true { exceeded = part.error }
-        }
-        return exceeded
+        var refused: ServiceError?
+        try? ReplyFormat.decode(reply.value ?? .empty) { _, part in if refused == nil { refused = part.refusal } }
+        return refused
     }
 
     /// Learns from the reply how many keys were watched, because an earlier attempt may have watched other keys.
@@ -91,16 +89,21 @@ final class Capture {
     /// Marks the last command as TIME.
     func noteTime() { parts[parts.count - 1].isTime = !isSingle }
 
-    /// Records an immediate reply, or an error if the replies so far exceed their limit.
+    /// Records an immediate reply.
     func reply(_ write: (inout ByteBuffer, Bool) -> Void, isRESP3: Bool) {
-        var answer = ByteBuffer()
-        if answerBytes <= SessionLimits.transactionReplyBytesMax {
-            write(&answer, isRESP3)
-            answerBytes += answer.readableBytes
-        } else {
-            answer.writeError("ERR the transaction's replies are too long")
+        if answerBytes > SessionLimits.transactionReplyBytesMax {
+            refusal = .line("ERR the transaction's replies are too long; split it")
         }
+        var answer = ByteBuffer()
+        write(&answer, isRESP3)
+        answerBytes += answer.readableBytes
         parts.append(Part(shape: .custom, requests: 0, answer: answer))
+    }
+
+    /// Records the error that a command's handler has thrown.
+    func fail(_ error: RESPError) {
+        if !error.isCommandsOwn { refusal = error }
+        reply({ output, _ in output.writeError(error.text) }, isRESP3: false)
     }
 }
 
@@ -114,7 +117,7 @@ extension ByteBuffer {
     ) {
         if reply.outcome == .failed { return writeError(reply.errorLine) }
         if reply.outcome == .conditionFailed { return writeNullArray(isRESP3: isRESP3) }
-        if let error = capture.exceededLimit(in: reply) { return writeError(error.respLine) }
+        if let error = capture.refusedRead(in: reply) { return writeError(error.respLine) }
         capture.hasTakenEffect = true
         if capture.isInSession { capture.adopt(attemptOf: reply) }
         let start = writerIndex

@@ -49,10 +49,7 @@ struct Destination: SessionPart {
         if let capture = state.capture { return capture.expect(shape, parts, nil) }
         session.pipeline.countBatched(parts, access)
         let sequence = session.replies.takeSlot(shape, access)
-        session.replies[aggregateOf: sequence] = Aggregate(
-            parts: parts,
-            keepsValues: shape == .values || shape == .chain
-        )
+        session.replies[aggregateOf: sequence] = Aggregate(parts: parts, keepsValues: shape == .values)
         return sequence << 20
     }
 
@@ -186,8 +183,7 @@ struct Destination: SessionPart {
         do throws(RESPError) {
             try session.databases.invoke(shared.table.handlers[index].nested, index, arguments)
         } catch {
-            let line = error.text
-            capture.reply({ output, _ in output.writeError(line) }, isRESP3: isRESP3)
+            capture.fail(error)
         }
     }
 
@@ -235,14 +231,7 @@ struct Destination: SessionPart {
         capture.isInSession = stamp != nil
         capture.onlyReads = batch.onlyReads(from: first)
         capture.changesNothing = stamp == nil && capture.onlyReads
-        let memberBytesMax = shared.limits.usualValueBytesMax
-        let route = batch.atomicRoute(from: first, in: service.shardLayout, memberBytesMax: memberBytesMax)
-        guard route != .chain else {
-            let tag = expect(parts: batch.chainLength(from: first), .chain, .write)
-            session.replies[aggregateOf: tag >> 20]?.capture = capture
-            if !service.shardLayout.isDivided { capture.chain = DividedChains.Requests(batch, from: first) }
-            return batch.joinAsChain(from: first, tag: tag)
-        }
+        let route = batch.atomicRoute(from: first, in: service.shardLayout)
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.capture = capture
         let isView = route == .transaction && mayBeView && capture.changesNothing

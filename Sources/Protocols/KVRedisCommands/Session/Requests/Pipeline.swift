@@ -33,8 +33,6 @@ struct Pipeline: SessionPart {
         /// Whether the current command has made requests that must not be in flight together with the earlier ones.
         fileprivate var isOutOfTurn = false
         fileprivate var loneCommand: LoneCommand?
-        /// The number of commands that wait in `DividedChains`.
-        fileprivate var refusedChainCount = 0
         /// Whether the cluster has reached `FeatureLevel.longStrings`; the level never falls.
         fileprivate var hasLongStrings = false
 
@@ -178,7 +176,6 @@ struct Pipeline: SessionPart {
     }
 
     func startLoneCommand() {
-        if state.refusedChainCount > 0 { resolveRefusedChains() }
         guard state.loneCommand?.sequence == session.replies.head, let start = state.loneCommand?.start.take() else {
             return
         }
@@ -199,19 +196,6 @@ struct Pipeline: SessionPart {
             state.submitted.reads += count
         }
         runAlone(sequence) { service.submit(lone, to: session) }
-    }
-
-    /// Counts a refused chain as one write in flight, and holds back new commands until it is answered.
-    func noteRefusedChain() {
-        state.refusedChainCount += 1
-        state.requestsInFlight += 1
-        state.submitted.writes += 1
-        if !holdsCommands { state.loneCommand = LoneCommand(sequence: session.replies.tail - 1) }
-    }
-
-    private func resolveRefusedChains() {
-        let end = state.loneCommand.flatMap { $0.start == nil ? nil : $0.sequence } ?? session.replies.tail
-        while DividedChains(session: session).resolveOldest(submittedBefore: end) { state.refusedChainCount -= 1 }
     }
 
     // MARK: Order
@@ -255,7 +239,6 @@ struct Pipeline: SessionPart {
 
     /// Whether a read can join the batch's writes, which saves waiting for their commit.
     private func mayFollowThroughLog(_ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
-        // A chain may be refused and sent again, which a later request in the log would make impossible.
         state.loggedReadCount < Self.loggedReadsMax && !state.batch.joins && consistency != .stale
             && entry.flags.isDisjoint(with: [.transaction, .mayBeLong, .blocking]) && entry.firstKey == 1
             && (entry.lastKey == 1 || arguments.count == 2) && entry.accepts(argumentCount: arguments.count)
