@@ -67,16 +67,25 @@ struct Blocking: CommandHandlers {
 
     var isBlocked: Bool { state.sequence != nil && !state.isInterrupted }
 
-    /// Waits until one of the sources has an element.
+    /// Waits until one of the sources has an element, and answers the command.
     func wait(
         _ sequence: UInt64,
         for sources: [BlockingRequest.Source],
         milliseconds: UInt64,
-        endsWithProbeError: Bool = false,
         _ write: @escaping ElementWriter
     ) {
+        wait(for: sources, milliseconds: milliseconds, endsWithProbeError: false) { endBlocking(sequence, $0, write) }
+    }
+
+    /// Waits until one of the sources has an element; `next` runs on the event loop, and must call `endBlocking`.
+    func wait(
+        for sources: [BlockingRequest.Source],
+        milliseconds: UInt64,
+        endsWithProbeError: Bool,
+        then next: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void
+    ) {
         if session.reader.inputHasEnded { interrupt(Self.inputEndedLine) }
-        guard !state.isInterrupted else { return endBlocking(sequence, .success(nil), write) }
+        guard !state.isInterrupted else { return next(.success(nil)) }
         var claim = state.claim ?? ClaimStamp(client: shared.settings.random(), sequence: 0)
         claim.sequence += ClaimStamp.attemptsMax
         state.claim = claim
@@ -91,7 +100,7 @@ struct Blocking: CommandHandlers {
         service.block(request) { result in
             let end: @Sendable () -> Void = {
                 noteBlocked(false, keyHashes: keyHashes, isGroupRead: endsWithProbeError)
-                endBlocking(sequence, result, write)
+                next(result)
             }
             if loop.eventLoop.inEventLoop { end() } else { loop.eventLoop.execute(end) }
         }

@@ -75,18 +75,18 @@ struct StreamReads: CommandHandlers {
         }
     }
 
-    private func attempt(_ first: StreamRead, then later: StreamRead, _ sequence: UInt64) {
+    /// The request that reads all streams from one state, without blocking.
+    private func request(for read: StreamRead) -> RequestBatch {
         var batch = RequestBatch()
-        session.blocking.addRequest(
-            first.command,
-            first.options + first.keys + first.ids,
-            to: &batch,
-            spans: first.spans
-        )
-        if first.spans, service.shardLayout.needsCoordinator(for: first.keys.lazy.map { Slot(key: $0) }) {
+        session.blocking.addRequest(read.command, read.options + read.keys + read.ids, to: &batch, spans: read.spans)
+        if read.spans, service.shardLayout.needsCoordinator(for: read.keys.lazy.map { Slot(key: $0) }) {
             batch.coordinateLast()
         }
-        submit(batch, for: sequence) { replies in
+        return batch
+    }
+
+    private func attempt(_ first: StreamRead, then later: StreamRead, _ sequence: UInt64) {
+        submit(request(for: first), for: sequence) { replies in
             guard replies[0].isEmptyHanded else {
                 return session.blocking.endBlocking(sequence, .success(replies[0]), Blocking.writeAsResult)
             }
@@ -106,13 +106,26 @@ struct StreamReads: CommandHandlers {
             session.blocking.addRequest(read.command, read.options + [key, id], to: &batch)
             return BlockingRequest.Source(key: key, batch)
         }
-        session.blocking.wait(
-            sequence,
-            for: sources,
-            milliseconds: read.milliseconds,
-            endsWithProbeError: read.group != nil,
-            Blocking.writeAsResult
-        )
+        session.blocking.wait(for: sources, milliseconds: read.milliseconds, endsWithProbeError: read.group != nil) {
+            result in
+            guard read.group == nil, read.keys.count > 1, case .success(let woken?) = result else {
+                return session.blocking.endBlocking(sequence, result, Blocking.writeAsResult)
+            }
+            // Continue in a later task, because the wait may end while an entry is being applied.
+            loop.eventLoop.execute { readAll(read, wokenBy: woken, sequence) }
+        }
+    }
+
+    /// Answers a woken XREAD with the entries of all its streams.
+    ///
+    /// A client keeps `$` for each stream that the reply omits, and would never see that stream's entries. A consumer
+    /// group has no such problem, because it stores the positions.
+    private func readAll(_ read: StreamRead, wokenBy woken: OwnedReply, _ sequence: UInt64) {
+        session.pipeline.gather(request(for: read), from: service) { result in
+            // If the entries are gone by now, or the read fails, the client still gets those that woke it.
+            let all = (try? result.get())?.first { !$0.isEmptyHanded }
+            session.blocking.endBlocking(sequence, .success(all ?? woken), Blocking.writeAsResult)
+        }
     }
 
     /// Submits a batch, and passes its replies to `next` on the event loop.

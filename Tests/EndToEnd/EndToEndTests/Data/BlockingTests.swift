@@ -66,6 +66,17 @@ extension EndToEnd {
             }
         }
 
+        @Test func `a blocked XREAD wakes with the entries of all its streams`() throws {
+            try TestCluster.run(nodes: 1) { cluster in
+                let writer = try RESPConnection(port: cluster.node(1).resp, within: 30)
+                for (a, b) in [("a", "b"), ("{t}a", "{t}b")] {
+                    let reader = try block(at: cluster.node(1), "XREAD", "BLOCK", "0", "STREAMS", a, b, "$", "$")
+                    try writer.run("MULTI", "XADD \(b) 1-1 f v", "XADD \(a) 2-2 g w", "EXEC")
+                    #expect(try reader.answer().plain == "[[\(a) [[2-2 [g w]]]] [\(b) [[1-1 [f v]]]]]")
+                }
+            }
+        }
+
         @Test(.thorough) func `keys work together before and after their shard moves to another group`() throws {
             try TestCluster.run(nodes: 1, settings: ["cluster.shards=4", "placement.replicas=all"]) { cluster in
                 // The keys b, c, d and a are in the shards 0 to 3.
