@@ -52,6 +52,7 @@ package enum Limit: UInt8, CaseIterable, Sendable {
 
     // MARK: Queues, which refuse requests while they are full
 
+    /// Every connection of the cluster may have a transaction or script at the leader executor.
     case executorJobs
     case executorBytes
     case coordinatorJobs
@@ -116,7 +117,7 @@ package enum Limit: UInt8, CaseIterable, Sendable {
         case .sessionResults: 256
         case .sessionResultBytes: 1 << 20
         case .uploadMilliseconds: 600_000
-        case .executorJobs: 4_096
+        case .executorJobs: 65_536
         case .executorBytes: 64 << 20
         case .coordinatorJobs: 4_096
         case .coordinatorBytes: 64 << 20

@@ -28,7 +28,7 @@ struct LeaderExecutor {
     mutating func add(_ program: HeldRequest) {
         guard waiting.count < Self.countMax, waitingBytes + program.item.queuedBytes <= Self.bytesMax else {
             let text =
-                "\(waiting.count) scripts or requests over several slots are already waiting; try again, or reduce the load"
+                "\(waiting.count) transactions and scripts are already waiting; try again, or reduce the load"
             return program.origin.fail(ServiceError(.overloaded, text))
         }
         waiting.append(program)
