@@ -72,6 +72,7 @@ nav:
           - design/eviction.md
           - design/import.md
           - design/memory.md
+          - design/answers.md
           - design/messages.md
           - design/placement.md
           - design/recovery.md

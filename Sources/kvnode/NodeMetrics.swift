@@ -131,6 +131,11 @@ final class NodeMetrics: Sendable {
         registry.counter(.directReadsTotal).set(node.directReads.answered)
         registry.counter(.directReadsReturnedTotal).set(node.directReads.returned)
         registry.counter(.repeatedReadsTotal).set(node.repeatedReads)
+        registry.gauge(.openAnswers).set(Double(node.answers.open))
+        registry.gauge(.openAnswersBytes).set(Double(node.answers.bytes))
+        registry.counter(.openAnswersDelayedTotal).set(node.answers.delayed)
+        registry.counter(.openAnswersExpiredTotal).set(node.answers.expired)
+        registry.counter(.openAnswersRefusedTotal).set(node.answers.refused)
     }
 
     private func showProcess(in registry: MetricRegistry) {

@@ -60,6 +60,7 @@ extension NodeConfiguration {
         settings.group.atomicLimits.working.bytesMax = memory.workingBytes
         settings.group.uncommittedBytesMax = memory.uncommittedBytes
         settings.group.atomicLimits.bytesMax = memory.atomicBytes
+        settings.group.answerLimits.shareBytesMax = 2 * max(memory.atomicBytes, Limits.batchBytesMax)
         settings.group.atomicLimits.readBytesMax = limits.atomicReadBytes ?? 32 * memory.atomicBytes
         settings.tablet.memtableBytes = storage.memtableBytes
         settings.tablet.memoryBudgetBytes = memory.memtableBytes

@@ -48,6 +48,31 @@ extension Metric {
         .counter,
         help: "Pipelined reads that ran again, because an earlier read of their connection ran late."
     )
+    package static let openAnswers = Metric(
+        "kv_open_answers",
+        .gauge,
+        help: "Long replies and requests that are being served in parts."
+    )
+    package static let openAnswersBytes = Metric(
+        "kv_open_answers_bytes",
+        .gauge,
+        help: "Memory that open answers hold or have reserved."
+    )
+    package static let openAnswersDelayedTotal = Metric(
+        "kv_open_answers_delayed_total",
+        .counter,
+        help: "Forwarded writes that waited for room for a long reply."
+    )
+    package static let openAnswersExpiredTotal = Metric(
+        "kv_open_answers_expired_total",
+        .counter,
+        help: "Open answers that were dropped, because another node stopped renewing them."
+    )
+    package static let openAnswersRefusedTotal = Metric(
+        "kv_open_answers_refused_total",
+        .counter,
+        help: "Requests that were refused without effect, because too many answers were open."
+    )
     package static let raftBatchRequests = Metric(
         "raft_batch_requests",
         .histogram(bounds: countBounds),

@@ -1,6 +1,7 @@
 package import KVBase
 import KVNodeCore
 import KVOperations
+import KVReplication
 import KVRouting
 package import KVTransport
 
@@ -24,6 +25,7 @@ extension Node: PeerReceiver {
         core.log.info("peer disconnected", metadata: ["peer": "\(node)", "closedByPeer": "\(closedByPeer)"])
         core.cluster.shareLayout()
         requests.router.failProxies(to: node)
+        requests.proxyServer.peerDisconnected(node)
         noteClaims(LeaderClaims(), of: node)
         requests.messageRelay.updateMessageLink(to: node)
         core.calls.failCalls(to: node)
@@ -44,7 +46,7 @@ extension Node: PeerReceiver {
                 guard core.lifecycle.isFormed, let replica = core.groups[group] else { continue }
                 replica.receive(message, from: node)
             case .requests(let forwarded): requests.proxyServer.serve(forwarded, from: node)
-            case .replies(let replies): requests.router.receive(replies)
+            case .replies(let replies): requests.router.receive(replies, from: node)
             case .snapshotChunk(let chunk): core.snapshots.receive(chunk, from: node)
             case .snapshotProgress(let progress): core.snapshots.receive(progress, from: node)
             case .call(let call): core.calls.receive(call, from: node)
@@ -78,8 +80,11 @@ extension Node: PeerReceiver {
         case .evictionRules: try control.evictionOrders.obey(try RulesOrder(decoding: payload), reply: reply)
         case .wait: requests.waitServer.takeWait(try WaitOrder(decoding: payload), from: node, reply: reply)
         case .withdraw: try requests.waitServer.withdrawWait(payload)
-        case .longRequest: try LongForwarding(requests.router).serve(payload, from: node, reply: reply)
-        case .messagePart: reply(.success(try requests.router.longMessages.part(askedFor: payload)))
+        case .longRequest: try requests.proxyServer.serve(longRequest: payload, from: node, reply: reply)
+        case .messagePart: reply(.success(try LongForwarding(requests.router).part(askedFor: payload)))
+        case .openAnswers:
+            core.host.answers.receive(try AnswerNotice(decoding: payload), from: node)
+            core.turnEnd.ask()
         case .userChange: try control.ruleChanges.order(payload, from: node, reply: reply)
         case .usersApplied: try control.ruleChanges.awaitIndex(payload, reply: reply)
         case .survivingReplica: reply(.success(try control.groupRecoverer.describeSurvivor(payload)))

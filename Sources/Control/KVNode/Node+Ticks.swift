@@ -152,6 +152,7 @@ extension Node {
         core.storage.shared.blockCache.allowInlineReads(
             Self.inlineReadsPerLoop * (core.groupLoops?.counters.count ?? 1)
         )
+        requests.proxyServer.advanceAnswers()
         if core.lifecycle.isFormed {
             requests.coordinator.advance()
             updateRoster()

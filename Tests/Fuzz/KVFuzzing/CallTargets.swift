@@ -2,6 +2,7 @@ import KVAdminModel
 import KVBase
 import KVPlacement
 import KVRaft
+import KVReplication
 import KVRequests
 import KVService
 
@@ -33,6 +34,7 @@ enum CallTargets {
         roundTrip(payload, PollAnswer.init(decoding:), \.encoded)
         roundTrip(payload, CutAnswer.init(decoding:), \.encoded)
         roundTrip(withChecksum(payload), StandbyRecord.init(decoding:), \.encoded)
+        roundTrip(payload, AnswerNotice.init(decoding:), \.encoded)
         roundTrip(payload, SentinelNotice.init(decoding:), \.encoded)
         roundTrip(payload, WaitOrder.init(decoding:), \.encoded)
         roundTrip(payload, WaitAnswer.init(decoding:), \.encoded)
@@ -69,6 +71,7 @@ enum CallTargets {
             LeaderClaims([GroupID(1): 2, GroupID(3): 400]).encoded,
             ShardQuery(scan: ScanRequest(start: [1], end: [2]), consistency: .linearizable, shards: shards).encoded,
             ShardFindings(shards, page: ScanPage(rows: [row, longRow], hasMore: true)).encoded,
+            AnswerNotice(renewed: [256, .min], released: [512]).encoded,
             SentinelNotice(availability: .ready, master: NodeID(300), hasClients: true).encoded,
             messageSeed(), [7, 3, 7, 10, 20, 100, 5],
         ] + recoverySeeds() + placementSeeds() + waitSeeds() + standbySeeds() + ChangeFeedTargets.callSeeds()

@@ -243,6 +243,20 @@ private final class Outcomes: Sendable {
         #expect(outcomes.all == ["ab", ServiceError.Code.conflict.rawValue] && !download.isFinished)
     }
 
+    @Test func `a download returns to its snapshot if a part times out and the key is gone`() throws {
+        var opened = Self.opened(0..<2, handle: 1)
+        opened.handle = AnswerHandle(id: 0) {}
+        let download = try #require(
+            ValueDownload(opened, from: service, consistency: .linearizable, timer: service.timer)
+        )
+        download.next(outcomes.ofDownload)
+        try service.fail(.timeout)
+        try service.answer(Self.part("", version: 0))
+        #expect(service.pending == ["readOn 1"])
+        try service.answer(Self.part("ab"))
+        #expect(outcomes.all == ["ab"])
+    }
+
     @Test func `a part that keeps failing ends the read`() throws {
         _ = try halfRead()
         try service.fail(.unavailable)

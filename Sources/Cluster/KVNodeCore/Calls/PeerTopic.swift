@@ -70,6 +70,8 @@ package enum PeerTopic: UInt32 {
     case standbyPoll = 95
     /// Asks a standby node where a recovery would cut its logs.
     case standbyCut = 96
+    /// An `AnswerNotice`, which renews or releases answers that the receiver keeps open for the sender.
+    case openAnswers = 97
 }
 
 extension PeerTopic {

@@ -90,7 +90,8 @@ package struct NodeOpener {
             randomness: environment.randomness,
             log: nodeLog,
             outbox: outbox,
-            turnEnd: TurnEnd(environment.home)
+            turnEnd: TurnEnd(environment.home),
+            answerLimits: settings.group.answerLimits
         )
         host.replyBudget = settings.replyBytesMax.map { ReplyBudget(bytesMax: $0) }
         let shared = SharedResources(

@@ -24,6 +24,7 @@ package final class GroupHost: @unchecked Sendable {
     let answerGate = AnswerGate()
     /// Limits the memory that replies may use; nil if the node has no memory limit.
     package var replyBudget: ReplyBudget?
+    package let answers: OpenAnswers
     /// The node's clock, whose wall time is corrected against the other nodes.
     package let clock: SteadyClock
     /// The nodes whose wall clocks disagree with the majority, possibly including this node.
@@ -111,8 +112,10 @@ package final class GroupHost: @unchecked Sendable {
         randomness: any Randomness,
         log: NodeLog,
         outbox: Outbox,
-        turnEnd: TurnEnd
+        turnEnd: TurnEnd,
+        answerLimits: AnswerLimits
     ) {
+        answers = OpenAnswers(answerLimits, clock: clock, randomness: randomness)
         self.fileSystem = fileSystem
         self.diskActivity = diskActivity
         self.home = home

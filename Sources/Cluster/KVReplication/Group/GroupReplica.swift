@@ -59,7 +59,6 @@ package final class GroupReplica: @unchecked Sendable {
     var hasLockNews = false
     /// The coordinator's row queries that can now be answered, because their locks have just been applied.
     var lockFetches: [LockFetch] = []
-    var longReplies = LongReplies()
 
     // The log and the tablets.
     var durability = LogDurability()
@@ -147,7 +146,6 @@ package final class GroupReplica: @unchecked Sendable {
         reads.expire(at: now)
         leaderTerm?.expirePrograms(at: now, in: self)
         if core.role == .leader, mayHaveLocks { lockKeeper?.tick() }
-        longReplies.expire(at: now)
         failLateExpiryReads(at: now)
         if barriers.count > 0 {
             barriers.expire(at: now, ServiceError(.timeout, "group \(id) did not confirm the read in time; try again"))

@@ -33,6 +33,7 @@ package struct GroupSettings: Sendable {
     /// While it is delayed, the proposal collects more requests.
     package var logWritesInFlightMax = 1
     package var atomicLimits = AtomicLimits()
+    package var answerLimits = AnswerLimits()
     /// How many reads may wait for their read index.
     package var readsWaitingMax = 200_000
     /// The maximum number of scan and key-count requests that may wait for their read index to be applied.

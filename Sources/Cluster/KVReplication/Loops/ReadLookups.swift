@@ -47,7 +47,7 @@ struct ReadLookups {
             var (replies, unanswered, position) = ([UInt8](), Set<Int>(), 0)
             let rest = batch.serve(prefetchingIn: shards) { request, _ in
                 let start = replies.count
-                if request.item.operation != .readOn, request.item.operation != .across {
+                if request.item.operation != .across {
                     _ = try? shards.read(request, now: request.item.hasWaitedForTime ? nil : now) { reply in
                         if reply.error == nil { ProxyFormat.append(reply, tag: UInt64(position), to: &replies) }
                     }

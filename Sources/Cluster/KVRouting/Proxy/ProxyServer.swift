@@ -1,6 +1,6 @@
 package import KVBase
 import KVEnvironment
-import KVNodeCore
+package import KVNodeCore
 import KVReplication
 import KVRequests
 package import KVTransport
@@ -15,6 +15,7 @@ package final class ProxyServer: @unchecked Sendable {
     private let parking: RequestParking
     private let router: Router
     private let cursors: ScanCursors
+    private let writes: ForwardedWrites
 
     private var repliesReady: [IncomingProxy] = []
 
@@ -24,6 +25,7 @@ package final class ProxyServer: @unchecked Sendable {
         self.parking = parking
         self.router = router
         self.cursors = cursors
+        writes = ForwardedWrites(core)
     }
 
     package func serve(_ requests: ProxiedRequests, from node: NodeID) {
@@ -50,6 +52,7 @@ package final class ProxyServer: @unchecked Sendable {
             core.log.error("cannot decode forwarded requests", metadata: ["peer": "\(node)", "error": "\(error)"])
             return
         }
+        (proxy.items, proxy.pushedBytesMax) = (batch.items, core.host.answers.limits.pushedReplyBytesMax)
         if requests.group == .scanPositions {
             cursors.serveScanPositions(batch, to: proxy)
             core.turnEnd.ask()
@@ -59,8 +62,28 @@ package final class ProxyServer: @unchecked Sendable {
         // groups.
         if let undivided = router.withoutDivided(batch, to: proxy) { batch = undivided }
         if batch.joins { router.countMultiSlotRequests(in: batch.items) }
+        // The writes that have waited get any free room first.
+        if !writes.isEmpty { advanceAnswers() }
+        if let admitted = writes.admit(batch, for: proxy) { batch = admitted }
         serve(batch, for: proxy)
         core.turnEnd.ask()
+    }
+
+    package func serve(longRequest payload: [UInt8], from node: NodeID, reply: @escaping CallCompletion) throws {
+        // A long request names no connection, so it could overtake a delayed write of its own.
+        try LongForwarding(router).serve(payload, from: node, isBehind: writes.holdsWrites(of: node), reply: reply)
+    }
+
+    /// Closes the answers that have been released, and starts the fetches and writes that have waited for room.
+    package func advanceAnswers() {
+        if !core.host.answers.isIdle { router.remoteAnswers.advance() }
+        guard !writes.isEmpty else { return }
+        for (batch, proxy) in writes.takeAdmitted() { serve(batch, for: proxy) }
+    }
+
+    package func peerDisconnected(_ node: NodeID) {
+        writes.forget(node)
+        core.host.answers.peerDisconnected(node)
     }
 
     private func serve(_ batch: borrowing RequestBatch, for proxy: IncomingProxy) {
@@ -78,7 +101,7 @@ package final class ProxyServer: @unchecked Sendable {
                 let view = UnsafeRawBufferPointer(rebasing: bytes[start..<(start + Int(item.length))])
                 let (request, owner) = slots.address(view, item)
                 let group = owner == proxy.group ? leading : nil
-                if isPlaced, group == nil || !isCalm || item.consistency == .stale {
+                if item.operation == .readOn || isPlaced && (group == nil || !isCalm || item.consistency == .stale) {
                     router.route(view, item: item, origin: origin)
                 } else if let group, !router.isHeld(request.shard, request.epoch, group.id) {
                     group.servedCost &+= router.slotLoad.count(item)

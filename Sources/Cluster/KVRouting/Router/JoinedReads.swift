@@ -23,6 +23,8 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
     private let sink: any ReplySink
     private let deadline: UInt64
     private var unanswered: ArraySlice<RequestBatch.Item>
+    /// Keeps the view open between its parts.
+    private var handle: AnswerHandle?
 
     /// Routes a sequence of joined reads, sending one request to each group involved.
     static func route(
@@ -86,6 +88,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
     func complete(_ tag: UInt64, _ reply: borrowing Reply) { complete(tag, reply, readAt: nil) }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply, readAt position: ReadPosition?) {
+        handle = reply.handle
         if let error = reply.error { return error.isApart ? divideAgain() : fail(error) }
         let before = unanswered.count
         let decoded: Void? = try? ReplyFormat.decode(reply.value ?? .empty) { _, answer in

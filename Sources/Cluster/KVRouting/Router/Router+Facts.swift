@@ -23,7 +23,8 @@ extension Router {
         if group == nil {
             facts.replica = core.cluster.routesByPlacement ? .elsewhere : core.groups.isOpening(id) ? .opening : .absent
         }
-        facts.isStaleRead = !item.isWrite && (item.consistency == .stale || continuesAtFollower(request, group))
+        facts.continuesAnswer = item.operation == .readOn
+        facts.isStaleRead = !item.isWrite && item.consistency == .stale
         if facts.isStaleRead, facts.replica == .open || facts.replica == .elsewhere {
             if let group, canReadStale(request, from: group, isRetry: isRetry) { return facts }
             facts.replica = .elsewhere
@@ -60,19 +61,8 @@ extension Router {
         !core.groups.mayHaveMovingShards && parking.parkedCount(.shard) == 0 && !proxies.hasOutdatedWrites
     }
 
-    /// Whether the request continues a long reply from a snapshot of the local follower, which needs no leader.
-    @inline(__always)
-    private func continuesAtFollower(_ request: RoutedRequest, _ group: GroupReplica?) -> Bool {
-        guard request.item.operation == .readOn, let group else { return false }
-        return !group.isLeader && group.canContinue(request)
-    }
-
     @inline(__always)
     private func canReadStale(_ request: RoutedRequest, from group: GroupReplica, isRetry: Bool) -> Bool {
-        // Only the replica that began a long reply has its snapshot, even if a new read would now go elsewhere.
-        if request.item.operation == .readOn {
-            return group.canContinue(request) || group.isLeader || request.item.isForwarded
-        }
         guard core.cluster.routesByPlacement else { return !group.defersReads }
         guard core.cluster.mayRead(group) else { return false }
         return !(core.groups.mayHaveMovingShards || isRetry)

@@ -17,7 +17,8 @@ package final class Router: @unchecked Sendable {
     let memory: MemoryGate?
     let parking: RequestParking
 
-    package let longMessages = LongMessages()
+    let remoteAnswers: RemoteAnswers
+    private let parts: PartReader
     /// The number of atomic multi-slot requests that this process has served as leader, by group.
     package private(set) var multiSlotRequests: [GroupID: UInt64] = [:]
     /// The number of reads that ran again, because they saw an older state than their client's previous read.
@@ -33,6 +34,7 @@ package final class Router: @unchecked Sendable {
         self.core = core
         self.memory = memory
         self.parking = parking
+        (remoteAnswers, parts) = (RemoteAnswers(core), PartReader(core.host))
         proxies = OutgoingProxies(
             countMax: core.settings.proxiedRequestsMax,
             bytesMax: core.settings.waitingBytesMax,
@@ -184,6 +186,7 @@ package final class Router: @unchecked Sendable {
         case .readStale:
             slotLoad.count(item)
             group?.readStale(request, origin: origin)
+        case .continueAnswer: continueAnswer(request, of: id, origin: origin)
         case .forward(let leader) where bytes.count > RequestBatch.wholeBytesMax:
             LongForwarding(self).send(bytes, item: item, origin: origin, to: leader)
         case .forward(let leader):
@@ -204,6 +207,21 @@ package final class Router: @unchecked Sendable {
             origin.fail(ServiceError(.unavailable, "group \(id) has no replica on node \(core.settings.node)"))
         }
         return route
+    }
+
+    /// A part is never refused for lack of room, because each open answer has only one part under way.
+    @inline(never)
+    private func continueAnswer(_ request: RoutedRequest, of group: GroupID, origin: Origin) {
+        let cursor = Self.cursor(of: request.bytes)
+        guard let holder = core.host.answers.holder(of: cursor) else {
+            return parts.read(at: cursor, for: request, origin: origin)
+        }
+        guard core.cluster.isConnected(holder) else { return origin.fail(PartReader.lost(cursor)) }
+        proxies.add(request, origin: origin, target: holder, group: group, joinsPrevious: false)
+    }
+
+    private static func cursor(of readOn: UnsafeRawBufferPointer) -> Int64 {
+        if case .readOn(let cursor) = try? Request(readOn).body { cursor } else { 0 }
     }
 
     @inline(__always)
@@ -233,11 +251,13 @@ package final class Router: @unchecked Sendable {
     /// Whether no request is waiting for a retry or a timeout, in which case the router needs no timer ticks.
     package var isIdle: Bool {
         parking.parkedCount(.leader) == 0 && parking.parkedCount(.shard) == 0 && proxies.count == 0 && gate.isEmpty
+            && core.host.answers.isIdle
     }
 
     /// Ends the parked and forwarded requests whose time is up.
     package func expireRequests(at now: UInt64) {
         parking.expireParked(at: now)
+        parts.expire(at: now)
         for id in proxies.expired(at: now) { failProxied(id, because: "the leader did not answer in time") }
         releaseFollowing()
     }
@@ -361,7 +381,7 @@ package final class Router: @unchecked Sendable {
     }
 
     /// Delivers a leader's replies to the waiting clients.
-    package func receive(_ replies: ProxiedReplies) {
+    package func receive(_ replies: ProxiedReplies, from node: NodeID) {
         guard !replies.payload.isEmpty else {
             return proxies.noteSignOfLife(replies.id, until: newDeadline)
         }
@@ -370,7 +390,7 @@ package final class Router: @unchecked Sendable {
         do {
             try replies.payload.withUnsafeBufferPointer { (bytes) throws(DecodingError) in
                 try ProxyFormat.decodeReplies(UnsafeRawBufferPointer(bytes)) { position, reply, readAt in
-                    answered(replies.id, position, reply, readAt: readAt)
+                    answered(replies.id, position, reply, readAt: readAt, from: node)
                 }
             }
             for (origin, item) in proxies.takeReturned(replies.id) {
@@ -392,23 +412,36 @@ package final class Router: @unchecked Sendable {
         if let leader = core.leaders.reachableLeader(of: refuser.group), leader != refuser.node { retryWaiting() }
     }
 
-    private func answered(_ id: UInt64, _ position: UInt64, _ reply: borrowing Reply, readAt: ReadPosition?) {
+    private func answered(
+        _ id: UInt64,
+        _ position: UInt64,
+        _ reply: borrowing Reply,
+        readAt: ReadPosition?,
+        from node: NodeID
+    ) {
         if let bytes = ForwardedReplies.refusedBytes(in: reply), let memory {
             proxies.extend(id, until: newDeadline)
             guard let (origin, item) = proxies.answer(id, position) else { return }
             return memory.read(proxies.bytes(id, item), item, replyBytes: bytes, for: origin.sink, origin.tag, at: self)
         }
         if reply.error?.code == .notLeader || reply.error?.code == .unavailable {
+            // Only the target has the rest of an answer. An older release may stop serving it with its leadership.
+            if proxies.operation(id, position) == .readOn, let (origin, item) = proxies.answer(id, position) {
+                return origin.fail(PartReader.lost(proxies.bytes(id, item).withUnsafeBytes(Self.cursor)))
+            }
             // The target node executed nothing, because it is stopping or is no longer the leader. Even a write is
             // therefore safe to retry.
             return proxies.noteReturned(id, position)
         }
-        guard let (origin, item) = proxies.answer(id, position) else { return }
-        if let message = LongForwarding.announced(in: reply), let leader = proxies.destination(of: id)?.node {
+        guard let (origin, item) = proxies.answer(id, position) else {
+            if let message = LongForwarding.announced(in: reply) { remoteAnswers.decline(message, from: node) }
+            return
+        }
+        if let message = LongForwarding.announced(in: reply) {
             let request = item.isWrite ? [] : proxies.bytes(id, item)
             LongForwarding(self).fetchReply(
                 message,
-                from: leader,
+                from: node,
                 to: request,
                 item: item,
                 origin: origin,
@@ -424,7 +457,25 @@ package final class Router: @unchecked Sendable {
             core.turnEnd.ask()
         } else if reply.error?.code == .moving {
             proxies.bytes(id, item).withUnsafeBytes { parking.hold($0, item: item, origin: origin) }
-        } else if let bytes = reply.value?.count, bytes >= ReplyBudget.chargedBytesMin, !item.isWrite, let memory {
+        } else if reply.outcome != .found, reply.integer != 0,
+            let handle = remoteAnswers.adopt(reply, to: item, from: node)
+        {
+            reply.lend(with: handle) { deliver($0, readAt: readAt, to: origin, for: item, of: id) }
+            core.turnEnd.ask()
+        } else {
+            deliver(reply, readAt: readAt, to: origin, for: item, of: id)
+        }
+    }
+
+    @inline(__always)
+    private func deliver(
+        _ reply: borrowing Reply,
+        readAt: ReadPosition?,
+        to origin: Origin,
+        for item: RequestBatch.Item,
+        of id: UInt64
+    ) {
+        if let bytes = reply.value?.count, bytes >= ReplyBudget.chargedBytesMin, !item.isWrite, let memory {
             let isAdmitted = proxies.bytes(id, item).withUnsafeBytes {
                 memory.admitsReply(of: bytes, to: $0, item, origin, at: self)
             }

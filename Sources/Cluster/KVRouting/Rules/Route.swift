@@ -8,6 +8,8 @@ enum Route: Equatable {
     case readAtFollower
     /// Read from the local replica, whatever its role.
     case readStale
+    /// Read the next part of an open answer at the node that has it, whichever node leads.
+    case continueAnswer
     /// Forward the request to the leader or, for a stale read, to any replica, and relay the answer.
     case forward(to: NodeID)
     /// Tell the client which node leads.
@@ -50,6 +52,7 @@ enum Route: Equatable {
         var replica = Replica.open
         var leader = Leader.unknown
         var isStaleRead = false
+        var continuesAnswer = false
         /// A node that can answer a stale read if this node has no replica of the group.
         var staleSource: NodeID?
         var isForwarded = false
@@ -74,6 +77,7 @@ enum Route: Equatable {
     @inline(__always)
     static func decide(_ facts: Facts) -> Route {
         if facts.isRetired { return .refuseRetired }
+        if facts.continuesAnswer { return .continueAnswer }
         switch facts.replica {
         case .opening: return .awaitGroup
         case .absent: return .refuseNoReplica

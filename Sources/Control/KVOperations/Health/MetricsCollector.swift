@@ -75,6 +75,7 @@ package final class MetricsCollector: @unchecked Sendable {
         found.multiSlotRequests = requests.router.multiSlotRequests.values.reduce(0, +)
         found.directReads = requests.router.directReads.counts
         found.repeatedReads = requests.router.repeatedReads
+        found.answers = core.host.answers.counts
         found.transactions = requests.coordinator.counters
         found.locks = (requests.lockResolver.lockedShards.count, requests.lockResolver.resolvedCount)
         found.queues.jobs = requests.coordinator.waitingCount

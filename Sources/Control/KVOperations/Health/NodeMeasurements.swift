@@ -80,6 +80,7 @@ package struct NodeMeasurements: Sendable {
     /// The atomic requests over several slots that this node served as a leader.
     package var multiSlotRequests: UInt64 = 0
     package var repeatedReads: UInt64 = 0
+    package var answers = OpenAnswers.Counts()
     package var directReads: (answered: UInt64, returned: UInt64) = (0, 0)
     package var transactions = TransactionCounters()
     /// The number of locked shards that this node leads, and of shards that it has unlocked in place of a coordinator.

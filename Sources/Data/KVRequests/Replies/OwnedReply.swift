@@ -16,6 +16,8 @@ package struct OwnedReply: Sendable, Equatable {
     package var value: [UInt8]?
     /// The type of the key's value, which is meaningful only if the outcome is `.found` or `.result`.
     package var type: ValueType
+    /// Keeps the further parts of the answer readable; see `Reply.handle`.
+    package var handle: AnswerHandle?
 
     package init(
         _ outcome: Reply.Outcome,
@@ -42,13 +44,15 @@ package struct OwnedReply: Sendable, Equatable {
             value: reply.value.map { [UInt8]($0) },
             type: reply.type
         )
+        handle = reply.handle
     }
 
     /// Calls `body` with a borrowed view of this reply.
     package func lend(_ body: (borrowing Reply) -> Void) {
         (value ?? []).withUnsafeBytes { bytes in
             let lent = value == nil ? nil : bytes
-            body(Reply(outcome, version: version, expiresAt: expiresAt, integer: integer, value: lent, type: type))
+            Reply(outcome, version: version, expiresAt: expiresAt, integer: integer, value: lent, type: type)
+                .lend(with: handle, body)
         }
     }
 }

@@ -33,7 +33,7 @@ package struct Reply {
         case result = 6
         /// A read has selected many bytes of a string, and `value` is an `OpenedString`.
         ///
-        /// `integer` is the handle of the first part. Only a `get` with `inParts` and the command `getRange` can get
+        /// `integer` is the cursor of the first part. Only a `get` with `inParts` and the command `getRange` can get
         /// this outcome, and only outside a transaction.
         case opened = 7
     }
@@ -55,6 +55,12 @@ package struct Reply {
     package var type: ValueType
     /// Set if the outcome is `failed`.
     package var error: ServiceError?
+    /// SAFETY: like `value`, this is valid only during the call that delivers the reply. Other replies thus count no
+    /// reference.
+    private var lentHandle: Unmanaged<AnswerHandle>?
+
+    /// Set if `integer` is the cursor of a further part; keep it until the `readOn` for that part is answered.
+    package var handle: AnswerHandle? { lentHandle?.takeUnretainedValue() }
 
     package init(
         _ outcome: Outcome,
@@ -72,6 +78,13 @@ package struct Reply {
         self.value = value
         self.type = type
         self.error = error
+    }
+
+    /// Calls `body` with a copy of this reply that carries `handle`.
+    package func lend(with handle: AnswerHandle?, _ body: (borrowing Reply) -> Void) {
+        var reply = self
+        reply.lentHandle = handle.map(Unmanaged.passUnretained)
+        withExtendedLifetime(handle) { body(reply) }
     }
 
     package static func failed(_ error: ServiceError) -> Reply { Reply(.failed, error: error) }

@@ -4,8 +4,9 @@ import Synchronization
 
 /// Fetches the parts of a string that a read has opened; all parts come from one version of the key.
 ///
-/// It reads only on demand, so a slow client needs little memory. If the replica's snapshot is lost, it reads the rest
-/// from any replica, provided that the key has not changed. Call it from any thread, but ask for one part at a time.
+/// It reads only on demand, so a slow client needs little memory. The replica keeps its snapshot until the download
+/// finishes or is released. If that replica fails, the rest comes from any other, provided that the key has not changed.
+/// Call it from any thread, but ask for one part at a time.
 package final class ValueDownload: Sendable {
     package typealias Completion = @Sendable (Result<ArraySlice<UInt8>, ServiceError>) -> Void
 
@@ -24,8 +25,8 @@ package final class ValueDownload: Sendable {
     private let timer: ServiceTimer
     private let consistency: Consistency
     private let key: [UInt8]
-    /// The bytes that have not been delivered, and the handle of the next part.
-    private let state: Mutex<(rest: Range<Int>, handle: Int64)>
+    /// The bytes that have not been delivered, and where the next part is.
+    private let state: Mutex<(rest: Range<Int>, cursor: Int64, handle: AnswerHandle?)>
 
     /// Returns nil unless the reply has the outcome `opened`.
     package init?(
@@ -37,7 +38,7 @@ package final class ValueDownload: Sendable {
         guard let opened = Self.opened(by: reply) else { return nil }
         (self.service, self.timer, self.consistency) = (service, timer, consistency)
         (key, count, version, expiresAt) = (opened.key, opened.range.count, reply.version, reply.expiresAt)
-        state = Mutex((opened.range, reply.integer))
+        state = Mutex((opened.range, reply.integer, reply.handle))
         TransferCounters.process.add(to: \.downloads)
     }
 
@@ -63,13 +64,14 @@ package final class ValueDownload: Sendable {
 
     private func next(giveUpAt deadline: UInt64, _ completion: @escaping Completion) {
         var batch = RequestBatch()
-        batch.readOn(state.withLock { $0.handle }, Slot(key: key), tag: 0, consistency: consistency)
+        batch.readOn(state.withLock { $0.cursor }, Slot(key: key), tag: 0, consistency: consistency)
         let sink = GatheringSink(count: 1) { [self] results in
             switch results[0] {
             case .success(let part): completion(take(part))
             case .failure(let error) where timer.now() >= deadline: completion(.failure(error))
-            // A handle works only once, so its request cannot be repeated.
-            case .failure: timer.after(10) { self.reopen(giveUpAt: deadline, completion) }
+            case .failure(let error):
+                if error.code == .cursorExpired || error.code == .corruption { state.withLock { $0.handle = nil } }
+                timer.after(10) { self.reopen(giveUpAt: deadline, completion) }
             }
         }
         service.submit(batch, to: sink)
@@ -83,15 +85,22 @@ package final class ValueDownload: Sendable {
         let isWanted: @Sendable () -> Bool = { [timer] in timer.now() < deadline }
         RepeatedRequest(service: service, timer: timer, batch: batch).send(while: isWanted) { [self] result in
             switch result {
-            case .failure(let error): completion(.failure(error.code == .wrongType ? Self.changed : error))
+            case .failure(let error) where error.code == .wrongType: keyChanged(giveUpAt: deadline, completion)
+            case .failure(let error): completion(.failure(error))
             case .success(let reply) where reply.version != version && !ignoresVersion:
-                completion(.failure(Self.changed))
+                keyChanged(giveUpAt: deadline, completion)
             case .success(let reply) where reply.outcome != .opened: completion(take(reply))
             case .success(let reply):
-                state.withLock { $0.handle = reply.integer }
+                state.withLock { $0 = ($0.rest, reply.integer, reply.handle) }
                 timer.after(0) { self.next(giveUpAt: deadline, completion) }
             }
         }
+    }
+
+    /// Returns to the snapshot, which has the only copy now, unless it is known to be lost.
+    private func keyChanged(giveUpAt deadline: UInt64, _ completion: @escaping Completion) {
+        guard state.withLock({ $0.handle != nil }) else { return completion(.failure(Self.changed)) }
+        timer.after(0) { self.next(giveUpAt: deadline, completion) }
     }
 
     private var ignoresVersion: Bool { service.shardLayout.plantedBugs.contains(.resumesChangedString) }
@@ -107,7 +116,7 @@ package final class ValueDownload: Sendable {
         TransferCounters.process.add(count ?? 0, to: \.downloadedBytes)
         return state.withLock { state in
             guard let count, count > 0, count <= state.rest.count else { return .failure(Self.unreadable) }
-            state = (state.rest.dropFirst(count), part.integer)
+            state = (state.rest.dropFirst(count), part.integer, part.handle)
             return .success(value.suffix(count))
         }
     }

@@ -9,12 +9,10 @@ import KVStorage
 extension ShardReader {
     /// How many bytes a read may touch on the home scheduler.
     private static var homeWorkBytesMax: Int { 128 << 10 }
-    /// Replies longer than this are sent in parts, and the first part has about this size.
-    private static var partBytes: Int { 1 << 20 }
     /// The size of the second and later parts of a long reply.
     ///
     /// They are smaller than the first part, because the event loop cannot serve other clients while it encodes a part.
-    private static var laterPartBytes: Int { 256 << 10 }
+    private var laterPartBytes: Int { max(1, partBytes / 4) }
 
     /// Runs a read command in `CollectionEngine`.
     ///
@@ -48,7 +46,7 @@ extension ShardReader {
         context.heldBytesMax = heldBytesMax
         context.allowance = allowance
         context.stopsAtDamage = true
-        if isInParts { context.partBytes = Self.partBytes }
+        if isInParts { context.partBytes = partBytes }
         return context
     }
 
@@ -80,7 +78,7 @@ extension ShardReader {
         _ body: (borrowing Reply) -> Void
     ) throws -> Listing? {
         var context = CommandContext(time: loggedTime)
-        context.partBytes = Self.laterPartBytes
+        context.partBytes = laterPartBytes
         context.stopsAtDamage = true
         var reader = self
         if plantedBugs.contains(.readsStringWithoutSnapshot) { reader.moment = nil }

@@ -17,6 +17,8 @@ package struct ShardReader<Store: RowStore>: Sendable {
     ///
     /// Reads are not logged, so the limits come from the settings of the node that serves the read.
     package var allowance = Allowance()
+    /// Replies longer than this may be sent in parts, and the first part has about this size.
+    package var partBytes = 1 << 20
     let plantedBugs: PlantedBugs
     /// The shard's revision when the reader was made.
     let revision: UInt64

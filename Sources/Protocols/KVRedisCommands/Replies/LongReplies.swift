@@ -14,6 +14,8 @@ struct LongReplies {
         var bytes: ByteBuffer
         /// The number of the next part of a result; 0 after the last one.
         var next: Int64 = 0
+        /// Keeps the further parts of a result readable.
+        var handle: AnswerHandle?
         /// The source of a long string's further parts; nil after the last one.
         var string: StringReply?
     }

@@ -16,6 +16,7 @@ struct ReplyMailbox: ~Copyable {
         var type: ValueType
         /// The error's index in `Letters.errors`, if there is one.
         var error: Int?
+        var hasHandle = false
     }
 
     struct Letters {
@@ -23,10 +24,12 @@ struct ReplyMailbox: ~Copyable {
         fileprivate var bytes: [UInt8] = []
         fileprivate var sessions: [RedisSession] = []
         fileprivate var errors: [ServiceError] = []
+        /// The handles of open answers, by cursor.
+        fileprivate var handles: [Int64: AnswerHandle] = [:]
 
         /// Passes each reply to `body`, and removes them all.
         mutating func deliver(_ body: (RedisSession, _ tag: UInt64, borrowing Reply) -> Void) {
-            bytes.withUnsafeBytes { [letters, sessions, errors] bytes in
+            bytes.withUnsafeBytes { [letters, sessions, errors, handles] bytes in
                 for letter in letters {
                     let (start, count) = (letter.value.offset, letter.value.count)
                     let reply = Reply(
@@ -38,14 +41,18 @@ struct ReplyMailbox: ~Copyable {
                         type: letter.type,
                         error: letter.error.map { errors[$0] }
                     )
-                    body(sessions[letter.session], letter.tag, reply)
+                    if letter.hasHandle {
+                        reply.lend(with: handles[letter.integer]) { body(sessions[letter.session], letter.tag, $0) }
+                    } else {
+                        body(sessions[letter.session], letter.tag, reply)
+                    }
                 }
             }
             // Free large buffers, because no budget counts them.
             letters.removeAll(keepingCapacity: letters.capacity <= 8_192)
             bytes.removeAll(keepingCapacity: bytes.capacity <= 512 << 10)
             sessions.removeAll(keepingCapacity: sessions.capacity <= 8_192)
-            errors = []
+            (errors, handles) = ([], [:])
         }
     }
 
@@ -53,7 +60,7 @@ struct ReplyMailbox: ~Copyable {
 
     /// Copies a reply, and returns whether the caller must schedule a task to take it.
     func post(_ reply: borrowing Reply, _ tag: UInt64, to session: RedisSession) -> Bool {
-        let (value, error) = (reply.value, reply.outcome == .failed ? reply.error : nil)
+        let (value, error, handle) = (reply.value, reply.outcome == .failed ? reply.error : nil, reply.handle)
         var letter = Letter(
             session: 0,
             tag: tag,
@@ -71,6 +78,10 @@ struct ReplyMailbox: ~Copyable {
             if let error {
                 letter.error = state.errors.count
                 state.errors.append(error)
+            }
+            if let handle {
+                letter.hasHandle = true
+                state.handles[letter.integer] = handle
             }
             state.letters.append(letter)
             return state.letters.count == 1

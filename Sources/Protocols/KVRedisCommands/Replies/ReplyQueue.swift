@@ -335,7 +335,7 @@ struct ReplyQueue: SessionPart {
 
     /// Encodes one part of a long reply, and holds it until it can be sent.
     private func holdPart(_ sequence: UInt64, _ reply: borrowing Reply) {
-        var part = LongReplies.Part(bytes: ByteBuffer(), next: reply.integer)
+        var part = LongReplies.Part(bytes: ByteBuffer(), next: reply.integer, handle: reply.handle)
         let slot = state.pending[sequence]
         part.bytes.write(reply, as: slot.shape, isRESP3: slot.isRESP3) { shared.settings.now() }
         state.longReplies.hold(part, for: sequence)
@@ -359,8 +359,8 @@ struct ReplyQueue: SessionPart {
         session.markDirty()
         var batch = RequestBatch()
         batch.readOn(part.next, source.slot, tag: 0, consistency: source.consistency)
-        let sink = GatheringSink(count: 1) { results in
-            loop.eventLoop.executeFairly { receivePart(results[0], of: sequence) }
+        let sink = GatheringSink(count: 1) { [handle = part.handle] results in
+            withExtendedLifetime(handle) { loop.eventLoop.executeFairly { receivePart(results[0], of: sequence) } }
         }
         service.submit(batch, to: sink)
     }

@@ -146,7 +146,9 @@ struct FailingDiskTests {
         }
         try placed.run(for: .seconds(5))
         if beginsElsewhere { try failOneRead() }
-        let cursor = try ask { $0.collection(.smembers, [key], tag: 0, consistency: .stale) }.integer
+        let first = try ask { $0.collection(.smembers, [key], tag: 0, consistency: .stale) }
+        defer { withExtendedLifetime(first) {} }
+        let cursor = first.integer
         try #require(cursor != 0)
         if beginsElsewhere { try placed.run(for: .seconds(10)) } else { try failOneRead() }
         #expect(try ask { $0.readOn(cursor, Slot(key: key), tag: 0, consistency: .stale) }.value?.isEmpty == false)

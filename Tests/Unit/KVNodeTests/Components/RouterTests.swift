@@ -81,7 +81,7 @@ struct OrderedReadsTests {
             ProxyFormat.append(Reply(.found, version: index), tag: read, to: &payload)
         }
         for case (_, .requests(let requests)) in bench.transport.sent.suffix(1) {
-            router.receive(ProxiedReplies(id: requests.id, payload: payload))
+            router.receive(ProxiedReplies(id: requests.id, payload: payload), from: NodeID(2))
         }
     }
 

@@ -55,8 +55,6 @@ extension GroupReplica {
     /// nothing unless the last round found many orphans.
     package func collectOrphans(on workers: any WorkerPool, isGoingOn: Bool) {
         if isGoingOn, !orphanSearch.hasBacklog { return }
-        // A sleeping replica gets no ticks, and the snapshot of an abandoned read would keep garbage on the disk.
-        if isAsleep { longReplies.expire(at: host.clock.monotonicNanoseconds) }
         // Discard the counts, which would be stale if this replica leads again.
         if core.role != .leader { orphanSearch.census = TypeCensus() }
         guard core.role == .leader, stopReason == nil, !orphanSearch.isRunning, let shards else { return }

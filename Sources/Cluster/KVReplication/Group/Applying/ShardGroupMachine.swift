@@ -115,9 +115,9 @@ package final class ShardGroupMachine: GroupStateMachine {
     func takeEvents() -> KeyEvents { applier.takeEvents() }
 
     /// Takes the parts of the long string that a read in the last entry has opened.
-    func takeOpening(at position: Int) -> LongReplies.Rest? {
+    func takeOpening(at position: Int) -> SnapshotAnswer.Rest? {
         applier.takeOpening(of: UInt32(position)).map {
-            LongReplies.Rest(listing: $0.opening.listing, reader: $0.reader, loggedTime: 0, opening: $0.opening)
+            SnapshotAnswer.Rest(listing: $0.opening.listing, reader: $0.reader, loggedTime: 0, opening: $0.opening)
         }
     }
 

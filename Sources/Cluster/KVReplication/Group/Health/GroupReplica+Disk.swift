@@ -28,7 +28,7 @@ extension GroupReplica {
     func fail(_ read: HeldRequest, unreadable cause: any Error) {
         let error = ServiceError(.corruption, "a key cannot be read: \(cause)")
         let hasOtherReplica = avoidDisk()
-        if core.role != .leader, read.item.consistency != .stale, read.item.operation != .readOn {
+        if core.role != .leader, read.item.consistency != .stale {
             return passToLeader(read)
         }
         guard hasOtherReplica else { return read.origin.fail(error) }

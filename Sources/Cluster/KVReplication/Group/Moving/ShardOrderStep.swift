@@ -175,7 +175,7 @@ struct ShardOrderStep {
             group.handover.linkingSucceeded()
             let former = group.tablet(of: arrived.shard)
             shards.take(arrived)
-            if let former { group.remove([former]) }
+            if let former { group.retire([former]) }
             resume(nil)
         }
     }

@@ -9,7 +9,7 @@ struct DiskAnswer: Sendable {
     /// The reply; nil if the read must be retried, with more memory or after the leader has logged the current time.
     private var reply: Result<OwnedReply, ServiceError>?
     /// The elements that did not fit into this part of a long reply.
-    private(set) var rest: Listing?
+    private var rest: Listing?
     /// Whether the read was aborted because it needs more memory than the reader's `heldBytesMax`.
     private(set) var needsMemory = false
 
@@ -21,15 +21,6 @@ struct DiskAnswer: Sendable {
         (self.reply, rest, needsMemory) = (reply, end.rest, end.progress == .needsDisk)
     }
 
-    /// Reads the next part of a long reply.
-    init(_ before: LongReplies.Rest) throws {
-        var reply: Result<OwnedReply, ServiceError>?
-        rest = try before.reader.resume(before.listing, of: before.opening, loggedTime: before.loggedTime) {
-            reply = Self.copy($0)
-        }
-        self.reply = reply
-    }
-
     /// Runs `read`, and returns its result and the result's size in bytes.
     static func sized(_ read: () throws -> DiskAnswer) -> (answer: Result<DiskAnswer, any Error>, bytes: Int) {
         let answer = Result(catching: read)
@@ -38,15 +29,14 @@ struct DiskAnswer: Sendable {
 
     var byteCount: Int { (try? reply?.get())?.value?.count ?? 0 }
 
-    private static func copy(_ reply: borrowing Reply) -> Result<OwnedReply, ServiceError> {
+    static func copy(_ reply: borrowing Reply) -> Result<OwnedReply, ServiceError> {
         if let error = reply.error { .failure(error) } else { .success(OwnedReply(copying: reply)) }
     }
 
-    /// Stores a cursor in the reply; the caller uses it to request the next part.
-    mutating func continues(as number: Int64) {
-        guard case .success(var part) = reply else { return }
-        part.integer = number
-        reply = .success(part)
+    /// Nil unless the reply has further parts.
+    var firstPart: (reply: OwnedReply, rest: Listing)? {
+        guard let rest, case .success(let part) = reply else { return nil }
+        return (part, rest)
     }
 
     /// Sends the reply to the caller.

@@ -1,4 +1,5 @@
 import KVBase
+import KVCollections
 import KVEnvironment
 import KVRequests
 import KVShard
@@ -21,6 +22,7 @@ struct DiskRead: Sendable {
         var limited = reader
         limited.heldBytesMax = isAlone ? working.bytesMax : working.sharedBytesMax
         limited.allowance = group.settings.atomicLimits.allowance
+        limited.partBytes = group.host.answers.limits.listingPartBytes
         // Long reads run in the `scanners` pool. They must not occupy the `readers` pool, which is needed to apply
         // entries.
         let workers = held.mayReadManyRows ? group.host.scanners : group.host.readers
@@ -45,9 +47,13 @@ struct DiskRead: Sendable {
                 }
                 guard let group else { return origin.fail(Self.replicaIsGone) }
                 largeReads.enter { start(in: group, isAlone: true) }
-            case .success(var answer):
+            case .success(let answer):
                 guard group?.admitsReply(of: answer.byteCount, to: held) != false else { break }
-                if let group { Self.keepRest(of: &answer, reader, loggedTime: loggedTime, in: group) }
+                if let (reply, rest) = answer.firstPart {
+                    guard let group else { return origin.fail(Self.replicaIsGone) }
+                    open(rest, after: reply, in: group)
+                    break
+                }
                 let shift = group?.momentShift ?? MomentShift(milliseconds: 0)
                 let isOfTransaction = held.item.operation == .transaction
                 if !answer.deliver(to: origin, readAt: position, shift, isOfTransaction: isOfTransaction) {
@@ -58,35 +64,11 @@ struct DiskRead: Sendable {
         }
     }
 
-    /// Answers with the next part of a long reply, read from the same snapshot as its first part.
-    static func resume(_ rest: LongReplies.Rest, for held: HeldRequest, in group: GroupReplica) {
-        let ticket = group.workerReads.begin(held)
-        group.host.answerGate.submit(to: group.host.scanners, home: group.host.home) {
-            DiskAnswer.sized { try DiskAnswer(rest) }
-        } deliver: { [weak group, workerReads = group.workerReads] answer in
-            guard workerReads.end(ticket) else { return }
-            guard let group else { return held.origin.fail(LongReplies.lost) }
-            switch answer {
-            case .failure(let error): group.fail(held, unreadable: error)
-            case .success(var answer):
-                keepRest(of: &answer, rest.reader, loggedTime: rest.loggedTime, rest.opening, in: group)
-                _ = answer.deliver(to: held.origin, readAt: nil, group.momentShift, isOfTransaction: false)
-            }
-            group.askForTurn()
-        }
-    }
-
-    /// If a long reply is incomplete, saves its position and adds a cursor to the answer, so that `resume` can continue
-    /// from there.
-    private static func keepRest(
-        of answer: inout DiskAnswer,
-        _ reader: ShardReader<Tablet>,
-        loggedTime: UInt64,
-        _ opening: LoggedOpening? = nil,
-        in group: GroupReplica
-    ) {
-        guard let listing = answer.rest else { return }
-        let rest = LongReplies.Rest(listing: listing, reader: reader, loggedTime: loggedTime, opening: opening)
-        answer.continues(as: group.keep(rest))
+    private func open(_ listing: Listing, after reply: OwnedReply, in group: GroupReplica) {
+        let answers = group.host.answers
+        guard answers.hasRoom(in: .snapshots) else { return held.origin.fail(answers.refuse()) }
+        var rest = SnapshotAnswer.Rest(listing: listing, reader: reader, loggedTime: loggedTime)
+        rest.reader.partBytes = answers.limits.listingPartBytes
+        SnapshotAnswer.open(.listing(rest), after: reply, readAt: position, to: held.origin, in: group)
     }
 }

@@ -67,10 +67,6 @@ extension GroupReplica {
     /// Answers a read, immediately or from a worker; returns the number of value bytes sent immediately.
     @discardableResult
     func serve(_ request: RoutedRequest, origin: Origin, now: UInt64?) -> Int {
-        guard request.item.operation != .readOn else {
-            readOn(request, origin: origin)
-            return 0
-        }
         let now = request.item.hasWaitedForTime ? nil : now
         var bytes = 0
         guard request.item.operation != .across else {
@@ -117,20 +113,6 @@ extension GroupReplica {
     func awaitLocks(at places: [LockQueue.Place], _ request: RoutedRequest, _ origin: Origin) {
         guard core.role == .leader else { return passToLeader(request, origin) }
         lockKeeper?.hold([HeldRequest(request, origin)], as: .read, at: places)
-    }
-
-    /// Whether this replica sent the earlier parts of the long reply that a `readOn` request continues.
-    package func canContinue(_ request: RoutedRequest) -> Bool {
-        if case .readOn(let number) = try? Request(request.bytes).body { longReplies.contains(number) } else { false }
-    }
-
-    /// Answers with the next part of a long reply.
-    private func readOn(_ request: RoutedRequest, origin: Origin) {
-        guard case .readOn(let number) = try? Request(request.bytes).body else { return origin.fail(LongReplies.lost) }
-        let held = HeldRequest(request, origin)
-        guard number >= 0 else { return ViewRead.resume(at: number, for: held, in: self) }
-        guard let rest = longReplies.take(number) else { return origin.fail(LongReplies.lost) }
-        DiskRead.resume(rest, for: held, in: self)
     }
 
     /// Retries the reads that found an expired key.

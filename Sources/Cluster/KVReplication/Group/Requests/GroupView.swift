@@ -22,8 +22,6 @@ struct GroupView: Sendable {
         let slot: Slot
     }
 
-    /// The maximum size of one part; larger answers are split.
-    static let partBytesMax = 4 << 20
     /// The maximum reply size and the maximum number of keys for a read on the home scheduler.
     ///
     /// A worker handles larger requests.
@@ -36,6 +34,8 @@ struct GroupView: Sendable {
     private var reads: [Read] = []
     private var shards: [ShardID: ShardReader<Tablet>] = [:]
     private let loggedTime: UInt64
+    /// The maximum size of one part; larger answers are split.
+    private let partBytesMax: Int
 
     /// Creates a view of the group's current state.
     ///
@@ -47,8 +47,10 @@ struct GroupView: Sendable {
         at position: ReadPosition,
         _ machine: ShardGroupMachine,
         _ locate: ShardLocator,
-        allowance: Allowance = Allowance()
+        allowance: Allowance,
+        partBytesMax: Int
     ) throws(ServiceError) {
+        self.partBytesMax = partBytesMax
         guard let encoded = (try? Request(request, from: .logged))?.readsOfGroupView else { throw Self.undecodable }
         (bytes, loggedTime, self.position) = (Array(encoded), machine.loggedTime, position)
         let group = position.group
@@ -77,6 +79,8 @@ struct GroupView: Sendable {
     /// The approximate memory that the view takes.
     var byteCount: Int { bytes.count + count * MemoryLayout<Read>.stride + shards.count * 128 }
 
+    func reads(from tablet: Tablet) -> Bool { shards.values.contains { $0.store === tablet } }
+
     /// Takes a snapshot of each shard, so that the view stays valid and any thread may read it.
     mutating func pin() {
         for index in shards.indices {
@@ -87,8 +91,7 @@ struct GroupView: Sendable {
 
     /// Whether `machine` still serves all shards of this view.
     ///
-    /// If a shard was frozen after the view was created, the shard's rows may be gone. A split is harmless, because
-    /// earlier snapshots still see the rows of both halves.
+    /// If it does not, a tablet may have been deleted, because only an open answer keeps a replaced tablet.
     func isServed(by machine: ShardGroupMachine) -> Bool {
         shards.allSatisfy { shard, reader in
             machine.machine(of: shard).map { $0.store === reader.store && $0.serves($0.mark.epoch) } == true
@@ -120,7 +123,7 @@ struct GroupView: Sendable {
     }
 
     private func fill(_ part: inout Part, now: UInt64?, memoryOnly: Bool) throws -> ShardReader<Tablet>.Progress {
-        let bytesMax = memoryOnly ? Self.homeBytesMax : Self.partBytesMax
+        let bytesMax = memoryOnly ? min(Self.homeBytesMax, partBytesMax) : partBytesMax
         var isFull = false
         while part.next < count, !isFull {
             let progress = try look(at: reads[part.next], now: now, memoryOnly: memoryOnly) { reply in

@@ -2,16 +2,11 @@ import KVBase
 import KVEnvironment
 import KVRequests
 
-/// Serves a `GroupView`: from memory if it is small, and otherwise from a snapshot on a worker, part by part.
+/// Serves a `GroupView`: from memory if it is small, and otherwise from a snapshot on a worker.
 struct ViewRead: Sendable {
-    private static let viewIsGone = ServiceError(
-        .timeout,
-        "a long read was interrupted, because its leader changed or a shard moved; try again"
-    )
+    private static let replicaIsGone = ServiceError(.timeout, "the replica stopped during a long read; try again")
 
     private let view: GroupView
-    /// The view's id in `OpenViews`; nil while its first part is read.
-    private let id: Int64?
     private let request: HeldRequest
 
     /// Serves a read over several shards; returns the number of reply bytes built synchronously.
@@ -27,7 +22,8 @@ struct ViewRead: Sendable {
                 at: group.readPosition,
                 shards,
                 locate,
-                allowance: group.settings.atomicLimits.allowance
+                allowance: group.settings.atomicLimits.allowance,
+                partBytesMax: group.host.answers.limits.viewPartBytes
             )
             if group.mayHaveLocks, shards.heedsLocks(request.item), view.places.contains(where: shards.isLocked) {
                 group.awaitLocks(at: view.places, request, origin)
@@ -36,7 +32,7 @@ struct ViewRead: Sendable {
             switch try view.readInMemory(into: &part, now: now) {
             case .answered:
                 if group.admitsReply(of: part.replies.count, to: request, origin) {
-                    part.send(of: view, next: 0, to: origin, group.momentShift)
+                    part.send(of: view, to: origin, group.momentShift)
                 }
             case .needsTime: group.expiryReads.append(HeldRequest(request, origin))
             case .needsDisk:
@@ -44,7 +40,7 @@ struct ViewRead: Sendable {
                 // If the partial result is large, discard it and let the worker start over. Results that wait in a
                 // worker's queue are not counted against the memory limit.
                 let begun = part.replies.count < 16 << 10 ? part : GroupView.Part()
-                ViewRead(view: view, id: nil, request: HeldRequest(request, origin)).read(begun, now: now, in: group)
+                ViewRead(view: view, request: HeldRequest(request, origin)).read(begun, now: now, in: group)
             }
         } catch let error as ServiceError where error.code == .moving {
             group.observer?.shardMoves(request.bytes, item: request.item, origin: origin)
@@ -56,15 +52,7 @@ struct ViewRead: Sendable {
         return part.replies.count
     }
 
-    /// Sends the next part of a long reply.
-    static func resume(at number: Int64, for request: HeldRequest, in group: GroupReplica) {
-        guard let (id, view, position) = group.longReplies.views.find(number), position < view.count else {
-            return request.origin.fail(viewIsGone)
-        }
-        ViewRead(view: view, id: id, request: request).read(GroupView.Part(next: position), now: nil, in: group)
-    }
-
-    /// Completes a part on a worker, and sends it.
+    /// Completes the first part on a worker, and sends it.
     private func read(_ begun: GroupView.Part, now: UInt64?, in group: GroupReplica) {
         let (host, ticket) = (group.host, group.workerReads.begin(request))
         host.answerGate.submit(to: view.hasManyReads ? host.scanners : host.readers, home: host.home) { [view] in
@@ -72,11 +60,9 @@ struct ViewRead: Sendable {
             return (answer: part, bytes: (try? part.get())?.replies.count ?? 0)
         } deliver: { [weak group, workerReads = group.workerReads] (part: Result<GroupView.Part?, any Error>) in
             guard workerReads.end(ticket) else { return }
-            guard let group, let shards = group.shards else { return request.origin.fail(Self.viewIsGone) }
+            guard let group, let shards = group.shards else { return request.origin.fail(Self.replicaIsGone) }
             defer { group.askForTurn() }
-            guard view.isServed(by: shards) else {
-                return id == nil ? group.returnMoving(request) : request.origin.fail(Self.viewIsGone)
-            }
+            guard view.isServed(by: shards) else { return group.returnMoving(request) }
             switch part {
             case .failure(let error): group.fail(request, unreadable: error)
             case .success(nil): group.expiryReads.append(request)
@@ -86,28 +72,20 @@ struct ViewRead: Sendable {
         }
     }
 
-    /// Sends one part of the reply, and keeps the view open if more parts follow.
+    /// Sends the first part of the reply, and keeps the view open if more parts follow.
     private func send(_ part: GroupView.Part, in group: GroupReplica) {
-        let (origin, isLast, now) = (request.origin, part.next == view.count, group.host.clock.monotonicNanoseconds)
-        if let id { group.longReplies.views.notePart(of: id, isLast: isLast, now: now) }
-        guard !isLast else { return part.send(of: view, next: 0, to: origin, group.momentShift) }
-        let id =
-            id
-            ?? group.longReplies.views.keep(view, bytes: view.byteCount, random: group.host.randomness.next(), now: now)
-        guard let id else { return origin.fail(ServiceError(.overloaded, "too many long reads are open; try again")) }
-        part.send(of: view, next: id + Int64(part.next), to: origin, group.momentShift)
+        let (origin, answers) = (request.origin, group.host.answers)
+        guard part.next < view.count else { return part.send(of: view, to: origin, group.momentShift) }
+        guard answers.hasRoom(in: .snapshots) else { return origin.fail(answers.refuse()) }
+        let reply = OwnedReply(.done, value: part.replies)
+        SnapshotAnswer.open(.view(view, next: part.next), after: reply, readAt: view.position, to: origin, in: group)
     }
 }
 
 extension GroupView.Part {
-    fileprivate func send(of view: GroupView, next number: Int64, to origin: Origin, _ shift: MomentShift) {
+    fileprivate func send(of view: GroupView, to origin: Origin, _ shift: MomentShift) {
         replies.withUnsafeBytes {
-            shift.complete(
-                origin,
-                Reply(.done, integer: number, value: $0),
-                readAt: view.position,
-                isOfTransaction: true
-            )
+            shift.complete(origin, Reply(.done, value: $0), readAt: view.position, isOfTransaction: true)
         }
     }
 }

@@ -22,12 +22,20 @@ extension GroupReplica {
 
     /// Closes tablets that are no longer needed, and deletes their directories; any thread may call it.
     func remove(_ tablets: [HostedTablet]) {
-        for hosted in tablets {
-            hosted.tablet.close { [fileSystem = host.fileSystem, directory = store.directory] in
-                // Any leftovers are removed when the group is opened.
-                try? fileSystem.removeTree(directory + "/" + hosted.name.directory)
-            }
-        }
+        for hosted in tablets { removal(of: hosted)() }
+    }
+
+    /// Like `remove`, for tablets that have served reads; each stays until its open answers are released.
+    ///
+    /// Home scheduler only.
+    func retire(_ tablets: [HostedTablet]) {
+        for hosted in tablets { host.answers.whenUnread(hosted.tablet, removal(of: hosted)) }
+    }
+
+    private func removal(of hosted: HostedTablet) -> () -> Void {
+        let (fileSystem, path) = (host.fileSystem, store.directory + "/" + hosted.name.directory)
+        // Any leftovers are removed when the group is opened.
+        return { hosted.tablet.close { try? fileSystem.removeTree(path) } }
     }
 }
 

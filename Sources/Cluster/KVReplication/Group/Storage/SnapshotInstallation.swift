@@ -123,7 +123,7 @@ struct SnapshotInstallation: Sendable {
         group.handover.snapshotInstalled()
         group.endQuarantine()
         group.reportHistory()
-        group.remove(old)
+        group.retire(old)
         group.askForTurn()
     }
 }

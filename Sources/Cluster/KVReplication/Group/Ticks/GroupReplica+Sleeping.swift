@@ -53,7 +53,6 @@ extension GroupReplica {
         guard sleep.isAgreed, maySleep, !hasTurnWork else { return false }
         sleep.begin(at: now, isLeader: core.role == .leader)
         core.restartLeaderTimers()
-        longReplies.expire(at: now)
         return true
     }
 

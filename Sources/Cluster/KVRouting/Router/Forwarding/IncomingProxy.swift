@@ -15,8 +15,14 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     ///
     /// If there is no buffer, the replies to one batch are limited to `ProxyFormat.repliesBytesMax` bytes.
     var backlog: ForwardedReplies?
-    /// Sends the replies that are too long for one message.
+    /// Keeps the answers that the sender fetches in parts.
     var longForwarding: LongForwarding?
+    /// The forwarded requests; a tag is a position.
+    var items: [RequestBatch.Item] = []
+    /// The room that writes have reserved for their replies, by tag.
+    var reservations: [UInt64: AnswerHandle] = [:]
+    /// A longer reply may have to be fetched in parts.
+    var pushedBytesMax = LongForwarding.wholeReplyBytesMax
     var connections = ForwardedConnections()
     private let outbox: Outbox
     private let turnEnd: TurnEnd
@@ -54,8 +60,10 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
-        if reply.value?.count ?? 0 > LongForwarding.wholeReplyBytesMax, let longForwarding {
-            return complete(tag, longForwarding.announce(reply))
+        if !reservations.isEmpty { reservations[tag] = nil }
+        if let handle = reply.handle { longForwarding?.lease(handle, to: from) }
+        if reply.value?.count ?? 0 > pushedBytesMax, let announcement = announce(reply, tag: tag) {
+            return complete(tag, announcement)
         }
         let start = encoded.count
         ProxyFormat.append(reply, tag: tag, to: &encoded)
@@ -71,6 +79,24 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
             enlist(self)
             turnEnd.ask()
         }
+    }
+
+    /// Whether the sender can wait for a delayed write, and names the connections whose order must then be kept.
+    var fetchesWriteReplies: Bool { longForwarding?.ordersWrites(from) == true }
+
+    /// Keeps a long reply for the sender to fetch, and returns its placeholder; nil if the reply is sent whole.
+    @inline(never)
+    private func announce(_ reply: borrowing Reply, tag: UInt64) -> Reply? {
+        let isOfWrite = items.dropFirst(Int(clamping: tag)).first?.mayWaitForReplyRoom == true
+        guard reply.value?.count ?? 0 > LongForwarding.wholeReplyBytesMax || (isOfWrite && fetchesWriteReplies) else {
+            return nil
+        }
+        return longForwarding?.announce(
+            reply,
+            to: from,
+            in: isOfWrite ? .writeReplies : .transfers,
+            connection: isOfWrite ? connection(of: tag) : nil
+        )
     }
 
     func connection(of tag: UInt64) -> UInt32? {

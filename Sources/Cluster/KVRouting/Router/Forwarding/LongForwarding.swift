@@ -1,13 +1,12 @@
-package import KVBase
-import KVEnvironment
-package import KVNodeCore
+import KVBase
+import KVNodeCore
 import KVReplication
 import KVRequests
 import KVService
 
 /// Forwards a request or a reply that is too long for one peer message.
 ///
-/// The sender stores the data, and the receiver fetches it in parts; see docs/formats/peer-call.md.
+/// The sender keeps the data in `OpenAnswers`, and the receiver fetches it in parts; see docs/formats/peer-call.md.
 ///
 /// Use this type only on the home scheduler.
 package struct LongForwarding: Sendable {
@@ -16,7 +15,6 @@ package struct LongForwarding: Sendable {
     /// It is large enough for the largest value plus the keys that a script has read. Earlier versions of kv expect
     /// such replies in one piece.
     static let wholeReplyBytesMax = Limits.valueBytesMax + 512 << 10
-    private static let keptNanosecondsMax: UInt64 = 60_000_000_000
     /// The placeholder error that tells the forwarding node to fetch a long reply separately.
     ///
     /// A node that runs an older version cannot fetch replies, so it shows this error to its client.
@@ -35,6 +33,8 @@ package struct LongForwarding: Sendable {
     /// This is twice the limit for clients, because the requests of a transaction may repeat their keys.
     private var bytesMax: Int { 2 * max(router.core.settings.group.atomicLimits.bytesMax, Limits.batchBytesMax) }
 
+    private var answers: OpenAnswers { router.core.host.answers }
+
     // MARK: Requests
 
     /// Stores a long request, and asks the leader to fetch and run it.
@@ -45,15 +45,16 @@ package struct LongForwarding: Sendable {
             let text = "the request is too long for node \(leader), which runs an older version; upgrade it"
             return origin.fail(ServiceError(.tooLarge, text))
         }
-        guard router.longMessages.keptBytes < bytesMax else { return origin.fail(Self.busy) }
+        guard answers.hasRoom(in: .transfers) else { return origin.fail(Self.busy) }
         var (batch, payload) = (RequestBatch(), [UInt8]())
         batch.append(bytes, like: item, tag: 0, joinsPrevious: false)
         ProxyFormat.append(batch.items[0], of: batch, to: &payload)
-        let message = keep(payload)
+        let handle = answers.open(message: payload, in: .transfers)
+        let message = LongMessage(id: handle.id, byteCount: payload.count)
         router.core.calls.call(leader, .longRequest, message.encoded(offset: message.byteCount)) {
             [request = batch.bytes] result in
-            router.longMessages.drop(message.number)
-            decode(result, for: item, origin) { reply in
+            withExtendedLifetime(handle) {}
+            decode(result, from: leader, for: item, origin) { reply in
                 if let long = Self.announced(in: reply) {
                     fetchReply(long, from: leader, to: request, item: item, origin: origin)
                 } else if reply.error?.code == .notLeader || reply.error?.code == .unavailable {
@@ -71,19 +72,22 @@ package struct LongForwarding: Sendable {
     ///
     /// If the request is refused, the error is returned in a successful response. Failing the peer call instead would
     /// leave the sender unsure whether the request ran.
-    package func serve(_ payload: [UInt8], from sender: NodeID, reply: @escaping CallCompletion) throws {
-        let (number, byteCount) = try LongMessages.Handle.decode(payload)
+    func serve(_ payload: [UInt8], from sender: NodeID, isBehind: Bool, reply: @escaping CallCompletion) throws {
+        let (id, byteCount) = try LongMessage.decode(payload)
         let sink = CallbackSink { answer in
+            if let handle = answer.handle { lease(handle, to: sender) }
             let isLong = answer.value?.count ?? 0 > Self.wholeReplyBytesMax
-            reply(.success(Self.encoded(isLong ? announce(answer) : copy answer)))
+            reply(.success(Self.encoded(isLong ? announce(answer, to: sender, in: .transfers) : copy answer)))
         }
         guard byteCount <= bytesMax else {
             return sink.complete(0, .failed(router.core.settings.group.atomicLimits.tooLarge))
         }
-        guard router.longMessages.fetchedBytes < bytesMax else { return sink.complete(0, .failed(Self.busy)) }
-        router.longMessages.fetchedBytes += byteCount
-        Fetch(LongMessages.Handle(number: number, byteCount: byteCount), from: sender, at: router) { result in
-            router.longMessages.fetchedBytes -= byteCount
+        guard !isBehind, router.remoteAnswers.requestBytes < bytesMax, answers.hasRoom(in: .transfers) else {
+            return sink.complete(0, .failed(Self.busy))
+        }
+        router.remoteAnswers.requestBytes += byteCount
+        MessageFetch(LongMessage(id: id, byteCount: byteCount), from: sender, through: router.core.calls) { result in
+            router.remoteAnswers.requestBytes -= byteCount
             switch result {
             case .failure(let error): sink.complete(0, .failed(error))
             case .success(let payload): route(payload, for: sink)
@@ -107,31 +111,46 @@ package struct LongForwarding: Sendable {
 
     // MARK: Replies
 
-    /// Whether the long reply to a read may be stored now.
-    ///
-    /// Reads may fill only half of the store. They would otherwise push out replies that are still being fetched, and a
-    /// write cannot be repeated to get its reply again.
-    func hasRoomForRead(of bytes: Int) -> Bool {
-        router.longMessages.keptBytes == 0 || router.longMessages.keptBytes + bytes <= bytesMax
+    func ordersWrites(_ node: NodeID) -> Bool {
+        router.core.cluster.connected[node]?.featureLevel ?? 0 >= FeatureLevel.orderedWrites
     }
 
-    /// Stores a long reply for the peer to fetch, and returns a short placeholder to send instead.
-    func announce(_ reply: borrowing Reply) -> Reply {
-        let message = keep(Self.encoded(reply))
-        return Reply(.failed, version: message.number, integer: Int64(message.byteCount), error: Self.announcement)
+    func lease(_ handle: AnswerHandle, to node: NodeID) { answers.lease(handle, to: node) }
+
+    /// Keeps a long reply for the peer to fetch, and returns a short placeholder to send instead.
+    func announce(
+        _ reply: borrowing Reply,
+        to node: NodeID,
+        in share: OpenAnswers.Share,
+        connection: UInt32? = nil
+    ) -> Reply {
+        let bytes = Self.encoded(reply)
+        let handle = answers.open(message: bytes, in: share, connection: connection)
+        if router.core.cluster.isConnected(node) { lease(handle, to: node) }
+        return Reply(
+            .failed,
+            version: UInt64(handle.id),
+            expiresAt: LongMessage.leasedMark,
+            integer: Int64(bytes.count),
+            error: Self.announcement
+        )
     }
 
-    /// Extracts the message handle from a placeholder made by `announce`; returns nil for other replies.
-    static func announced(in reply: borrowing Reply) -> LongMessages.Handle? {
+    /// Extracts the message from a placeholder made by `announce`; returns nil for other replies.
+    static func announced(in reply: borrowing Reply) -> LongMessage? {
         guard reply.outcome == .failed, reply.integer > 0, reply.error == announcement else { return nil }
-        return LongMessages.Handle(number: reply.version, byteCount: Int(reply.integer))
+        return LongMessage(
+            id: Int64(bitPattern: reply.version),
+            byteCount: Int(reply.integer),
+            isLeased: reply.expiresAt == LongMessage.leasedMark
+        )
     }
 
     /// Fetches a long reply from the leader.
     ///
     /// If the request is a read and there is no memory for its reply, the read is retried later instead.
     func fetchReply(
-        _ message: LongMessages.Handle,
+        _ message: LongMessage,
         from leader: NodeID,
         to request: [UInt8],
         item: RequestBatch.Item,
@@ -142,13 +161,13 @@ package struct LongForwarding: Sendable {
             let isAdmitted = request.withUnsafeBytes {
                 memory.admitsReply(of: message.byteCount, to: $0, item, origin, at: router)
             }
-            // Asking for the last byte makes the leader drop the message, instead of keeping it for a minute.
-            let lastByte = message.encoded(offset: message.byteCount - 1)
-            guard isAdmitted else { return router.core.calls.call(leader, .messagePart, lastByte) { _ in } }
+            guard isAdmitted else { return router.remoteAnswers.decline(message, from: leader) }
         }
-        Fetch(message, from: leader, at: router) { result in
-            decode(result, for: item, origin) { origin.complete($0, readAt: position) }
-        }.askForNextPart()
+        // Neither an older leader nor a node that has forwarded the write to this one would wait for a late fetch.
+        let waits = item.mayWaitForReplyRoom && message.isLeased && !(origin.sink is IncomingProxy)
+        router.remoteAnswers.fetch(message, from: leader, for: origin, waitsForRoom: waits) { result in
+            decode(result, from: leader, for: item, origin) { origin.complete($0, readAt: position) }
+        }
     }
 
     private static func encoded(_ reply: borrowing Reply) -> [UInt8] {
@@ -160,6 +179,7 @@ package struct LongForwarding: Sendable {
     /// Decodes the reply in `message` and passes it to `body`; fails the request if there is no valid reply.
     private func decode(
         _ message: Result<[UInt8], ServiceError>,
+        from node: NodeID,
         for item: RequestBatch.Item,
         _ origin: Origin,
         _ body: (borrowing Reply) -> Void
@@ -169,7 +189,10 @@ package struct LongForwarding: Sendable {
         case .failure(let error): reason = error.message
         case .success(let bytes):
             try? bytes.withUnsafeBytes { bytes in
-                try ReplyFormat.decode(bytes) { _, reply in if !exchange(&isAnswered, with: true) { body(reply) } }
+                try ReplyFormat.decode(bytes) { _, reply in
+                    guard !exchange(&isAnswered, with: true) else { return }
+                    reply.lend(with: router.remoteAnswers.adopt(reply, to: item, from: node), body)
+                }
             }
         }
         guard !isAnswered else { return }
@@ -179,42 +202,11 @@ package struct LongForwarding: Sendable {
 
     // MARK: Parts
 
-    private func keep(_ bytes: [UInt8]) -> LongMessages.Handle {
-        let number = router.core.environment.randomness.next()
-        _ = router.core.home.schedule(afterNanoseconds: Self.keptNanosecondsMax) { [weak router] in
-            router?.longMessages.drop(number)
+    package func part(askedFor question: [UInt8]) throws -> [UInt8] {
+        let (id, offset) = try LongMessage.decode(question)
+        guard let part = answers.part(ofMessage: id, at: offset) else {
+            throw ServiceError(.timeout, "a long message was dropped before all its parts were fetched")
         }
-        let keptBytesMax = 2 * bytesMax
-        return router.longMessages.keep(bytes, as: number, bytesMax: keptBytesMax)
-    }
-
-    /// The parts of one message that have arrived so far.
-    ///
-    /// SENDABLE: touched on the home scheduler only.
-    private final class Fetch: @unchecked Sendable {
-        private let message: LongMessages.Handle
-        private let source: NodeID
-        private let router: Router
-        private let completion: CallCompletion
-        private var bytes: [UInt8] = []
-
-        init(
-            _ message: LongMessages.Handle,
-            from source: NodeID,
-            at router: Router,
-            _ completion: @escaping CallCompletion
-        ) {
-            (self.message, self.source, self.router, self.completion) = (message, source, router, completion)
-            bytes.reserveCapacity(min(message.byteCount, Limits.atomicBytesMax))
-        }
-
-        func askForNextPart() {
-            router.core.calls.call(source, .messagePart, message.encoded(offset: bytes.count)) { [self] result in
-                guard case .success(let part) = result else { return completion(result) }
-                bytes += part
-                if part.isEmpty || bytes.count >= message.byteCount { return completion(.success(bytes)) }
-                askForNextPart()
-            }
-        }
+        return part
     }
 }

@@ -193,6 +193,10 @@ struct OutgoingProxies {
         return (origin, item)
     }
 
+    func operation(_ id: UInt64, _ position: UInt64) -> Operation? {
+        sent[id]?.requests.items.dropFirst(Int(clamping: position)).first?.operation
+    }
+
     /// Records that the target returned a request without executing it.
     mutating func noteReturned(_ id: UInt64, _ position: UInt64) { sent[id]?.returned.insert(Int(clamping: position)) }
 
@@ -242,7 +246,12 @@ struct OutgoingProxies {
     /// Gives more time to a batch after a sign of life, and passes the sign on if its requests were forwarded here.
     mutating func noteSignOfLife(_ id: UInt64, until deadline: UInt64) {
         extend(id, until: deadline)
-        for origin in sent[id]?.origins ?? [] { origin?.sendSignOfLife() }
+        // A request that is sent back after a long wait needs time to reach the next leader.
+        let origins = (sent[id]?.origins ?? []).map { origin in
+            origin.map { Origin(sink: $0.sink, tag: $0.tag, deadline: deadline, arrival: $0.arrival) }
+        }
+        sent[id]?.origins = origins
+        for origin in origins { origin?.sendSignOfLife() }
     }
 
     /// The batches whose time is up.

@@ -41,9 +41,9 @@ package final class ForwardedReplies {
 
     /// Queues replies so that `resend` can send them later.
     ///
-    /// If the memory budget is exhausted, the replies are dropped and their requests time out.
+    /// They are kept even if the memory budget is exhausted. The peer has reserved memory for them, which bounds them.
     package func keep(_ replies: ProxiedReplies, for node: NodeID) {
-        guard budget.unread.add(replies.payload.count) else { return budget.unread.remove(replies.payload.count) }
+        _ = budget.unread.add(replies.payload.count)
         unsent[node, default: []].append(replies)
     }
 

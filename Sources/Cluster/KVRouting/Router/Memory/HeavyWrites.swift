@@ -10,7 +10,7 @@ import KVRequests
 final class HeavyWrites {
     private static let weightMin = 64 << 10
     /// The assumed size of a value whose group has no replica on this node.
-    private static let remoteValueBytes = 256 << 10
+    static let remoteValueBytes = 256 << 10
 
     /// Each client's waiting writes; a batch holds a single write or one atomic set of writes.
     private var held: [ObjectIdentifier: Deque<RequestBatch>] = [:]

@@ -40,8 +40,8 @@ package final class MemoryGate: @unchecked Sendable {
     /// Accounts for the memory of a request that is about to wait.
     ///
     /// Returns false if the waiting requests have already reached `heldBytesMax`.
-    func hold(bytes: Int) -> Bool {
-        guard heldBytes < heldBytesMax else { return false }
+    func hold(bytes: Int, mayRefuse: Bool = true) -> Bool {
+        guard heldBytes < heldBytesMax || !mayRefuse else { return false }
         heldBytes += bytes + Self.overheadBytes
         return true
     }
@@ -112,7 +112,7 @@ package final class MemoryGate: @unchecked Sendable {
         at router: Router
     ) -> Bool {
         // Always admit these reads. A `PaidRead` has already reserved its memory, and `readOn` continues an earlier
-        // read and may not be repeatable.
+        // read, which an older release cannot repeat.
         if item.operation == .readOn || origin.sink is PaidRead { return true }
         let (sink, tag) = Self.client(origin.sink, origin.tag)
         guard !mustQueue, let charge = grant(MemoryQueue.Claim(kind: .read, bytes: bytes, sink: sink, tag: tag)) else {
@@ -133,7 +133,10 @@ package final class MemoryGate: @unchecked Sendable {
         at router: Router
     ) {
         let sink = (waiter as? PaidRead)?.end() ?? waiter
-        guard hold(bytes: request.count) else { return sink.complete(tag, .failed(Self.overloaded)) }
+        // Refusing a later part would cut off a reply that has begun.
+        guard hold(bytes: request.count, mayRefuse: item.operation != .readOn) else {
+            return sink.complete(tag, .failed(Self.overloaded))
+        }
         let client = Self.client(sink, tag)
         let claim = MemoryQueue.Claim(kind: .read, bytes: replyBytes, sink: client.sink, tag: client.tag)
         wait(claim) { [unowned self, weak router] charge in

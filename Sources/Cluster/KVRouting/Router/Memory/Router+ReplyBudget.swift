@@ -32,16 +32,15 @@ extension Router {
         guard let proxy = origin.sink as? IncomingProxy else {
             return memory.admitsReply(of: bytes, to: request.bytes, request.item, origin, mustQueue: isLate, at: self)
         }
-        if bytes > LongForwarding.wholeReplyBytesMax, let longForwarding = proxy.longForwarding {
+        if bytes > LongForwarding.wholeReplyBytesMax {
             // Such a reply is fetched in parts, so it needs no room on the link.
-            if longForwarding.hasRoomForRead(of: bytes) { return true }
+            if core.host.answers.hasRoom(in: .transfers) { return true }
         } else {
             // The forwarding node reserves at most `readingBytesMax` for replies, and would drop anything beyond that.
             let isWanted = proxy.sentBytes < MemoryQueue.readingBytesMax
             let queued = core.outbox.transport?.queuedBytes(to: proxy.from) ?? 0
             if isWanted, memory.forwarded.admits(bytes, to: proxy.from, queuedBytes: queued) { return true }
         }
-        if request.item.operation == .readOn { return true }
         origin.complete(ForwardedReplies.refusal(bytes: bytes))
         return false
     }

@@ -1,0 +1,22 @@
+/// The limits of answers that are served in parts; see docs/design/answers.md.
+package struct AnswerLimits: Sendable {
+    /// How long an answer stays open for another node that neither reads nor renews it.
+    package var leaseNanoseconds: UInt64 = 60_000_000_000
+    /// The memory of each `OpenAnswers.Share`; an answer of any size is admitted while its share is below this limit.
+    package var shareBytesMax = 64 << 20
+    /// The size of the first part of a collection's elements.
+    package var listingPartBytes = 1 << 20
+    /// The size of each part of a read of several keys.
+    package var viewPartBytes = 4 << 20
+    /// The size of each part of a message; parts are small, so that they do not hold up heartbeats on the same link.
+    package var messagePartBytes = 1 << 20
+    /// A longer reply to a forwarded write stays at the leader until the client's node has room for it.
+    package var pushedReplyBytesMax = 512 << 10
+
+    package init() {}
+
+    /// The interval at which a node renews its leases; many renewals in a row may be lost.
+    var renewalNanoseconds: UInt64 { leaseNanoseconds / 12 }
+    /// The part of a share at which one connection must wait, so that a slow client leaves room for others.
+    var connectionBytesMax: Int { max(1, shareBytesMax / 8) }
+}
