@@ -95,7 +95,8 @@ final class RESPConnection: ByteStreamOwner, SessionTransport {
         // memory is short.
         if backlog.queuedBytes > 0, shared.settings.replies?.unread.isHalfUsed == true { return true }
         guard !backlog.isWritable else { return false }
-        return backlog.unreadBytes + bytes >= shared.settings.unreadBytesMax || shared.unreadBytes.isHalfUsed
+        return !Limit.unreadBytes.hasRoom(at: backlog.unreadBytes + bytes, under: shared.settings.unreadBytesMax)
+            || shared.unreadBytes.isHalfUsed
     }
 
     /// Charges the queued bytes to the node's budget for replies, and disconnects a stalled client if that runs short.

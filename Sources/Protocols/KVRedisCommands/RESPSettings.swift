@@ -66,15 +66,15 @@ package struct RESPSettings: Sendable {
     /// How long an inline command may be.
     package var inlineBytesMax = 64 * 1024
     /// Reading from a client pauses while this many of its requests are unanswered.
-    package var requestsInFlightMax = 1_024
+    package var requestsInFlightMax = Limit.requestsInFlight.value
     /// A connection yields to other connections after writing this many bytes of replies.
-    package var turnOutputBytesMax = 1 << 20
+    package var turnOutputBytesMax = Limit.turnOutputBytes.value
     /// A client's commands wait while that client has this many bytes of unread replies.
-    package var unreadBytesMax = 64 << 20
+    package var unreadBytesMax = Limit.unreadBytes.value
     /// How many bytes of waiting commands are read from a client whose socket is full.
     ///
     /// Reading also pauses while half of `buffers` is used.
-    package var readAheadBytesMax = 1 << 30
+    package var readAheadBytesMax = Limit.readAheadBytes.value
     /// A client with more bytes of unread replies is disconnected as soon as it stops reading.
     package var outputBytesMax = 256 << 20
     /// The maximum total size of all clients' unread replies, in bytes.
@@ -94,9 +94,9 @@ package struct RESPSettings: Sendable {
     /// How much memory the tracked keys may take.
     package var trackedBytesMax = 256 << 20
     /// How many requests a batch holds at most before it is submitted.
-    package var batchRequestsMax = 1_024
+    package var batchRequestsMax = Limit.batchRequests.value
     /// How many bytes a batch holds before it is submitted.
-    package var batchBytesMax = 1 << 20
+    package var batchBytesMax = Limit.batchBytes.value
     package var scripts = ScriptSettings()
     /// KEYS fails if more keys than this match.
     package var keysMax = 1_000_000

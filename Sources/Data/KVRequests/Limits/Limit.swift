@@ -68,9 +68,7 @@ package enum Limit: UInt8, CaseIterable, Sendable {
 
     // MARK: Thresholds, above which work is divided, delayed or moved to a worker
 
-    /// The values in one part of a long read of several keys.
-    case viewPartBytes
-    /// The values of such a read that the home scheduler copies.
+    /// The values of a read of several keys that the home scheduler copies.
     case homeViewBytes
     /// The replies of a read-only transaction on the home scheduler.
     case homeTransactionReplyBytes
@@ -89,6 +87,28 @@ package enum Limit: UInt8, CaseIterable, Sendable {
     case linkReplyBytes
     /// The keys of a script that runs on its connection's event loop.
     case loopScriptKeys
+
+    // MARK: Answers in parts; `AnswerLimits` describes these
+
+    case answerLeaseMilliseconds
+    case answerShareBytes
+    case listingPartBytes
+    case viewPartBytes
+    case messagePartBytes
+    case pushedReplyBytes
+
+    // MARK: A Redis connection, which pauses or divides its work at these
+
+    case requestsInFlight
+    case batchRequests
+    case batchBytes
+    case turnOutputBytes
+    case unreadBytes
+    case readAheadBytes
+    /// The pending replies that may be long.
+    case longReplyCommands
+    /// The values of an MGET that are gathered before its reply begins.
+    case wholeValuesBytes
 
     @inline(__always)
     package var builtIn: Int {
@@ -128,7 +148,6 @@ package enum Limit: UInt8, CaseIterable, Sendable {
         case .uncommittedBytes: 64 << 20
         case .parkedRequests: 10_000
         case .forwardedRequests: 100_000
-        case .viewPartBytes: 4 << 20
         case .homeViewBytes: 256 << 10
         case .homeTransactionReplyBytes: 64 << 10
         case .homeFetchBytes: 128 << 10
@@ -141,6 +160,20 @@ package enum Limit: UInt8, CaseIterable, Sendable {
         case .wholeForwardedReplyBytes: Limits.valueBytesMax + 512 << 10
         case .linkReplyBytes: 4 << 20
         case .loopScriptKeys: 1_024
+        case .answerLeaseMilliseconds: 60_000
+        case .answerShareBytes: 64 << 20
+        case .listingPartBytes: 1 << 20
+        case .viewPartBytes: 4 << 20
+        case .messagePartBytes: 1 << 20
+        case .pushedReplyBytes: 512 << 10
+        case .requestsInFlight: 1_024
+        case .batchRequests: 1_024
+        case .batchBytes: 1 << 20
+        case .turnOutputBytes: 1 << 20
+        case .unreadBytes: 64 << 20
+        case .readAheadBytes: 1 << 30
+        case .longReplyCommands: 16
+        case .wholeValuesBytes: 2 << 20
         }
     }
 }

@@ -51,7 +51,19 @@ extension Limit {
     @inline(__always)
     package func admits(_ amount: Int, under bound: Int) -> Bool {
         if amount <= bound { return true }
-        LimitScope.noteExcess(of: self)
+        noteMet()
         return false
     }
+
+    /// Whether `amount` is below `bound`, so that there is room for more.
+    @inline(__always)
+    package func hasRoom(at amount: Int, under bound: Int) -> Bool {
+        if amount < bound { return true }
+        noteMet()
+        return false
+    }
+
+    /// Tells a simulation that the limit has taken effect.
+    @inline(__always)
+    package func noteMet() { LimitScope.noteExcess(of: self) }
 }

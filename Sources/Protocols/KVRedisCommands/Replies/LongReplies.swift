@@ -21,7 +21,7 @@ struct LongReplies {
     /// The maximum number of potentially long replies that may be pending on one connection.
     ///
     /// The limit is needed because the first part of each reply is kept in memory.
-    static let commandsMax = 16
+    static var commandsMax: Int { Limit.longReplyCommands.value }
 
     var commandCount = 0
     /// While an MGET reply is being streamed, the request tag of the next value to write.

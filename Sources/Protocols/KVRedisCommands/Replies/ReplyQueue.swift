@@ -36,7 +36,9 @@ struct ReplyQueue: SessionPart {
     var outputCapacity: Int { state.output.capacity }
     var stashedBytes: Int { state.pending.stash.readableBytes }
     var hasWaitingParts: Bool { !state.longReplies.isEmpty }
-    var hasRoomForLongReply: Bool { state.longReplies.commandCount < LongReplies.commandsMax }
+    var hasRoomForLongReply: Bool {
+        Limit.longReplyCommands.hasRoom(at: state.longReplies.commandCount, under: LongReplies.commandsMax)
+    }
     /// Tracks the memory of this client's replies; nil if the node does not limit that memory.
     var charges: ReplyCharges? { state.charges }
 
@@ -312,14 +314,11 @@ struct ReplyQueue: SessionPart {
 
     // A long reply to MGET is sent as its values arrive, so that it need not fit into memory.
 
-    /// MGET replies up to this size are not streamed, so that a late failure can still be reported as an error.
-    private static let wholeValuesBytesMax = 2 << 20
-
     /// Streams the values that have arrived in order; returns false if the reply is not being streamed.
     private func sendsValuesEarly(_ aggregate: Aggregate, _ sequence: UInt64, _ slot: PendingReply) -> Bool {
         let count = aggregate.values.count - aggregate.remaining
         if aggregate.sentCount == 0 {
-            guard aggregate.bytes.count > Self.wholeValuesBytesMax, state.charges != nil, aggregate.remaining > 0,
+            guard !Limit.wholeValuesBytes.admits(aggregate.bytes.count), state.charges != nil, aggregate.remaining > 0,
                 aggregate.partEnd == count, aggregate.errorLine == nil, sequence == state.pending.head, !slot.isSilent
             else { return false }
             state.output.writeArrayHead(aggregate.values.count)

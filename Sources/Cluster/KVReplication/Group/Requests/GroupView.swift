@@ -31,6 +31,8 @@ struct GroupView: Sendable {
     private var reads: [Read] = []
     private var shards: [ShardID: ShardReader<Tablet>] = [:]
     private let loggedTime: UInt64
+    /// The maximum size of one part; larger answers are split.
+    private let partBytesMax: Int
 
     /// Creates a view of the group's current state.
     ///
@@ -42,8 +44,10 @@ struct GroupView: Sendable {
         at position: ReadPosition,
         _ machine: ShardGroupMachine,
         _ locate: ShardLocator,
-        allowance: Allowance = Allowance()
+        allowance: Allowance,
+        partBytesMax: Int
     ) throws(ServiceError) {
+        self.partBytesMax = partBytesMax
         guard let encoded = (try? Request(request, from: .logged))?.readsOfGroupView else { throw Self.undecodable }
         (bytes, loggedTime, self.position) = (Array(encoded), machine.loggedTime, position)
         let group = position.group
@@ -72,6 +76,8 @@ struct GroupView: Sendable {
     /// The approximate memory that the view takes.
     var byteCount: Int { bytes.count + count * MemoryLayout<Read>.stride + shards.count * 128 }
 
+    func reads(from tablet: Tablet) -> Bool { shards.values.contains { $0.store === tablet } }
+
     /// Takes a snapshot of each shard, so that the view stays valid and any thread may read it.
     mutating func pin() {
         for index in shards.indices {
@@ -82,8 +88,7 @@ struct GroupView: Sendable {
 
     /// Whether `machine` still serves all shards of this view.
     ///
-    /// If a shard was frozen after the view was created, the shard's rows may be gone. A split is harmless, because
-    /// earlier snapshots still see the rows of both halves.
+    /// If it does not, a tablet may have been deleted, because only an open answer keeps a replaced tablet.
     func isServed(by machine: ShardGroupMachine) -> Bool {
         shards.allSatisfy { shard, reader in
             machine.machine(of: shard).map { $0.store === reader.store && $0.serves($0.mark.epoch) } == true
@@ -116,11 +121,12 @@ struct GroupView: Sendable {
 
     private func fill(_ part: inout Part, now: UInt64?, memoryOnly: Bool) throws -> ShardReader<Tablet>.Progress {
         let limit = memoryOnly ? Limit.homeViewBytes : .viewPartBytes
+        let bytesMax = memoryOnly ? min(limit.value, partBytesMax) : partBytesMax
         var isFull = false
         while part.next < count, !isFull {
             let progress = try look(at: reads[part.next], now: now, memoryOnly: memoryOnly) { reply in
                 let size = part.replies.count + (reply.value?.count ?? 0)
-                isFull = !limit.admits(size) && (memoryOnly || !part.replies.isEmpty)
+                isFull = !limit.admits(size, under: bytesMax) && (memoryOnly || !part.replies.isEmpty)
                 guard !isFull else { return }
                 ReplyFormat.append(reply, tag: UInt64(part.next), to: &part.replies)
                 part.next += 1

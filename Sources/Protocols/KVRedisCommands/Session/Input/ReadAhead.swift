@@ -30,7 +30,8 @@ struct ReadAhead: SessionPart {
     ///
     /// Half of each shared limit stays free, because a client that exceeds such a limit is disconnected.
     var hasRoom: Bool {
-        byteCount < shared.settings.readAheadBytesMax && !budget.isHalfUsed && !service.isLocked
+        Limit.readAheadBytes.hasRoom(at: byteCount, under: shared.settings.readAheadBytesMax) && !budget.isHalfUsed
+            && !service.isLocked
             && !shared.oversight.clientMemory.isHalfUsed(dataBytesMax: shared.oversight.dataLimit.bytesMax)
     }
 

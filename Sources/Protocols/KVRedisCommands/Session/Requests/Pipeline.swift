@@ -91,16 +91,17 @@ struct Pipeline: SessionPart {
     @inline(__always)
     func hasRoom(isAtEnd: Bool) -> Bool {
         let countMax = countMax
-        return state.requestsInFlight < countMax && session.replies.count < countMax
+        return Limit.requestsInFlight.hasRoom(at: state.requestsInFlight, under: countMax)
+            && session.replies.count < countMax
             && (session.replies.count < state.window.count || isAtEnd || state.window.widen())
-            && session.replies.outputBytes < shared.settings.turnOutputBytesMax
+            && Limit.turnOutputBytes.hasRoom(at: session.replies.outputBytes, under: shared.settings.turnOutputBytesMax)
             && session.replies.stashedBytes <= shared.settings.unreadBytesMax
     }
 
     @inline(__always)
     func submitIfFull() {
-        if state.batch.items.count >= shared.settings.batchRequestsMax
-            || state.batch.bytes.count >= shared.settings.batchBytesMax
+        if !Limit.batchRequests.hasRoom(at: state.batch.items.count, under: shared.settings.batchRequestsMax)
+            || !Limit.batchBytes.hasRoom(at: state.batch.bytes.count, under: shared.settings.batchBytesMax)
         {
             submitBatch()
         }

@@ -89,7 +89,9 @@ final class SessionClient {
         guard let made = stage.connect() else { return }
         (connection, planned, database) = (made, [], 0)
         if stage.plan.shrinksLimits {
-            (made.sendsBeforeReading, made.readsSlowly) = (stage.random.chance(0.4), stage.random.chance(0.25))
+            // Beyond the read-ahead, only the write timeout would end the wait of a client that does not read.
+            made.sendsBeforeReading = stage.plan.limits.values[.readAheadBytes] == nil && stage.random.chance(0.5)
+            made.readsSlowly = stage.random.chance(0.25)
         }
         made.onReply = { [self] exchange, reply in if let exchange { take(reply, to: exchange, on: made) } }
         made.onClose = { [self] in

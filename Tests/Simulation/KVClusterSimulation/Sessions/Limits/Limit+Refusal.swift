@@ -56,6 +56,7 @@ extension Limit {
         case .parkedRequests:
             (["waiting for a leader", "for earlier writes", "waiting for the feature level"], .requestsInFlight)
         case .forwardedRequests: (["already waiting for node"], .requestsInFlight)
+        case .answerShareBytes: (["too many long replies are open"], .sharedExcess)
         default: nil
         }
     }

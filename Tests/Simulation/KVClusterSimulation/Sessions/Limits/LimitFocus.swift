@@ -14,7 +14,8 @@ struct LimitFocus {
     init(seed: UInt64) {
         limit = Limit.allCases[Int(seed % UInt64(Limit.allCases.count))]
         switch limit {
-        case .stringBytes, .uploadMilliseconds: (needsLongStrings, favourite) = (true, .command)
+        case .stringBytes, .uploadMilliseconds, .answerLeaseMilliseconds, .answerShareBytes:
+            (needsLongStrings, favourite) = (true, .command)
         case .coordinatorJobs, .coordinatorBytes, .coordinatorRoundJobs, .coordinatorRoundBytes, .homeFetchBytes:
             (needsGroups, favourite) = (true, .transaction)
         case .lockWaiters, .lockWaiterBytes: (needsGroups, favourite) = (true, .watchedTransaction)

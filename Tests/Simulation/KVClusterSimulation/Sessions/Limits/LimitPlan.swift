@@ -18,6 +18,9 @@ struct LimitPlan: CustomStringConvertible {
         values[focus] = focus.shrunkRange.lowerBound
         // Stored strings may always grow to the length of an element.
         if let bytes = values[.stringBytes] { values[.elementBytes] = min(bytes, values[.elementBytes] ?? bytes) }
+        if values[.wholeForwardedReplyBytes] != nil, values[.pushedReplyBytes] == nil {
+            values[.pushedReplyBytes] = Limit.pushedReplyBytes.shrunkRange.upperBound
+        }
     }
 
     var description: String {
@@ -51,6 +54,13 @@ extension Limit {
         case .executorRoundBytes, .continuedTrialBytes, .coordinatorRoundBytes, .forwardedMessageBytes: 10...1_000
         case .coordinatorRoundJobs, .entryTransactions: 1...2
         case .wholeForwardedReplyBytes, .linkReplyBytes: 2_000...8_000
+        case .answerLeaseMilliseconds: 600...1_500
+        case .answerShareBytes: 1_000...8_000
+        case .listingPartBytes, .wholeValuesBytes: 10...1_000
+        case .messagePartBytes, .pushedReplyBytes, .batchBytes, .turnOutputBytes: 200...2_000
+        case .requestsInFlight: 2...10
+        case .batchRequests, .longReplyCommands: 1...4
+        case .unreadBytes, .readAheadBytes: 1_000...16_000
         }
     }
 }
