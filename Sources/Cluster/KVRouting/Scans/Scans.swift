@@ -92,19 +92,33 @@ package final class Scans: @unchecked Sendable {
                 }
             }
             guard core.cluster.routesByPlacement || core.groups.data.contains(where: \.defersReads) else {
-                return readAllShards(query, finish)
+                return readAllShards(
+                    query,
+                    until: core.clock.monotonicNanoseconds + core.settings.leaderWaitNanoseconds,
+                    finish
+                )
             }
             ScatteredQuery(query, at: self, finish).beginRound()
         }
     }
 
     /// Runs a query on this node, or at the leaders if this node's disk fails meanwhile.
-    private func readAllShards(_ query: ShardQuery, _ completion: @escaping FindingsCompletion) {
+    ///
+    /// Like any other read, the query waits for a while if a group has no leader.
+    private func readAllShards(_ query: ShardQuery, until deadline: UInt64, _ completion: @escaping FindingsCompletion)
+    {
         read(query, pinAllShards) { [self] result in
-            guard case .failure = result else { return completion(result) }
+            guard case .failure(let error) = result else { return completion(result) }
             core.home.perform { [self] in
-                guard core.groups.data.contains(where: { $0.avoidDisk() }) else { return completion(result) }
-                ScatteredQuery(query, at: self, completion).beginRound()
+                if core.groups.data.contains(where: { $0.avoidDisk() }) {
+                    return ScatteredQuery(query, at: self, completion).beginRound()
+                }
+                guard error.code == .noLeader, core.clock.monotonicNanoseconds < deadline else {
+                    return completion(result)
+                }
+                _ = core.home.schedule(afterNanoseconds: ScatteredQuery.retryNanoseconds) { [self] in
+                    readAllShards(query, until: deadline, completion)
+                }
             }
         }
     }
