@@ -36,6 +36,7 @@ package enum SessionInvariant: String, Sendable {
     case wire = "each command gets one well-formed reply"
     case messages = "messages arrive once, in order, and only if their request took effect"
     case causes = "each refusal has a cause"
+    case removal = "a value that a client removes reaches it"
     case uploads = "no upload is left"
     case applied = "replicas apply what the leader computed"
 

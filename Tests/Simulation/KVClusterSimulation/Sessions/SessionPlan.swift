@@ -58,7 +58,7 @@ struct SessionPlan: Sendable {
             databaseCount: !staysAtLowLevel && random.chance(0.3) ? 2 : 1
         )
         expiringKey = options.limits && random.chance(0.4) ? 0 : nil
-        limits = focus.map { LimitPlan(random, focus: $0.limit) } ?? LimitPlan()
+        limits = focus.map { LimitPlan(random, focus: $0.limit, hasLongStrings: hasLongStrings) } ?? LimitPlan()
     }
 
     /// Whether the seed may shrink any limit of the table; the clients are then more demanding.

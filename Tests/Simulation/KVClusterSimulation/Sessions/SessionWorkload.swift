@@ -18,6 +18,7 @@ final class SessionWorkload: @unchecked Sendable {
     private let clients: [SessionClient]
     private let subscriber: SessionSubscriber?
     private var marks = AppliedMarks()
+    private var sentAtCompaction = 0
     private var isStopped = false
 
     init(_ cluster: SimulatedCluster, _ plan: SessionPlan, report: @escaping (String, String) -> Void) {
@@ -67,7 +68,9 @@ final class SessionWorkload: @unchecked Sendable {
                 random.pick(cluster.live)?.node?.transferLeadership(of: nil, to: random.pick(cluster.live)?.id) { _ in }
             }
         }
-        if stage.plan.compacts, random.chance(0.6) {
+        if stage.plan.compacts, random.chance(stage.plan.shrinksLimits ? 0.2 : 0.6),
+            exchange(&sentAtCompaction, with: sentCount) != sentCount
+        {
             after(8_000_000..<12_000_000) { for host in cluster.live { host.node?.compact(nil) { _ in } } }
         }
         // Moves and splits need time to happen.

@@ -29,7 +29,7 @@ extension Limit {
         case .argumentBytes: (["the command is over", "with its arguments is over"], .request { $0.chargedBytes })
         case .queuedCommandBytes: (["the transaction is over", "wait behind this one"], .bytesInFlight)
         case .watchedKeys: (["limits.watched_keys"], .request { $0.watchedCount })
-        case .blockingKeys: (["a blocking command may have"], .request { $0.keyCount })
+        case .blockingKeys: (["a blocking command may have"], .request { $0.request.commands.flatMap(\.keys).count })
         case .scriptKeys: (["a script may name"], .request { $0.keyCount })
         case .atomicBytes: (["handles more data than"], .data(factor: 8))
         case .atomicReadBytes: (["the commands read over"], .data(factor: 40))
@@ -44,8 +44,8 @@ extension Limit {
         case .sessionResults: (["is no longer kept"], .sharedExcess)
         case .sessionResultBytes: (["is no longer kept", "too long to be kept"], .sharedExcess)
         case .uploadMilliseconds: (["flushed or expired before"], .milliseconds)
-        case .executorJobs: (["several slots are already waiting"], .requestsInFlight)
-        case .executorBytes: (["several slots are already waiting"], .bytesInFlight)
+        case .executorJobs: (["scripts are already waiting"], .requestsInFlight)
+        case .executorBytes: (["scripts are already waiting"], .bytesInFlight)
         case .coordinatorJobs: (["across groups are already waiting"], .requestsInFlight)
         case .coordinatorBytes: (["across groups are already waiting"], .bytesInFlight)
         case .lockWaiters: (["already wait for transactions"], .requestsInFlight)
@@ -54,7 +54,12 @@ extension Limit {
         case .waitingScans: (["scans are already waiting"], .requestsInFlight)
         case .uncommittedBytes: (["waiting to be committed", "too many uncommitted"], .bytesInFlight)
         case .parkedRequests:
-            (["waiting for a leader", "for earlier writes", "waiting for the feature level"], .requestsInFlight)
+            (
+                [
+                    "waiting for a leader", "for earlier writes", "waiting for the feature level",
+                    "is moving to another group",
+                ], .requestsInFlight
+            )
         case .forwardedRequests: (["already waiting for node"], .requestsInFlight)
         case .answerShareBytes: (["too many long replies are open"], .sharedExcess)
         default: nil

@@ -8,7 +8,7 @@ struct LimitPlan: CustomStringConvertible {
     /// Shrinks nothing.
     init() {}
 
-    init(_ random: SeededRandomness, focus: Limit) {
+    init(_ random: SeededRandomness, focus: Limit, hasLongStrings: Bool) {
         // Refusals hide the paths behind them, so most seeds shrink only a few of the limits that refuse.
         let share = [0.05, 0.15, 0.3][random.below(3)]
         for limit in Limit.allCases where random.chance(limit.refusal == nil ? 0.4 : share) {
@@ -16,6 +16,10 @@ struct LimitPlan: CustomStringConvertible {
             values[limit] = range.lowerBound + random.below(1 + random.below(range.count))
         }
         values[focus] = focus.shrunkRange.lowerBound
+        // As with the built-in values, one part of a long reply must fit into the limits of a command.
+        let commandLimits: [Limit] = [.commandReadBytes, .commandHeldBytes, .collectionReplyBytes]
+        if commandLimits.contains(focus) { values[.listingPartBytes] = nil }
+        for limit in commandLimits where hasLongStrings || values[.listingPartBytes] != nil { values[limit] = nil }
         // Stored strings may always grow to the length of an element.
         if let bytes = values[.stringBytes] { values[.elementBytes] = min(bytes, values[.elementBytes] ?? bytes) }
         if values[.wholeForwardedReplyBytes] != nil, values[.pushedReplyBytes] == nil {

@@ -16,7 +16,25 @@ struct RefusalAudit {
             exchange.failures.filter { !explains($0, of: exchange) }
                 .map { "\($0)\nin \(history.describe(exchange))" }
         }
-        return unexplained.first.map(SessionInvariant.causes.violation)
+        return unexplained.first.map(SessionInvariant.causes.violation) ?? findLostValue()
+    }
+
+    /// Looks for a DEL that ran although the node had received it behind a read of its key that failed.
+    private func findLostValue() -> SimulationViolation? {
+        let valueReads: [ModelCommand.Verb] = [.get, .getrange, .mget, .hgetall, .lrange, .smembers, .zrange, .xrange]
+        for read in history.exchanges where read.reply?.isRefusal == true && !read.wasAbandoned {
+            guard case .step(.command(let wanted)) = read.request, valueReads.contains(wanted.verb),
+                !causes.hasFault(during: read.sentAt...history.time(of: read.answered))
+            else { continue }
+            for write in history.exchanges
+            where write.connection == read.connection && (read.arrived..<read.answered).contains(write.arrived) {
+                guard case .step(.command(let command)) = write.request, command.verb == .del,
+                    write.reply == .integer(1), command.keys.allSatisfy(wanted.keys.contains)
+                else { continue }
+                return SessionInvariant.removal.violation("\(history.describe(read))\n\(history.describe(write))")
+            }
+        }
+        return nil
     }
 
     private func explains(_ failure: RedisReply, of exchange: Exchange) -> Bool {

@@ -106,8 +106,8 @@ final class SimulatedConnection: @unchecked Sendable {
 
     /// Breaks the cycles of references after the run.
     func dispose() {
-        (onReply, onClose, socket.onEvent) = ({ _, _ in }, {}, { _ in })
-        socket.close()
+        (onReply, onClose) = ({ _, _ in }, {})
+        socket.dispose()
     }
 
     private func randomCut() -> Int {

@@ -1,3 +1,4 @@
+import KVRedisCommands
 import KVSockets
 import NIOCore
 
@@ -106,6 +107,12 @@ final class SimulatedSocket: ByteStream, @unchecked Sendable {
         let last = owner.take()
         last?.streamClosed()
         onEvent(.closed)
+    }
+
+    /// Ends the session after the run, without running its remaining commands.
+    func dispose() {
+        onEvent = { _ in }
+        (owner as? any SessionTransport)?.close()
     }
 
     private func readSoon() {
