@@ -55,8 +55,9 @@ package struct Reply {
     package var type: ValueType
     /// Set if the outcome is `failed`.
     package var error: ServiceError?
-    /// SAFETY: like `value`, this is valid only during the call that delivers the reply. Other replies thus count no
-    /// reference.
+    /// Not retained, so that ordinary replies count no reference.
+    ///
+    /// SAFETY: like `value`, this is valid only during the call that delivers the reply.
     private var lentHandle: Unmanaged<AnswerHandle>?
 
     /// Set if `integer` is the cursor of a further part; keep it until the `readOn` for that part is answered.

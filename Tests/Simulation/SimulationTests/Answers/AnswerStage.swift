@@ -44,14 +44,14 @@ struct AnswerStage {
     /// The node without a replica.
     let outsider: NodeID
 
-    init(shareBytes: Int = 1 << 20) throws {
-        let pageSize = try #require(StringPageSize(shift: 4))
+    /// With `reopensTables`, nearly every read opens its table again, and so notices if the file is gone.
+    init(shareBytes: Int = 1 << 20, reopensTables: Bool = false) throws {
+        let pageSize = try #require(StringPageSize(shift: 5))
         let placed = try ScriptedCluster(seed: 1, nodes: 4, spares: 0) {
             ($0.zone, $0.shardCount, $0.limits) = ("", 2, RequestLimits(pageSize: pageSize))
             ($0.usualFeatureLevel, $0.tablet.memtableBytes) = (UInt32(FeatureLevel.longStrings), 256 << 10)
             ($0.placement.divide, $0.group.followerReads, $0.replyBytesMax) = (.never, false, 64 << 20)
-            // A table must be opened again for nearly every read, so a read notices if the table's file is gone.
-            ($0.tablet.tablesOpenMax, $0.blockCacheBytes) = (1, 16 << 10)
+            if reopensTables { ($0.tablet.tablesOpenMax, $0.blockCacheBytes) = (1, 16 << 10) }
             var limits = AnswerLimits()
             (limits.leaseNanoseconds, limits.shareBytesMax, limits.pushedReplyBytesMax) = (
                 8_000_000_000, shareBytes, 8_000

@@ -1,5 +1,6 @@
 import KVBase
 import KVController
+import KVEnvironment
 import KVNode
 import KVReplication
 import KVRequests
@@ -59,13 +60,13 @@ struct SnapshotAnswerTests {
         let (placed, group) = (stage.placed, AnswerStage.group)
         let shard = try #require(placed.cluster.shardMap).shard(of: Self.slot)
         switch event {
-        case .pause: try placed.run(for: .seconds(17))
+        case .pause: try placed.run(for: .seconds(9))
         case .transfer: try placed.lead(group, at: stage.follower)
         case .split: try placed.splitNow(shard)
         case .shardMove, .shardMoveAndBack:
             try placed.order { $0.changePlacement(.addGroup(like: group), isDryRun: false, completion: $1) }
             for target in event == .shardMove ? [GroupID(2)] : [GroupID(2), group] {
-                try placed.run(for: .seconds(2))
+                try placed.run(for: .seconds(1))
                 try placed.order { $0.place(.move(shard, to: target), isDryRun: false, completion: $1) }
                 try placed.wait("the move settles") { !placed.state.isMovingShards(group) }
             }
@@ -74,12 +75,12 @@ struct SnapshotAnswerTests {
             try placed.order { $0.changePlacement(move, isDryRun: false, completion: $1) }
             try placed.wait("the group moves") { !placed.state.isChanging(group) }
         }
-        try placed.run(for: .seconds(3))
+        try placed.run(for: .seconds(1))
     }
 
     @Test(arguments: Event.allCases, [false, true])
     func `deleted strings, lists and views still reach their reader`(event: Event, isLocal: Bool) throws {
-        let stage = try AnswerStage()
+        let stage = try AnswerStage(reopensTables: !isLocal && [.shardMoveAndBack, .replicaMove].contains(event))
         let (id, value, viewer) = (isLocal ? stage.leader : stage.outsider, AnswerStage.value, AnswerStage.Client())
         let elements = Array(repeating: value, count: 8)
         try storeString(stage)
@@ -109,7 +110,10 @@ struct SnapshotAnswerTests {
         #expect(isWhole, "\(found.map(\.count)) \(viewer.errors)")
         opened = []
         try stage.expectNoneOpen()
-        try stage.placed.waitForRest()
+        guard event == .replicaMove else { return }
+        try stage.placed.wait("the replica is deleted", seconds: 5) {
+            !stage.placed.disk(of: stage.leader).exists("data/groups/1")
+        }
     }
 
     @Test(arguments: [false, true])
