@@ -167,8 +167,3 @@ final class ForwardedWrites {
         for run in runs where exchange(&last, with: run.proxy) !== run.proxy { run.proxy.sendSignOfLife() }
     }
 }
-
-extension RequestBatch.Item {
-    /// Whether this is a client's write; the steps of a round never wait, because they hold locks that others need.
-    var mayWaitForReplyRoom: Bool { isWrite && operation != .round }
-}

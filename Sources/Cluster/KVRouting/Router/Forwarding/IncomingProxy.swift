@@ -144,3 +144,8 @@ extension Origin {
     /// If another node has forwarded the request, restarts that node's timeout for it.
     func sendSignOfLife() { (sink as? IncomingProxy)?.sendSignOfLife() }
 }
+
+extension RequestBatch.Item {
+    /// Whether this is a client's write; the steps of a round never wait, because they hold locks that others need.
+    var mayWaitForReplyRoom: Bool { isWrite && operation != .round }
+}
