@@ -1,3 +1,5 @@
+import KVBase
+
 /// Verifies a DUMP payload that arrives in pieces, and finds its version.
 ///
 /// This must run before the value is decoded. The version is stored at the end, but it is needed to interpret the type

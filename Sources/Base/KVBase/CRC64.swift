@@ -1,5 +1,5 @@
 /// The checksum of RDB files and DUMP payloads: the Jones polynomial, reflected, starting at 0.
-struct CRC64 {
+package struct CRC64: Sendable {
     /// Eight tables of 256 entries; table `n` has the checksum of a byte that is followed by `n` zeros.
     private static let tables: [UInt64] = {
         var tables = (0..<256).map { (byte: UInt64) in
@@ -9,15 +9,17 @@ struct CRC64 {
         return tables
     }()
 
-    private(set) var value: UInt64 = 0
+    package private(set) var value: UInt64 = 0
 
-    static func of(_ bytes: ArraySlice<UInt8>) -> UInt64 {
+    package init() {}
+
+    package static func of(_ bytes: ArraySlice<UInt8>) -> UInt64 {
         var crc = CRC64()
         crc.add(bytes)
         return crc.value
     }
 
-    mutating func add(_ bytes: ArraySlice<UInt8>) {
+    package mutating func add(_ bytes: ArraySlice<UInt8>) {
         let tables = Self.tables
         var crc = value
         bytes.withUnsafeBytes { bytes in
