@@ -27,6 +27,16 @@ extension EndToEnd {
         /// These archives add a split shard, an ACL rule, a cache, a setting, an etcd keyspace and scheduled backups.
         @Test(StoredArchive.needed(in: "stored-all"), arguments: StoredArchive.all(in: "stored-all"))
         func `keep their rules, settings and etcd keys, and so do both kinds of backup`(_ file: URL) throws {
+            try Self.expectEverything(in: file)
+        }
+
+        /// These archives also have strings in pages, sparse bitmaps and zones.
+        @Test(StoredArchive.needed(in: "stored-long"), arguments: StoredArchive.all(in: "stored-long"))
+        func `keep their long strings and bitmaps, and so do both kinds of backup`(_ file: URL) throws {
+            try Self.expectEverything(in: file)
+        }
+
+        private static func expectEverything(in file: URL) throws {
             try StoredArchive.unpack(file, nodeCount: 4) { archive in
                 let answers = try Self.answers(in: archive)
                 let etcdKeys = try JSONDecoder()
