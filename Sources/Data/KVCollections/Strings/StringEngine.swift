@@ -64,6 +64,14 @@ package struct StringContents {
     /// Returns a range of bytes; bytes past the end count as zeros.
     package func read(_ range: Range<Int>) throws -> [UInt8] { try string.read(range) }
 
+    /// Passes the stored bytes to `body` in order; all other bytes are zeros.
+    package func forEachStoredPage(_ body: (_ offset: Int, UnsafeRawBufferPointer) -> Void) throws {
+        try string.visit(0..<length) { offset, bytes in
+            body(offset, bytes)
+            return true
+        }
+    }
+
     /// Passes all bytes to `body` in order, in pieces of at most `pieceBytes`.
     package func forEachPiece(pieceBytes: Int = 256 << 10, _ body: ([UInt8]) throws -> Void) throws {
         for start in stride(from: 0, to: length, by: pieceBytes) {

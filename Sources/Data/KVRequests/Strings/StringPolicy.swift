@@ -39,6 +39,12 @@ extension RequestBatch {
         guard items[items.count - 1].operation != .put || value.count > strings.rules.pageSize.wholeInRowBytesMax,
             let rules = strings.rules(reaching: offset + value.count)
         else { return }
+        // The cluster's own keys outlast FLUSHALL, which deletes all pages.
+        if let last = items.last, last.operation == .put, value.count <= Limits.valueBytesMax,
+            bytes.withUnsafeBytes({ (try? Request(last.request(in: $0))).map { Database(of: $0.key) } }) == .system
+        {
+            return
+        }
         addToLast(rules, flags: .paged)
     }
 

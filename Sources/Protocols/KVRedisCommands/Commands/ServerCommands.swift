@@ -268,10 +268,13 @@ struct ServerCommands: CommandHandlers {
         guard isValid else { throw .syntax }
         let sequence = expectCustom()
         if service.shardLayout.plantedBugs.contains(.flushIsOvertaken) { session.pipeline.releaseLaterCommands() }
-        service.submit(.clearDatabases(databases)) { result in
-            switch result {
-            case .failure(let error): fail(sequence, error)
-            case .success: finish(sequence) { output, _ in output.writeStaticString("+OK\r\n") }
+        StoredCodeRescue(session: session).prepareFlush(of: databases) { error in
+            if let error { return fail(sequence, error) }
+            service.submit(.clearDatabases(databases)) { result in
+                switch result {
+                case .failure(let error): fail(sequence, error)
+                case .success: finish(sequence) { output, _ in output.writeStaticString("+OK\r\n") }
+                }
             }
         }
     }

@@ -71,7 +71,7 @@ package struct RDBExport {
         try shard.forEachKey(in: nil) { key in
             if key.database == .system {
                 if key.stored.elementsEqual(StoredLibrary.catalogKey) {
-                    try addLibraries(key.value.bytes, &writer, &outcome)
+                    try key.wholeString().withUnsafeBytes { try addLibraries($0, &writer, &outcome) }
                 }
             } else if !key.isExpired(at: time), includes(key.name) {
                 try add(key, at: time, meter, &writer)

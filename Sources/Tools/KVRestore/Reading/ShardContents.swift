@@ -112,7 +112,16 @@ package struct BackedUpKey {
         return try namingDamage { try body(StringContents(Array(stored)[...], rows.keyRow, on: rows)) }
     }
 
-    private func wholeString() throws -> [UInt8] {
+    /// Passes the stored pages of a string to `body` in order, and returns its length; nil unless it is in pages.
+    package func forEachStoredPage(_ body: (_ offset: Int, UnsafeRawBufferPointer) -> Void) throws -> Int? {
+        guard value.kind.isPagedString else { return nil }
+        return try withString { string in
+            try string.forEachStoredPage(body)
+            return string.length
+        }
+    }
+
+    func wholeString() throws -> [UInt8] {
         value.kind.isSpread ? try withString { try $0.read(0..<$0.length) } : Array(value.bytes)
     }
 

@@ -19,7 +19,7 @@ struct KnownCatalog: Sendable {
 
 private enum CatalogRequest {
     case version
-    case value
+    case value(version: UInt64)
     case write([UInt8], Condition)
 }
 
@@ -44,7 +44,7 @@ struct CatalogStore: SessionPart {
         askAboutCatalog(.version, failed) { head in
             let known = shared.functions.withLock { $0 }
             if known.version == (head.outcome == .found ? head.version : 0) { return next(.success(known)) }
-            askAboutCatalog(.value, next) { reply in
+            askAboutCatalog(.value(version: head.version), next) { reply in
                 var found = KnownCatalog()
                 if reply.outcome == .found, let bytes = reply.value {
                     let catalog = try? bytes.withUnsafeBytes(FunctionCatalog.init)
@@ -119,7 +119,12 @@ struct CatalogStore: SessionPart {
         session.pipeline.gather(batch, from: shared.service) { result in
             switch result {
             case .success(let replies): next(replies[0])
-            case .failure(let error): completion(.failure(.line(error.respLine)))
+            case .failure(let error):
+                // No bytes decode as a damaged catalog, which FUNCTION FLUSH replaces.
+                if case .value(let version) = request, error.isOfLostPages {
+                    return next(OwnedReply(.found, version: version, value: []))
+                }
+                completion(.failure(.line(error.respLine)))
             }
         }
     }
