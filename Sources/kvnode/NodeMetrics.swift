@@ -92,6 +92,7 @@ final class NodeMetrics: Sendable {
         registry.counter(.uploadsTotal).set(counts.uploads)
         registry.counter(.uploadsFailedTotal).set(counts.failedUploads)
         registry.counter(.uploadedBytesTotal).set(counts.uploadedBytes)
+        registry.counter(.uploadSkippedBytesTotal).set(counts.skippedBytes)
         registry.counter(.downloadsTotal).set(counts.downloads)
         registry.counter(.downloadedBytesTotal).set(counts.downloadedBytes)
     }

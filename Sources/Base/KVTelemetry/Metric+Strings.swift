@@ -17,6 +17,12 @@ extension Metric {
         .bytes,
         help: "Bytes of long strings that this node received from clients and stored in parts."
     )
+    package static let uploadSkippedBytesTotal = Metric(
+        "kv_string_upload_skipped_bytes_total",
+        .counter,
+        .bytes,
+        help: "Zeros in uploaded strings that this node left out of the log."
+    )
     package static let downloadsTotal = Metric(
         "kv_string_downloads_total",
         .counter,

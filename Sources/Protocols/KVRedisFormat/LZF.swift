@@ -1,3 +1,5 @@
+import KVBase
+
 /// Decompresses LZF, which RDB files use for long strings.
 ///
 /// A control byte n below 32 is followed by n + 1 literal bytes. Any other control byte starts a back-reference, and
@@ -25,6 +27,26 @@ enum LZF {
 
         /// Whether the input so far ends within a run of literals or a back-reference.
         var isWithinStep: Bool { !unread.isEmpty }
+
+        /// Takes the piece only if it certainly yields nothing but zeros, and returns their count.
+        mutating func skipZeros(_ piece: [UInt8]) -> Int? {
+            let zeros = [UInt8](repeating: 0, count: Self.distanceMax)
+            guard window.withUnsafeBytes({ bytes in zeros.withUnsafeBytes { bytes.hasSameBytes(as: $0) } }) else {
+                return nil
+            }
+            let input = unread + piece
+            var (position, count) = (0, 0)
+            while position < input.count {
+                let length = Int(input[position] >> 5)
+                guard length > 0 else { return nil }
+                let next = position + (length == 7 ? 3 : 2)
+                guard next <= input.count else { break }
+                count += length + 2 + (length == 7 ? Int(input[position + 1]) : 0)
+                position = next
+            }
+            unread = Array(input[position...])
+            return count
+        }
 
         /// Returns the next output; nil if the input is invalid.
         mutating func add(_ piece: [UInt8]) -> [UInt8]? {

@@ -47,6 +47,19 @@ package struct StringPayloadReader {
         return bytes
     }
 
+    /// Takes the next bytes only if they are compressed zeros, and returns the number of zeros; otherwise call `add`.
+    package mutating func skipZeros(_ piece: [UInt8]) -> Int? {
+        guard !isDamaged, offset + piece.count <= body.upperBound, let count = compressed?.skipZeros(piece) else {
+            return nil
+        }
+        check.add(piece[...])
+        offset += piece.count
+        isDamaged = count > length - deliveredCount
+        guard !isDamaged else { return 0 }
+        deliveredCount += count
+        return count
+    }
+
     /// Why the delivered bytes must be discarded; valid once the whole payload was added.
     package var failure: DumpPayload.Failure? {
         guard check.version != nil else { return .wrongVersionOrChecksum }

@@ -10,7 +10,7 @@ enum StringTargets {
         FuzzTarget(name: "string-formats", seeds: formatSeeds, run: decode),
         FuzzTarget(
             name: "string-payloads",
-            seeds: { [[3, 3, 0x61, 0x62, 0x63], [2, 0xc3, 6, 11, 2, 0x61, 0x62, 0x63, 0xc0, 2]] },
+            seeds: { [[3, 3, 0x61, 0x62, 0x63], [2, 0xc3, 6, 11, 2, 0x61, 0x62, 0x63, 0xc0, 2], compressedZeros] },
             run: readPayload
         ),
         FuzzTarget(
@@ -20,6 +20,9 @@ enum StringTargets {
         ),
     ]
 
+    /// 10,561 zeros, which are enough for the reader to skip some.
+    private static let compressedZeros: [UInt8] =
+        [4, 0xc3, 0x40, 122, 0x69, 0x41, 0, 0] + [[UInt8]](repeating: [0xe0, 0xff, 0], count: 40).joined()
     private static let rules = StringRules(bytesMax: 4_096, pageSize: StringPageSize(shift: 4) ?? .standard)
     private static let key = Array("{k}a".utf8)
 
@@ -61,7 +64,11 @@ enum StringTargets {
         guard var reader = payload.withUnsafeBytes({ StringPayloadReader(head: $0, byteCount: payload.count) }) else {
             return
         }
-        let pieces = stride(from: 0, to: payload.count, by: step).map { reader.add(Array(payload[$0...].prefix(step))) }
+        let pieces = stride(from: 0, to: payload.count, by: step).map { start -> [UInt8] in
+            let piece = Array(payload[start...].prefix(step))
+            guard let zeros = reader.skipZeros(piece) else { return reader.add(piece) }
+            return [UInt8](repeating: 0, count: zeros)
+        }
         let whole = try? DumpPayload(decoding: payload, bytesMax: .max).elements[0].member
         require(whole == (reader.failure == nil ? Array(pieces.joined()) : nil), "reading in pieces makes a difference")
     }

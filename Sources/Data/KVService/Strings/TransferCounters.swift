@@ -7,6 +7,8 @@ package final class TransferCounters: Sendable {
         /// The uploads that a node refused or could not store; a client that disconnects does not count.
         package internal(set) var failedUploads: UInt64 = 0
         package internal(set) var uploadedBytes: UInt64 = 0
+        /// The zeros among `uploadedBytes` that were not logged.
+        package internal(set) var skippedBytes: UInt64 = 0
         package internal(set) var downloads: UInt64 = 0
         package internal(set) var downloadedBytes: UInt64 = 0
     }

@@ -13,14 +13,14 @@ package final class ValueUpload: Sendable {
     package typealias Completion = @Sendable (ServiceError?) -> Void
 
     private struct State {
-        /// The full parts that are not stored yet, oldest first.
-        var parts: [[UInt8]] = []
-        var filling: [UInt8] = []
-        var (length, storedBytes, checksum) = (0, 0, UInt32(0))
+        var parts: UploadParts
+        var (length, checksum) = (0, UInt32(0))
         var (isSending, hasSent) = (false, false)
         var failure: ServiceError?
         /// The caller that waits until at most `partsMax` parts are not stored.
         var waiter: (partsMax: Int, completion: Completion)?
+
+        init(parts: UploadParts) { self.parts = parts }
     }
 
     /// One part is on its way while the next one waits.
@@ -30,7 +30,7 @@ package final class ValueUpload: Sendable {
     private let timer: ServiceTimer
     private let policy: StringPolicy
     private let key: [UInt8]
-    private let state = Mutex(State())
+    private let state: Mutex<State>
 
     /// Begins an upload for a write to `target`.
     ///
@@ -47,6 +47,7 @@ package final class ValueUpload: Sendable {
     ) throws(ServiceError) {
         (self.service, self.timer, policy) = (try service.uploadService(for: target), timer, service.stringPolicy)
         key = UploadedValue.key(owner: owner, number: number, in: Slot(key: target))
+        state = Mutex(State(parts: UploadParts(policy.rules.pageSize)))
         TransferCounters.process.add(to: \.uploads)
     }
 
@@ -61,11 +62,14 @@ package final class ValueUpload: Sendable {
     /// The number of bytes that were appended.
     package var length: Int { state.withLock { $0.length } }
 
+    /// About the size of the value without its pages of zeros; valid once `finish` has succeeded.
+    package var storedBytes: Int { state.withLock { min($0.length, $0.parts.storedBytes) } }
+
     /// Why the upload has failed; further bytes are then dropped.
     package var failure: ServiceError? { state.withLock { $0.failure } }
 
     /// Whether the caller should stop reading from its client, and call `waitForRoom`.
-    package var isFull: Bool { state.withLock { $0.parts.count >= Self.partsMax } }
+    package var isFull: Bool { state.withLock { $0.parts.ready.count >= Self.partsMax } }
 
     /// The value for the final write; valid once `finish` has succeeded.
     package var reference: [UInt8] {
@@ -73,19 +77,21 @@ package final class ValueUpload: Sendable {
     }
 
     package func append(_ bytes: UnsafeRawBufferPointer) {
-        let partBytes = policy.rules.pageSize.uploadPartBytes
         state.withLock { state in
             state.length += bytes.count
             guard state.failure == nil else { return }
             state.checksum = CRC32C.checksum(bytes, seed: state.checksum)
-            var rest = bytes
-            while !rest.isEmpty {
-                let piece = UnsafeRawBufferPointer(rebasing: rest.prefix(partBytes - state.filling.count))
-                state.filling.reserveCapacity(partBytes)
-                state.filling.append(contentsOf: piece)
-                if state.filling.count == partBytes { state.parts.append(exchange(&state.filling, with: [])) }
-                rest = UnsafeRawBufferPointer(rebasing: rest.dropFirst(piece.count))
-            }
+            state.parts.append(bytes)
+        }
+        advance()
+    }
+
+    package func append(zeros count: Int) {
+        state.withLock { state in
+            state.length += count
+            guard state.failure == nil else { return }
+            state.checksum = CRC32C.checksum(zeros: count, seed: state.checksum)
+            state.parts.append(zeros: count)
         }
         advance()
     }
@@ -95,7 +101,7 @@ package final class ValueUpload: Sendable {
 
     /// Calls `completion` on any thread, once all bytes are stored or the upload has failed.
     package func finish(_ completion: @escaping Completion) {
-        state.withLock { if !$0.filling.isEmpty { $0.parts.append(exchange(&$0.filling, with: [])) } }
+        state.withLock { $0.parts.finish() }
         wait(partsMax: 0, completion)
     }
 
@@ -111,48 +117,56 @@ package final class ValueUpload: Sendable {
     }
 
     private func fail(_ error: ServiceError) {
-        state.withLock { ($0.failure, $0.parts, $0.filling) = ($0.failure ?? error, [], []) }
+        state.withLock { ($0.failure, $0.parts) = ($0.failure ?? error, UploadParts(policy.rules.pageSize)) }
         advance()
     }
 
     /// Sends the next part, and releases the waiter if its wait is over.
     private func advance() {
-        let next = state.withLock { state -> (offset: Int, bytes: [UInt8])? in
-            guard !state.isSending, let part = state.parts.first else { return nil }
+        let next = state.withLock { state -> UploadPart? in
+            guard !state.isSending, let part = state.parts.ready.first else { return nil }
             (state.isSending, state.hasSent) = (true, true)
-            return (state.storedBytes, part)
+            return part
         }
-        if let next { send(next.bytes, at: next.offset) }
+        if let next { send(next) }
         let (waiter, failure) = state.withLock { state in
-            (state.parts.count <= state.waiter?.partsMax ?? -1 ? state.waiter.take() : nil, state.failure)
+            (state.parts.ready.count <= state.waiter?.partsMax ?? -1 ? state.waiter.take() : nil, state.failure)
         }
         waiter?.completion(failure)
     }
 
-    private func send(_ part: [UInt8], at offset: Int) {
-        var batch = RequestBatch()
-        batch.strings = policy
-        batch.collection(.upload, [key, Array(String(offset).utf8), part], tag: 0)
+    private func send(_ part: UploadPart) {
+        let (batch, count, span) = (part.batch(for: key, policy), part.byteCount, part.end - part.start)
         let isWanted: @Sendable () -> Bool = { self.failure == nil }
-        RepeatedRequest(service: service, timer: timer, batch: batch).send(while: isWanted) { [count = part.count] in
-            self.partEnded(byteCount: count, $0)
+        RepeatedRequest(service: service, timer: timer, batch: batch).send(while: isWanted) {
+            self.partEnded(byteCount: span, skipped: span - count, $0)
         }
     }
 
-    private func partEnded(byteCount: Int, _ result: Result<OwnedReply, ServiceError>) {
+    private func partEnded(byteCount: Int, skipped: Int, _ result: Result<OwnedReply, ServiceError>) {
         if case .failure(let error) = result {
             if failure == nil { TransferCounters.process.add(to: \.failedUploads) }
             // No key has changed, whatever became of the part.
             let late = ServiceError(.timeout, "the value was not stored in time, and nothing was changed; try again")
-            return fail(error.code == .unknownOutcome ? late : error)
+            return fail(error.code == .unknownOutcome ? late : error.withoutTransaction)
         }
         state.withLock { state in
-            (state.isSending, state.storedBytes) = (false, state.storedBytes + byteCount)
-            if !state.parts.isEmpty { state.parts.removeFirst() }
+            state.isSending = false
+            if !state.parts.ready.isEmpty { state.parts.ready.removeFirst() }
         }
+        TransferCounters.process.add(skipped, to: \.skippedBytes)
         TransferCounters.process.add(byteCount, to: \.uploadedBytes)
         // This may be the middle of applying an entry, so send the next part from a later job.
         timer.after(0) { self.advance() }
+    }
+}
+
+extension ServiceError {
+    /// Undoes `failingTransaction`, because the client knows nothing of a part's transaction.
+    fileprivate var withoutTransaction: ServiceError {
+        let position = Int(message.drop { !$0.isNumber }.prefix { $0.isNumber }) ?? 0
+        let head = ServiceError(code, "").failingTransaction(at: position).message
+        return message.hasPrefix(head) ? ServiceError(code, String(message.dropFirst(head.count))) : self
     }
 }
 

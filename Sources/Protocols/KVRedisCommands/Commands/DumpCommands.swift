@@ -1,6 +1,7 @@
 import KVBase
 import KVRedisFormat
 import KVRequests
+import KVService
 import NIOCore
 
 extension CommandGroup {
@@ -88,15 +89,17 @@ struct DumpCommands: CommandHandlers {
         let key = try key(arguments, 1)
         let options = try RestoreOptions(arguments)
         let detail = Aggregate(parts: 1, keepsValues: false)
-        let (expiry, payload): (Expiry, DumpPayload)
+        let (upload, limits) = (session.uploads.upload(ofReference: arguments[3]), RestoreLimits(shared))
+        if let upload { try session.admission.requireRoom(forValueBytes: upload.storedBytes, in: Database(of: key)) }
+        let (expiry, decoded): (Expiry, DumpPayload?)
         do throws(RESPError) {
             expiry = try restoredExpiry(arguments, options)
-            if session.uploads.length(ofReference: arguments[3]) != nil {
+            if upload != nil {
                 let tag = expect(.converted, .write, Self.replyToPut())
                 let condition: Condition = options.replaces ? .none : .absent
                 return batch.put(key, arguments[3], tag: tag, condition: condition, expiry: expiry)
             }
-            payload = try self.payload(arguments[3])
+            decoded = try decode(arguments[3], bytesMax: limits.bufferedBytesMax)
         } catch {
             guard !options.replaces else { throw error }
             // The TTL or the payload is invalid. Look up the key anyway, because Redis reports BUSYKEY instead if the
@@ -104,8 +107,14 @@ struct DumpCommands: CommandHandlers {
             detail.convert = { reply, output, _ in output.writeError(reply.outcome == .found ? busyKey : error.text) }
             return batch.head(key, tag: expect(.converted, .read, detail), consistency: consistency)
         }
+        // A limit is thrown even if the key exists, so that a transaction sees it.
+        guard let payload = decoded else { throw .line(ServiceError(DumpPayload.Failure.tooLarge).respLine) }
+        try limits.check(payload)
         if payload.type == .string, let value = payload.elements.first?.member, value.count > Limits.valueBytesMax {
-            return value.withUnsafeBytes { restoreLongString(key, $0, expiry, replaces: options.replaces) }
+            return restoreInSteps(key, options) { value.withUnsafeBytes { batch.put(key, $0, tag: 0, expiry: expiry) } }
+        }
+        if payload.type == .stream, payload.elements.contains(where: { $0.value.count > Limits.valueBytesMax }) {
+            return try restoreLongEntries(key, payload.elements, expiry, options)
         }
         let load = CollectionLoad(payload, mode: options.replaces ? .replace : .create, expiry: expiry)
         detail.convert = { reply, output, _ in
@@ -119,16 +128,44 @@ struct DumpCommands: CommandHandlers {
         session.destination.sendLastIfLong()
     }
 
-    /// Restores a string that was not uploaded, but is too long for an argument of a command on collections.
-    private func restoreLongString(
+    /// Restores a stream, with XADD for the entries whose items are too long.
+    ///
+    /// A payload lists the entries in order, and then the state.
+    private func restoreLongEntries(
         _ key: UnsafeRawBufferPointer,
-        _ value: UnsafeRawBufferPointer,
+        _ items: [RedisElement],
         _ expiry: Expiry,
-        replaces: Bool
-    ) {
+        _ options: RestoreOptions
+    ) throws(RESPError) {
+        var steps: [(command: CollectionCommand, arguments: [[UInt8]])] = []
+        var short: [RedisElement] = []
+        func loadShort(expiry: Expiry) {
+            let load = CollectionLoad(DumpPayload(.stream, exchange(&short, with: [])), mode: .extend, expiry: expiry)
+            steps.append((load.command, load.arguments(key: Array(key))))
+        }
+        for item in items {
+            guard item.value.count > Limits.valueBytesMax,
+                case .entry(_, let fields) = StreamItem(member: item.member[...], value: item.value[...])
+            else {
+                short.append(item)
+                continue
+            }
+            try requireFit(fields.lazy.map(\.count))
+            if !short.isEmpty { loadShort(expiry: .keep) }
+            steps.append((.xadd, [Array(key), item.member] + fields.map { Array($0) }))
+        }
+        loadShort(expiry: expiry)
+        restoreInSteps(key, options) {
+            batch.delete(key, tag: 0)
+            for (command, arguments) in steps { batch.collection(command, arguments, tag: 0) }
+        }
+    }
+
+    /// Restores a value that was not uploaded, but is too long for the arguments of one command on collections.
+    private func restoreInSteps(_ key: UnsafeRawBufferPointer, _ options: RestoreOptions, _ addWrites: () -> Void) {
         let (first, detail) = (batch.items.count, Self.replyToPut())
-        if !replaces { batch.check(key, .absent, tag: 0) }
-        batch.put(key, value, tag: 0, expiry: expiry)
+        if !options.replaces { batch.check(key, .absent, tag: 0) }
+        addWrites()
         // The leader executor takes a put only inside a transaction. Joining cannot fail, because there is one key.
         _ = batch.joinAsTransaction(from: first, flags: .allOrNothing, tag: expect(.converted, .write, detail))
         session.destination.sendLastIfLong()
@@ -151,20 +188,12 @@ struct DumpCommands: CommandHandlers {
         return .after(milliseconds: UInt64(time))
     }
 
-    private func payload(_ bytes: UnsafeRawBufferPointer) throws(RESPError) -> DumpPayload {
-        let payload: DumpPayload
-        let bytesMax = shared.settings.argumentBytesMax
-        do { payload = try DumpPayload(decoding: Array(bytes), bytesMax: bytesMax + DumpPayload.bytesPerElement) } catch
-        {
-            throw .line(ServiceError(error).respLine)
+    /// Returns nil if the value is too large.
+    private func decode(_ bytes: UnsafeRawBufferPointer, bytesMax: Int) throws(RESPError) -> DumpPayload? {
+        do { return try DumpPayload(decoding: Array(bytes), bytesMax: bytesMax + DumpPayload.bytesPerElement) } catch {
+            guard error == .tooLarge else { throw .line(ServiceError(error).respLine) }
+            return nil
         }
-        // Check the decoded sizes, because a short payload can decompress to a long string.
-        let longest = payload.elements.lazy.map { max($0.member.count, $0.value.count) }.max() ?? 0
-        let limit = payload.type == .string ? shared.limits.stringBytesMax : shared.limits.valueBytesMax
-        guard longest <= limit else {
-            throw .line("ERR value of \(longest) bytes is over the limit of \(limit); see limits.value_bytes")
-        }
-        return payload
     }
 }
 

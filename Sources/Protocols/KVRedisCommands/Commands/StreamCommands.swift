@@ -69,6 +69,7 @@ struct StreamCommands: CommandHandlers {
         let items = stride(from: 2, to: arguments.count, by: 2).map {
             CollectionElement(Array(arguments[$0]), value: Array(arguments[$0 + 1]))
         }
+        for item in items { try RestoreLimits(shared).check(streamItem: item.member, item.value) }
         let load = CollectionLoad(.stream, items, mode: .extend, expiry: .keep)
         let words = load.arguments(key: Array(try key(arguments, 1)))
         try requireFit(words.lazy.map(\.count))

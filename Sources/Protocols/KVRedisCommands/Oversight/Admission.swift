@@ -91,10 +91,22 @@ struct Admission: SessionPart {
         let longest = arguments.ranges.dropFirst().reduce(uploadBytes) { max($0, $1.count) }
         guard let limit = shared.oversight.dataLimit.ruleLimit(below: longest, in: target), mayGrow(index, arguments)
         else { return false }
-        shared.dataLimitRefusals.add()
-        let reason = "A value of \(longest) bytes exceeds the whole limit of \(limit) bytes; raise the limit."
-        session.dispatcher.reject(index, "\(Self.shortDataLimitLine) \(reason)")
+        session.dispatcher.reject(index, refusal(ofValueBytes: longest, over: limit).text)
         return true
+    }
+
+    /// Throws if a value of this stored size exceeds the whole limit of its key's database.
+    func requireRoom(forValueBytes count: Int, in target: Database) throws(RESPError) {
+        guard hasDataLimit, target != .system,
+            let limit = shared.oversight.dataLimit.ruleLimit(below: count, in: target)
+        else { return }
+        throw refusal(ofValueBytes: count, over: limit)
+    }
+
+    private func refusal(ofValueBytes count: Int, over limit: some BinaryInteger) -> RESPError {
+        shared.dataLimitRefusals.add()
+        let reason = "A value of \(count) bytes exceeds the whole limit of \(limit) bytes; raise the limit."
+        return .line("\(Self.shortDataLimitLine) \(reason)")
     }
 
     /// Throws if any command in the transaction would add data above a limit.

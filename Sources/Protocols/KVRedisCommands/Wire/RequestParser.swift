@@ -26,7 +26,7 @@ struct RequestParser {
         ///
         /// Call `skipCommand` to continue after it.
         case oversized(String)
-        /// The next argument is longer than `plainBytesMax`.
+        /// The next argument is longer than `plainBytesMax`, or is a payload that may expand to a long string.
         ///
         /// Continue with `take`, `skipCommand`, or `expect` after reading the argument elsewhere.
         case longArgument(LongArgument)
@@ -36,6 +36,8 @@ struct RequestParser {
 
     /// Redis's own limit for an argument; a greater length is a protocol error.
     private static let skippedBytesMax = 512 << 20
+    /// The payload of the longest string has some framing, and compression may add a byte to every 32.
+    private static let payloadBytesMax = skippedBytesMax + skippedBytesMax / 16
     /// The maximum number of arguments in an oversized command that is skipped; more arguments are a protocol error.
     private static let skippedArgumentsMax = 64 << 20
     private static let remedy = "raise limits.atomic_bytes, or send it in parts"
@@ -44,6 +46,8 @@ struct RequestParser {
 
     /// The longest argument that any command may have in the input buffer, in bytes.
     let plainBytesMax: Int
+    /// An argument up to this length is plain even if it is a payload, which can expand 88 times.
+    private let shortBytesMax: Int
     let argumentsMax: Int
     let commandBytesMax: Int
     let inlineBytesMax: Int
@@ -65,6 +69,7 @@ struct RequestParser {
 
     init(_ settings: RESPSettings, plainBytesMax: Int) {
         self.plainBytesMax = plainBytesMax
+        shortBytesMax = min(plainBytesMax, 512)
         argumentsMax = settings.argumentsMax
         commandBytesMax = settings.commandBytesMax
         inlineBytesMax = settings.inlineBytesMax
@@ -157,7 +162,9 @@ struct RequestParser {
             case .malformed(let text): return .malformed(text.description)
             case .number(let length, let start):
                 guard let length, length >= 0 else { return .malformed("invalid bulk length") }
-                guard length <= plainBytesMax else { return Self.report(LongArgument(start: start, length: length)) }
+                if length > shortBytesMax, length > plainBytesMax || (rangeCount >= 3 && isAtPayload(bytes)) {
+                    return Self.report(LongArgument(start: start, length: length), isPayload: isAtPayload(bytes))
+                }
                 if let step = take(length, from: start, in: bytes, endMax: endMax) { return step }
             }
         }
@@ -168,7 +175,7 @@ struct RequestParser {
     @inline(__always)
     private mutating func take(_ length: Int, from start: Int, in bytes: UnsafeRawBufferPointer, endMax: Int) -> Step? {
         // The sum cannot overflow, because `start` is at most the number of bytes received, and `length` is at most
-        // `skippedBytesMax`.
+        // `payloadBytesMax`.
         let end = start &+ length &+ 2
         guard end <= endMax else {
             return .oversized("the command exceeds the limit of \(commandBytesMax) bytes; \(Self.remedy)")
@@ -184,9 +191,17 @@ struct RequestParser {
         return nil
     }
 
+    /// Whether the next argument is the payload of a RESTORE, alone or after the five words of KV.SESSION DO.
     @inline(never)
-    private static func report(_ argument: LongArgument) -> Step {
-        argument.length <= skippedBytesMax
+    private func isAtPayload(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        guard rangeCount == 3 || rangeCount == 8 else { return false }
+        let name = storedRanges[rangeCount - 3]
+        return isWord(UnsafeRawBufferPointer(rebasing: bytes[name.offset...].prefix(min(name.count, 7))), "RESTORE")
+    }
+
+    @inline(never)
+    private static func report(_ argument: LongArgument, isPayload: Bool) -> Step {
+        argument.length <= (isPayload ? payloadBytesMax : skippedBytesMax)
             ? .longArgument(argument)
             : .malformed("invalid bulk length: an argument may have at most \(skippedBytesMax) bytes")
     }
@@ -200,7 +215,7 @@ struct RequestParser {
             case .incomplete: return .incomplete
             case .malformed(let text): return .malformed(text.description)
             case .number(let length, let start):
-                guard let length, (0...Self.skippedBytesMax).contains(length) else {
+                guard let length, (0...Self.payloadBytesMax).contains(length) else {
                     return .malformed("invalid bulk length")
                 }
                 rest = (start + length + 2, rest.arguments - 1)

@@ -84,7 +84,7 @@ struct DumpTests {
         // LZF data with one literal byte, followed by 16,000 back-references that expand to 264 bytes each.
         let compressed: [UInt8] = [0, 0x61] + repeatElement([0xe0, 0xff, 0], count: 16_000).joined()
         let lengths: [UInt8] = [0x80, 0, 0, 0xbb, 0x82, 0x80, 0, 0x40, 0x74, 0x01]
-        let long = DumpPayload.withChecksum([0, 0xc3] + lengths + compressed + [12, 0])
+        let long = DumpPayload.withChecksum([1, 1, 0xc3] + lengths + compressed + [12, 0])
         #expect(
             try restore("k", "0", long)
                 == "-ERR value of 4224001 bytes is over the limit of 4194304; see limits.value_bytes\r\n"

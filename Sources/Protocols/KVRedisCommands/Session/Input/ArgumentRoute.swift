@@ -1,4 +1,5 @@
 import KVBase
+import KVRedisFormat
 import KVRequests
 
 /// Decides how a long argument is read.
@@ -6,7 +7,7 @@ enum ArgumentRoute: Equatable {
     /// The argument stays in the input buffer, like a short one.
     case buffer
     case upload(ValuePlace)
-    /// The payload of RESTORE, which is uploaded if it holds a string, and otherwise takes the other route.
+    /// The payload of RESTORE, which is uploaded if it holds a long string, and otherwise takes the other route.
     indirect case payload(ValuePlace, otherwise: ArgumentRoute)
     /// The command is skipped; the string says which limit the argument exceeds.
     case refuse(String)
@@ -40,18 +41,21 @@ enum ArgumentRoute: Equatable {
             self =
                 Self.refusal(ofLength: length, over: limits.stringBytesMax, raisableTo: Limits.stringBytesMax)
                 ?? (policy?.prefersUpload(ofLength: length) == true ? .upload(place) : .buffer)
-        } else if let entry = found?.entry, entry.flags.contains(.script) || entry.name.hasPrefix("restore") {
+        } else if let found, found.entry.name.hasPrefix("restore"), position == start + 3 {
+            let isTooLong = length > RestoreLimits(shared).bufferedBytesMax
+            self = isTooLong ? .refuse(ServiceError(DumpPayload.Failure.tooLarge).message) : .buffer
+            if policy != nil, length >= StringPayloadReader.headBytesMax {
+                let place = ValuePlace(command: found.index, namePosition: start, keyPosition: start + 1)
+                self = .payload(place, otherwise: self)
+            }
+        } else if found?.entry.name == "xload", length <= Limits.valueBytesMax {
+            self = .buffer
+        } else if found?.entry.flags.contains(.script) == true {
             let bytesMax = max(limits.valueBytesMax, shared.settings.argumentBytesMax)
             let excess = "an argument of \(length) bytes is over the limit of \(bytesMax) bytes"
             self =
                 Self.refusal(ofLength: length, over: limits.stringBytesMax, raisableTo: Limits.stringBytesMax)
                 ?? (length > bytesMax ? .refuse("\(excess); raise limits.atomic_bytes, or use SET") : .buffer)
-            if let found, !entry.flags.contains(.script), position == start + 3,
-                policy?.prefersUpload(ofLength: length) == true
-            {
-                let place = ValuePlace(command: found.index, namePosition: start, keyPosition: start + 1)
-                self = .payload(place, otherwise: self)
-            }
         } else {
             self =
                 Self.refusal(ofLength: length, over: limits.valueBytesMax, raisableTo: Limits.valueBytesMax) ?? .buffer

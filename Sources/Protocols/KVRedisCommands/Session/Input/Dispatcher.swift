@@ -154,7 +154,8 @@ struct Dispatcher: SessionPart {
                 return isTaken
             }
             guard session.admission.hasDataLimit else { return nil }
-            let length = value.payload?.length ?? value.length
+            // RESTORE checks the stored size of its string, once that is known.
+            let length = value.payload == nil ? value.length : 0
             return session.admission.isRefusedByDataLimit(index, inner, uploadBytes: length) ? true : nil
         }
     }

@@ -70,7 +70,9 @@ final class IncomingValue: @unchecked Sendable {
                 // A payload may be compressed, so its pieces are smaller.
                 let pieceBytes = min(payload == nil ? partBytes : partBytes / 32, unreadBytes - 2)
                 let piece = UnsafeRawBufferPointer(rebasing: rest.prefix(pieceBytes))
-                if let bytes = payload?.add(Array(piece)) {
+                if let zeros = payload?.skipZeros(Array(piece)) {
+                    upload.append(zeros: zeros)
+                } else if let bytes = payload?.add(Array(piece)) {
                     bytes.withUnsafeBytes(upload.append)
                 } else {
                     upload.append(piece)

@@ -86,12 +86,14 @@ final class LongCommand {
             if case .payload(let place, let otherwise) = route {
                 let head = UnsafeRawBufferPointer(rebasing: bytes[argument.start...])
                 guard head.count >= StringPayloadReader.headBytesMax else { return (0, .needsInput) }
-                if let payload = StringPayloadReader(head: head, byteCount: argument.length),
-                    (1...session.shared.limits.stringBytesMax).contains(payload.length)
-                {
-                    return beginUpload(of: argument, holding: payload, at: place, bytes, &parser, session)
-                }
                 route = otherwise
+                if let payload = StringPayloadReader(head: head, byteCount: argument.length) {
+                    if let reason = RestoreLimits(session.shared).refusal(ofStringLength: payload.length) {
+                        route = .refuse(reason)
+                    } else if session.service.stringPolicy.prefersUpload(of: payload, byteCount: argument.length) {
+                        return beginUpload(of: argument, holding: payload, at: place, bytes, &parser, session)
+                    }
+                }
             }
             switch route {
             case .buffer, .payload: step = parser.take(argument, in: bytes, after: words.bytes.count)

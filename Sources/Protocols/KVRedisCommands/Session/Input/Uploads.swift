@@ -61,9 +61,11 @@ struct Uploads: CommandHandlers {
     var areHeld: Bool { session.uploadsState.held != nil }
 
     /// The length of the value that an argument stands for; nil if the argument is not a reference of this client.
-    func length(ofReference argument: UnsafeRawBufferPointer) -> Int? {
-        guard areHeld, let length = UploadedValue(argument)?.length else { return nil }
-        return state.held?.contains { $0.upload.reference.elementsEqual(argument) } == true ? length : nil
+    func length(ofReference argument: UnsafeRawBufferPointer) -> Int? { upload(ofReference: argument)?.length }
+
+    func upload(ofReference argument: UnsafeRawBufferPointer) -> ValueUpload? {
+        guard areHeld, UploadedValue(argument) != nil else { return nil }
+        return state.held?.first { $0.upload.reference.elementsEqual(argument) }?.upload
     }
 
     /// Checks everything that can be known before the value arrives, so that a refused command stores nothing.
