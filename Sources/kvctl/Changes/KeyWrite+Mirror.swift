@@ -30,6 +30,15 @@ extension KeyWrite {
         to target: KVClient,
         follows: Bool
     ) async throws -> Outcome {
+        if isLongString,
+            let (string, expiresAt) = try await ClusterSource.reading({
+                try await source.sparseString(of: key, .linearizable)
+            })
+        {
+            try await target.store(StringLoad(key: key, string, expiry: KeyExpiry(copying: expiresAt)))
+            return .written
+        }
+        var (entries, hasWritten) = (LongStreamEntries(), false)
         var pages = ValuePages { cursor in
             try await ClusterSource.reading {
                 if isLongString, cursor == nil { return try await source.page(ofLongString: key, .linearizable) }
@@ -40,7 +49,23 @@ extension KeyWrite {
             guard case .page(let page, let isFirst) = step else {
                 return try await target.delete(key) ? .deleted : .uncounted
             }
-            try await target.load(key, page.type, page.elements, isFirst: isFirst, expiresAt: page.expiresAt)
+            let parts = LoadCommands.parts(of: entries.restating(page.elements, of: page.type))
+            do {
+                for (number, part) in (parts.isEmpty ? [[]] : parts).enumerated() {
+                    try await target.load(
+                        key,
+                        page.type,
+                        Array(part),
+                        isFirst: isFirst && number == 0,
+                        expiresAt: page.expiresAt
+                    )
+                    hasWritten = true
+                }
+            } catch {
+                // The first elements must not pass for the whole value.
+                if hasWritten, KeyWriter.refusal(in: error) != nil { try await target.delete(key) }
+                throw error
+            }
         }
         guard pages.isTorn else { return .written }
         return follows ? .uncounted : .leftOut(reason: LeftOut.keptChanging)

@@ -175,7 +175,7 @@ extension KVClient {
         isFirst: Bool,
         expiresAt: UInt64
     ) async throws {
-        let expiry: KeyExpiry = expiresAt == 0 ? .keep : .at(milliseconds: expiresAt)
+        let expiry = KeyExpiry(copying: expiresAt)
         try await load(key, type: type, elements: elements, mode: isFirst ? .replace : .extend, expiry: expiry)
     }
 }

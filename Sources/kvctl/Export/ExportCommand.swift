@@ -34,6 +34,8 @@ struct ExportCommand: AsyncParsableCommand {
     @Option(help: "Export only keys with this prefix, from every database.") var prefix: String?
     @Option(help: "Start at this key (inclusive).") var start: String?
     @Option(help: "Stop at this key (exclusive).") var end: String?
+    @Flag(help: "Write bitmaps in full in jsonl and tsv, for other programs and earlier releases of kvctl.")
+    var keepZeros = false
     @Option(name: .customLong("for"), help: "Write an RDB file for this server. Default: redis-7.4.")
     var server: RDBTarget?
     @Option(help: ArgumentHelp("Make the RDB file from this backup, without contacting the cluster.", valueName: "dir"))
@@ -116,6 +118,7 @@ struct ExportCommand: AsyncParsableCommand {
                 lines in
                 if file == "-" { write(lines) } else { try output.writeAll(lines) }
             }
+            export.keepsZeros = keepZeros
             let summary = try await export.run()
             if file != "-" {
                 try output.synchronize()

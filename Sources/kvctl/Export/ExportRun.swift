@@ -41,6 +41,8 @@ struct ExportRun {
     private let writer: RecordWriter
     private let writesCollections: Bool
     private let output: ([UInt8]) throws -> Void
+    /// Whether strings of mostly zeros are written in full.
+    var keepsZeros = false
     private var lines: [UInt8] = []
     private var summary = Summary()
     private var bar = ProgressLine(unit: "records", total: nil)
@@ -100,7 +102,7 @@ struct ExportRun {
         defer { for task in ahead { task.cancel() } }
         for row in rows {
             if row.hasValue {
-                writer.append(row, to: &lines)
+                append(string: row)
             } else if row.type == .string {
                 try await append(longString: row.key)
             } else if writesCollections {
@@ -112,7 +114,18 @@ struct ExportRun {
         }
     }
 
+    private mutating func append(string row: ScanPage.Row) {
+        guard !keepsZeros, let sparse = SparseString(ifMostlyZeros: row.value) else {
+            return writer.append(row, to: &lines)
+        }
+        writer.append(key: row.key, sparse, expiresAt: row.expiresAt, to: &lines)
+    }
+
     private mutating func append(longString key: [UInt8]) async throws {
+        if !keepsZeros, let (string, expiresAt) = try await client.sparseString(of: key, consistency) {
+            writer.append(key: key, string, expiresAt: expiresAt, to: &lines)
+            return try flush()
+        }
         guard let page = try await client.page(ofLongString: key, consistency) else { return }
         // A collection may have replaced the string since it was listed.
         guard page.type == .string || writesCollections else { return skip(page.type) }
@@ -138,7 +151,7 @@ struct ExportRun {
             case .page(let page, _) where page.type == .string:
                 // The string is long, or has replaced the collection since it was listed.
                 let value = page.elements.first?.member ?? []
-                writer.append(.init(key: key, value: value, expiresAt: page.expiresAt), to: &lines)
+                append(string: .init(key: key, value: value, expiresAt: page.expiresAt))
             case .page(let page, let isFirst):
                 if isFirst { parts = CollectionLineWriter(key: key) }
                 parts.append(page, to: &lines)

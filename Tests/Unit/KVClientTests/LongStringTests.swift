@@ -6,29 +6,6 @@ import Testing
 struct LongStringTests {
     private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 
-    private func commands(for string: [UInt8]) -> [String] {
-        LoadCommands(key: bytes("k"), type: .string).storing(string, expiry: .at(milliseconds: 9), sparseOver: 16_384)
-            .map { $0.map { $0.count > 20 ? "(\($0.count))" : escapedText($0) }.joined(separator: " ") }
-    }
-
-    @Test func `a string within the limit is one SET, however sparse it is`() {
-        #expect(commands(for: .init(repeating: 0, count: 16_384)) == ["SET k (16384) PXAT 9"])
-    }
-
-    @Test func `a longer string is written without its zeros, and keeps its length`() {
-        var string = [UInt8](repeating: 0, count: 100_000)
-        (string[8_191], string[8_192]) = (0x61, 0x62)
-        #expect(
-            commands(for: string) == ["DEL k", "SETRANGE k 8191 ab", #"SETRANGE k 99999 \x00"#, "PEXPIREAT k 9"]
-        )
-    }
-
-    @Test func `a string with too many stored pages is one SET, which a higher limit accepts`() {
-        var string = [UInt8](repeating: 0, count: 100_000)
-        (string[0], string[9_000], string[99_999]) = (1, 1, 1)
-        #expect(commands(for: string) == ["SET k (100000) PXAT 9"])
-    }
-
     @Test func `only transfers of over 4 MiB get more time`() {
         #expect([4 << 20, 100 << 20].map(ClientLimits.allowance(forBytes:)) == [.zero, .seconds(50)])
     }

@@ -160,7 +160,11 @@ extension KVClient {
             return reply
         } catch {
             sessions.finish(stamp, isKnown: !error.isOutcomeUnknown)
-            throw error
+            // A write that is too long for a session, such as the longest field with its value, is sent without one.
+            guard case .rejected("EXECABORT", let message) = error,
+                message.contains("a session cannot hold a transaction")
+            else { throw error }
+            return try await execute(request: request([]), .write, key: key)
         }
     }
 

@@ -24,12 +24,11 @@ extension KVClient {
         guard type != .string else {
             let string = elements[0].member
             guard string.count <= Limits.stringBytesMax else { throw .stringTooLong(string.count) }
-            var limit = string.count > Limits.stringBytesDefault ? await stringLimit() : Limits.stringBytesMax
-            // A low limit counts zeros too. It would fail the transaction halfway, but refuses a SET cleanly.
-            if limit < Limits.stringBytesDefault { limit = Limits.stringBytesMax }
-            return try await write(atomically: commands.storing(string, expiry: expiry, sparseOver: limit), key: key)
+            try await store(StringLoad(key: key, string, expiry: expiry))
+            return
         }
-        var parts = LoadCommands.parts(of: elements)[...]
+        var entries = LongStreamEntries()
+        var parts = LoadCommands.parts(of: entries.restating(elements, of: type))[...]
         if mode == .replace {
             let first = parts.popFirst() ?? []
             try await write(atomically: commands.replacing(with: first) + commands.expiring(expiry), key: key)
@@ -39,6 +38,33 @@ extension KVClient {
         // Set the expiry in a separate request, because inside EXEC it would apply even to a key of the wrong type. If
         // the expiry time passed during the load, this also deletes the parts that were written afterwards.
         for command in commands.expiring(expiry) { _ = try await write(command, key: key) }
+    }
+
+    /// Writes a string atomically; returns false if an existing key was kept.
+    @discardableResult
+    package func store(_ load: StringLoad) async throws(ClientError) -> Bool {
+        do { return try await store(load.command, key: load.key) } catch {
+            guard case .rejected(let code, let message) = error, let commands = load.alternative(after: code, message)
+            else { throw error }
+            guard commands.count > 1 else {
+                do { return try await store(commands[0], key: load.key) } catch let second {
+                    // A user without RESTORE has met a limit, which concerns only this key.
+                    if case .rejected("NOPERM", _) = second { throw code == "NOPERM" ? second : error }
+                    throw second
+                }
+            }
+            // A low limit counts zeros too, and would stop the transaction halfway on a node of an earlier release.
+            guard await stringLimit() >= Limits.stringBytesDefault else { throw error }
+            try await write(atomically: commands, key: load.key)
+            return true
+        }
+    }
+
+    private func store(_ command: LoadCommands.Command, key: [UInt8]) async throws(ClientError) -> Bool {
+        do { return try await write(command, key: key) != .null } catch {
+            guard case .rejected("BUSYKEY", _) = error else { throw error }
+            return false
+        }
     }
 
     /// Returns the default if the node does not tell, for example because the user may not run CONFIG.

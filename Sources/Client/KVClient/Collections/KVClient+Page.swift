@@ -67,6 +67,34 @@ extension KVClient {
         }
     }
 
+    /// Reads only the stored pages of a long string.
+    ///
+    /// Returns nil if `page(ofLongString:)` must read it instead: it is dense, it has changed, or the node is older.
+    package func sparseString(
+        of key: [UInt8],
+        _ consistency: Consistency
+    ) async throws(ClientError) -> (string: SparseString, expiresAt: UInt64)? {
+        let path =
+            "/v1/collections?key=\(HTTPAccess.percentEncoded(key))&sparse=true&consistency=\(consistency.rawValue)"
+        var (string, cursor, version) = (SparseString(), UInt64(0), JSONMember?.none)
+        while true {
+            let answer = try await http.read("\(path)&cursor=\(cursor)")
+            guard answer.status == 200, let page = try? JSONMember.all(in: answer.body[...]),
+                cursor == 0 || page["version"] == version, let length = string.appendRanges(of: page)
+            else { return nil }
+            func number(_ name: String) -> UInt64? {
+                page[name].flatMap { UInt64(String(decoding: $0.bytes, as: UTF8.self)) }
+            }
+            guard let next = number("cursor") else {
+                string.extend(to: length)
+                return (string, number("expiresAt") ?? 0)
+            }
+            // One GET is faster for a string that has this much data.
+            guard next > cursor, string.byteCount < length / 16 else { return nil }
+            (cursor, version) = (next, page["version"])
+        }
+    }
+
     /// Reads a string that is too long for JSON, together with its version and expiry.
     ///
     /// GET returns neither, so the key is listed before and after. If the key keeps changing, the value is whole but

@@ -37,28 +37,17 @@ package struct LoadCommands {
         guard !elements.isEmpty else { return [] }
         let name = type.loadingCommand
         switch type {
-        case .string: return elements.flatMap { storing($0.member, expiry: .keep) }
+        case .string: return elements.flatMap { StringLoad(key: key, $0.member, expiry: .keep).commandsWithoutRestore }
         case .list, .set: return [command(name, elements.map(\.member))]
         case .sortedSet: return [command(name, elements.flatMap { [Array($0.scoreText.utf8), $0.member] })]
-        case .stream: return [command(name, elements.flatMap { [$0.member, $0.value] })]
+        case .stream:
+            for index in elements.indices {
+                guard let long = LongStreamEntries.commands(adding: elements[index], to: key) else { continue }
+                return adding(elements[..<index]) + long + adding(elements[(index + 1)...])
+            }
+            return [command(name, elements.flatMap { [$0.member, $0.value] })]
         case .hash: return [command(name, elements.flatMap { [$0.member, $0.value] })] + expiringFields(elements)
         }
-    }
-
-    /// The commands that replace the key with a string; if there are several, they belong in one transaction.
-    func storing(_ string: [UInt8], expiry: KeyExpiry, sparseOver limit: Int = Limits.stringBytesDefault) -> [Command] {
-        if let sparse = SparseString(string, limit: limit) {
-            let writes = sparse.ranges.map { command("SETRANGE", [Self.word($0.lowerBound), Array(string[$0])]) }
-            return [command("DEL")] + writes + expiring(expiry)
-        }
-        let options: Command =
-            switch expiry {
-            case .keep: []
-            // PXAT refuses 0, which is as much in the past as 1.
-            case .at(let milliseconds): [Array("PXAT".utf8), Self.word(max(1, milliseconds))]
-            case .after(let life): [Array("PX".utf8), Self.word(life.milliseconds)]
-            }
-        return [command("SET", [string] + options)]
     }
 
     /// Trims a list to `count` elements, so that appending the next part is idempotent.

@@ -1,41 +1,82 @@
-import Glibc
 import KVBase
 
-/// The parts of a very long string that are not zeros.
-///
-/// By default a cluster refuses a SET of over 128 MiB, but stores a string of up to 512 MiB if most of its pages are
-/// zeros. Such a string, typically a bitmap, is written with SETRANGE.
-package struct SparseString {
-    /// The size of the pages that a cluster stores or leaves out.
-    private static let pageBytes = 8 << 10
-    private static let rangeBytesMax = 1 << 20
+/// A string as its length and the ranges that are not zeros; tools hold a bitmap in this form.
+package struct SparseString: Sendable, Equatable {
+    struct Piece: Sendable, Equatable {
+        let offset: Int
+        var bytes: [UInt8]
 
-    /// The ranges to write, in order; the last one reaches the end of the string.
-    private(set) var ranges: [Range<Int>] = []
-    /// The size of the pages that are not all zeros, which the default limit counts.
-    package private(set) var storedBytes = 0
-
-    /// Returns nil unless the string is longer than `limit`, and its stored pages are not.
-    package init?(_ string: [UInt8], limit: Int = Limits.stringBytesDefault) {
-        guard string.count > limit else { return nil }
-        let zeros = [UInt8](repeating: 0, count: Self.pageBytes)
-        for start in stride(from: 0, to: string.count, by: Self.pageBytes) {
-            let page = start..<min(string.count, start + Self.pageBytes)
-            let isZero = string[page].withUnsafeBytes { $0.baseAddress.map { memcmp($0, zeros, page.count) } == 0 }
-            guard !isZero else { continue }
-            storedBytes += Self.pageBytes
-            guard storedBytes <= limit else { return nil }
-            let (first, last) = (string[page].firstIndex { $0 != 0 }, string[page].lastIndex { $0 != 0 })
-            add((first ?? start)..<(last ?? start) + 1)
-        }
-        if ranges.last?.upperBound != string.count { add(string.count - 1..<string.count) }
+        var end: Int { offset + bytes.count }
     }
 
-    private mutating func add(_ range: Range<Int>) {
-        // A short gap costs less than another command.
-        guard let last = ranges.last, range.lowerBound - last.upperBound < 256, last.count < Self.rangeBytesMax else {
-            return ranges.append(range)
+    /// The size of the pages that a cluster stores or leaves out.
+    private static let pageBytes = 8 << 10
+    /// The zeros of a string up to this length are not worth leaving out.
+    static let plainBytesMax = 64 << 10
+    /// A field of BITFIELD may end eight bytes after the highest offset.
+    static let lengthMax = Limits.stringBytesMax + 8
+
+    /// The pieces are in order, do not overlap, and are not empty.
+    private(set) var pieces: [Piece] = []
+    package private(set) var length = 0
+    /// The total size of the pieces.
+    package private(set) var byteCount = 0
+
+    package init() {}
+
+    package init(_ string: [UInt8]) { string.withUnsafeBytes { append($0, at: 0) } }
+
+    /// Returns nil unless the string `isMostlyZeros`; it copies nothing in that case.
+    package init?(ifMostlyZeros string: [UInt8]) {
+        guard string.count > Self.plainBytesMax else { return nil }
+        let ranges = string.withUnsafeBytes { $0.rangesWithoutZeros(pageBytes: Self.pageBytes) }
+        (length, byteCount) = (string.count, ranges.reduce(0) { $0 + $1.count })
+        guard isMostlyZeros else { return nil }
+        pieces = ranges.map { Piece(offset: $0.lowerBound, bytes: Array(string[$0])) }
+    }
+
+    /// Whether leaving out the zeros saves half of a long string, or makes it fit into the default limit.
+    package var isMostlyZeros: Bool {
+        length > Self.plainBytesMax
+            && (byteCount <= length / 2 || (byteCount..<length).contains(Limits.stringBytesDefault))
+    }
+
+    /// The size of the pages that the pieces touch, which the default limit counts.
+    package var storedBytes: Int {
+        var (count, next) = (0, 0)
+        for piece in pieces {
+            let end = (piece.end - 1) / Self.pageBytes + 1
+            (count, next) = (count + end - max(next, piece.offset / Self.pageBytes), end)
         }
-        ranges[ranges.count - 1] = last.lowerBound..<range.upperBound
+        return min(length, count * Self.pageBytes)
+    }
+
+    /// The string with its zeros.
+    package var whole: [UInt8] {
+        var string = [UInt8](repeating: 0, count: length)
+        for piece in pieces { string.replaceSubrange(piece.offset..<piece.end, with: piece.bytes) }
+        return string
+    }
+
+    /// Extends the string with zeros up to `offset`, and then with bytes.
+    package mutating func append(_ bytes: UnsafeRawBufferPointer, at offset: Int) {
+        extend(to: offset)
+        for range in bytes.rangesWithoutZeros(pageBytes: Self.pageBytes) {
+            let piece = Array(UnsafeRawBufferPointer(rebasing: bytes[range]))
+            pieces.append(Piece(offset: offset + range.lowerBound, bytes: piece))
+            byteCount += range.count
+        }
+        length += bytes.count
+    }
+
+    package mutating func extend(to end: Int) {
+        precondition(end >= length, "a string of \(length) bytes cannot end at \(end)")
+        length = end
+    }
+
+    func checksum(after seed: UInt32) -> UInt32 {
+        pieces.reduce(CRC32C.checksum(of: UInt64(length), seed: seed)) {
+            CRC32C.checksum($1.bytes, seed: CRC32C.checksum(of: UInt64($1.offset), seed: $0))
+        }
     }
 }

@@ -10,6 +10,7 @@ import NIOCore
 /// | inFlight | `acknowledge`                             | acknowledged; the key's next record becomes ready |
 /// | inFlight | `reject`                                  | rejected; the key's next record becomes ready     |
 /// | inFlight | `fail` (no effect, or an unknown outcome) | delayed                                           |
+/// | inFlight | `rephrase`                                | ready                                             |
 /// | delayed  | the delay has passed                      | ready                                             |
 ///
 /// A record is settled once it is acknowledged or rejected. Only one record per key is in flight, so a retry never
@@ -96,7 +97,7 @@ struct ImportLedger {
     static func checksum(_ record: Record, after seed: UInt32) -> UInt32 {
         let sizes = CRC32C.checksum(of: UInt64(record.key.count) << 32 | UInt64(record.value.count), seed: seed)
         let checksum = CRC32C.checksum(record.value, seed: CRC32C.checksum(record.key, seed: sizes))
-        return record.collection?.checksum(after: checksum) ?? checksum
+        return record.collection?.checksum(after: checksum) ?? record.sparse?.checksum(after: checksum) ?? checksum
     }
 
     /// Adds a record; `mark` becomes the checkpoint once this record and all earlier ones are settled.
@@ -114,7 +115,7 @@ struct ImportLedger {
         lastOfKey[record.key] = sequence
         entries.append(Entry(record: record, state: state, mark: mark))
         unsettled += 1
-        unsettledBytes += record.value.count
+        unsettledBytes += record.stringBytes
     }
 
     /// Makes delayed records ready if they are due.
@@ -152,6 +153,19 @@ struct ImportLedger {
         return record
     }
 
+    /// Makes a refused string ready again if there is another way to write it, and returns whether there is.
+    mutating func rephrase(_ sequence: UInt64, after code: String, _ message: String) -> Bool {
+        let index = index(sequence)
+        let record = entries[index].record
+        guard record.collection == nil, record.alternative == nil,
+            let commands = record.stringLoad.alternative(after: code, message)
+        else { return false }
+        entries[index].record.alternative = commands
+        entries[index].state = .ready
+        ready.append(sequence)
+        return true
+    }
+
     /// Schedules a retry for a record that failed or has an unknown outcome.
     ///
     /// The delay grows with the time since the last success, up to a second. Resending is harmless, because nobody else
@@ -182,8 +196,10 @@ struct ImportLedger {
         entries[index].record.key = []
         entries[index].record.value = []
         entries[index].record.collection = nil
+        entries[index].record.sparse = nil
+        entries[index].record.alternative = nil
         unsettled -= 1
-        unsettledBytes -= record.value.count
+        unsettledBytes -= record.stringBytes
         if let successor = entries[index].successor {
             entries[self.index(successor)].state = .ready
             ready.append(successor)

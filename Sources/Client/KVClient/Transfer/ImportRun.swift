@@ -209,7 +209,7 @@ struct ImportRun {
             refused.remove(record.ordinal)
             outputs.acknowledged(record)
         case .error(let code, let message) where ReplyCode(code) == .final:
-            refuse(sequence, "\(code) \(message)")
+            if !ledger.rephrase(sequence, after: code, message) { refuse(sequence, "\(code) \(message)") }
         case .error(let code, let message):
             lastRefusal = "\(code) \(message)"
             ledger.fail(sequence, at: time, idleFor: patience.idleTime(at: time))
@@ -221,7 +221,8 @@ struct ImportRun {
     private mutating func refuse(_ sequence: UInt64, _ why: String) {
         let record = ledger.reject(sequence)
         refused.insert(record.ordinal)
-        report(record, "refused: \(why)")
+        let isPartial = record.collection?.number ?? 1 > 1 && !refused.contains(record.ordinal - 1)
+        report(record, "refused: \(why)" + (isPartial ? "; the key has only its earlier parts" : ""))
         if refused.count >= ClientLimits.importRejectedMax {
             stopped = stopped ?? "\(refused.count) records were refused"
         }
@@ -288,10 +289,10 @@ struct ImportRun {
                             continue
                         }
                         commands.append(transaction: part.commands(key: record.key, expiresAt: record.expiresAt))
-                    } else if SparseString(record.value) != nil {
-                        let expiry: KeyExpiry = record.expiresAt == 0 ? .keep : .at(milliseconds: record.expiresAt)
-                        let load = LoadCommands(key: record.key, type: .string)
-                        commands.append(transaction: load.storing(record.value, expiry: expiry))
+                    } else if let other = record.alternative {
+                        if other.count == 1 { commands.append(other[0]) } else { commands.append(transaction: other) }
+                    } else if record.sparse != nil || record.value.count > SparseString.plainBytesMax {
+                        commands.append(record.stringLoad.command)
                     } else {
                         commands.appendSet(key: record.key, value: record.value, expiresAt: record.expiresAt)
                     }

@@ -53,6 +53,7 @@ final class RecordFeed: Sendable {
 
     private func run() {
         var reader = RecordReader(specification)
+        reader.keepsSparse = true
         var batch: [Record] = []
         var batchBytes = 0
         var bytesRead: UInt64 = 0
@@ -74,7 +75,7 @@ final class RecordFeed: Sendable {
                 isAtEnd = piece.isEmpty
                 if isAtEnd { reader.finish() } else { reader.feed(piece) }
                 while let record = try reader.next() {
-                    batchBytes += record.key.count + record.value.count + (record.collection?.byteCount ?? 0)
+                    batchBytes += record.key.count + record.stringBytes + (record.collection?.byteCount ?? 0)
                     batch.append(record)
                     if batch.count == Self.batchRecordsMax || batchBytes >= Self.batchBytesMax {
                         flush()

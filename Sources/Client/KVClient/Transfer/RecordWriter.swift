@@ -24,10 +24,7 @@ public struct RecordWriter: Sendable {
     public func append(_ row: ScanPage.Row, to out: inout [UInt8]) {
         switch format {
         case .tsv, .csv:
-            // Base64-encode a key that starts with a quote or `sep=`, because a reader would treat that prefix as
-            // syntax.
-            let isMark = row.key.first == quotationMark || row.key.starts(with: "sep=".utf8)
-            Self.appendColumn(row.key, isMark: isMark, to: &out)
+            Self.appendColumn(key: row.key, to: &out)
             guard row.hasValue else { break }
             out.append(UInt8(ascii: "\t"))
             // Base64-encode a value with an unmatched leading quote, because a reader would report an unclosed column.
@@ -49,6 +46,29 @@ public struct RecordWriter: Sendable {
             }
         }
         out.append(lineFeed)
+    }
+
+    /// Appends the line of a string without its zeros.
+    package func append(key: [UInt8], _ string: SparseString, expiresAt: UInt64, to out: inout [UInt8]) {
+        if format == .jsonl {
+            JSONText.append(to: &out, escapesDelete: false) { json in
+                json.object {
+                    $0.field("key", textOrBase64: key)
+                    string.write(to: &$0)
+                    if expiresAt > 0 { $0.field("expiresAt", expiresAt) }
+                }
+            }
+        } else {
+            Self.appendColumn(key: key, to: &out)
+            out.append(tab)
+            string.appendColumn(to: &out)
+        }
+        out.append(lineFeed)
+    }
+
+    private static func appendColumn(key: [UInt8], to out: inout [UInt8]) {
+        // Base64-encode a key that starts with a quote or `sep=`, because a reader would treat that prefix as syntax.
+        appendColumn(key, isMark: key.first == quotationMark || key.starts(with: "sep=".utf8), to: &out)
     }
 
     /// Appends a column of CSV, with quotes around it if it needs them (RFC 4180).

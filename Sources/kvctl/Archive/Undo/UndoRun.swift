@@ -137,8 +137,10 @@ final class UndoRun {
             if key.isExpired(at: nowMs) {
                 batch.counts.expired += 1
             } else {
-                let first = try key.part(at: 0, timeMs: nowMs)
-                let value = UndoValue(key: stored, DumpPayload(key.type, first.elements), key.expiresAt, isInDoubt)
+                let sparse = try key.sparseString()
+                let first = sparse == nil ? try key.part(at: 0, timeMs: nowMs) : (elements: [], next: 0)
+                var value = UndoValue(key: stored, DumpPayload(key.type, first.elements), key.expiresAt, isInDoubt)
+                value.sparse = sparse
                 isLarge = first.next != 0
                 if isLarge {
                     // A large value takes long, so it gets a batch of its own.
@@ -223,13 +225,14 @@ final class UndoRun {
         _ staged: StagedValue,
         _ forEachPart: ((UndoValue) throws -> Void) throws -> Void
     ) throws -> KeyWrite.Outcome {
-        var isFirst = true
+        var (isFirst, entries) = (true, LongStreamEntries())
         do {
             try forEachPart { part in
                 // A part of a hash is empty if all its fields have expired.
                 guard !part.payload.elements.isEmpty else { return }
                 try check([part])
-                try target.wait { [isFirst] in try await staged.add(part.elements, isFirst: isFirst, $0) }
+                let elements = entries.restating(part.elements, of: KeyType(part.payload.type))
+                try target.wait { [isFirst] in try await staged.add(elements, isFirst: isFirst, $0) }
                 count(part)
                 isFirst = false
             }
@@ -298,5 +301,15 @@ final class UndoRun {
 
     private func show(_ note: String) {
         line.show(count: UInt64(outcome.ledger.counts.total), position: position, note: note, isAwaited: true)
+    }
+}
+
+extension BackedUpKey {
+    /// Reads a string that is in pages; nil for any other value.
+    fileprivate func sparseString() throws -> SparseString? {
+        var string = SparseString()
+        guard let length = try forEachStoredPage({ string.append($1, at: $0) }) else { return nil }
+        string.extend(to: length)
+        return string
     }
 }

@@ -7,6 +7,8 @@ struct UndoValue: Sendable {
     /// The stored key in the cluster.
     let key: [UInt8]
     var payload: DumpPayload
+    /// A string that the backup has in pages; the payload has no elements then.
+    var sparse: SparseString?
     /// In milliseconds since 1970; 0 for never.
     let expiresAt: UInt64
     /// Whether an interrupted run may have written the key.
@@ -16,17 +18,15 @@ struct UndoValue: Sendable {
         (self.key, self.payload, self.expiresAt, self.isInDoubt) = (key, payload, expiresAt, isInDoubt)
     }
 
-    var elements: [ValueElement] { payload.elements.map(ValueElement.init) }
+    var elements: [ValueElement] { sparse.map { [ValueElement($0.whole)] } ?? payload.elements.map(ValueElement.init) }
     /// The approximate size in memory.
-    var byteCount: Int { payload.elements.reduce(key.count) { $0 + $1.byteCount + 64 } }
+    var byteCount: Int { payload.elements.reduce(key.count + (sparse?.transferBytes ?? 0)) { $0 + $1.byteCount + 64 } }
 
     func add(to demands: inout [Database: ClusterRoom.Demand]) {
-        let sizes = payload.elements.map {
-            payload.type == .string ? ValueLimits().countedBytes(of: $0.member) : $0.byteCount
-        }
+        let sizes = sparse.map { [$0.storedBytes] } ?? payload.elements.map(\.byteCount)
         demands[Database(of: key), default: ClusterRoom.Demand()].addKey(
             bytes: sizes.reduce(key.count, +),
-            elements: payload.elements.count,
+            elements: sizes.count,
             longestElementBytes: sizes.max() ?? 0,
             expires: expiresAt != 0
         )
@@ -47,7 +47,7 @@ struct UndoWriter: Sendable {
     /// The outcome is `uncounted` if the value has expired meanwhile.
     func write(_ value: UndoValue) -> KeyWrite {
         KeyWrite(key: value.key) { client in
-            guard !value.payload.elements.isEmpty else { return .uncounted }
+            guard value.sparse != nil || !value.payload.elements.isEmpty else { return .uncounted }
             let outcome = try await store(value, client)
             guard case .kept = outcome, value.isInDoubt else { return outcome }
             var print = fingerprint(of: value)
@@ -90,14 +90,20 @@ struct UndoWriter: Sendable {
 
     private func store(_ value: UndoValue, _ client: KVClient) async throws -> KeyWrite.Outcome {
         let (key, expiry) = (value.key, String(value.expiresAt))
-        let isString = value.payload.type == .string
-        if isString, SparseString(value.payload.elements[0].member) == nil {
-            let options = (replaces ? [] : ["NX"]) + (value.expiresAt == 0 ? [] : ["PXAT", expiry])
-            let reply = try await client.write("SET", key, [value.payload.elements[0].member] + words(options))
-            return reply == .null ? .kept : .written
-        }
-        // Some streams have no payload, and a payload or a sparse string can be over the limit. Such values are staged.
-        if !isString, let payload = try? value.payload.encoded() {
+        // Some streams have no payload, and a payload can be over the limit. Such values are staged.
+        if value.payload.type == .string {
+            let expiry = KeyExpiry(copying: value.expiresAt)
+            var load =
+                value.sparse.map { StringLoad(key: key, $0, expiry: expiry) }
+                ?? StringLoad(key: key, value.payload.elements[0].member, expiry: expiry)
+            load.replaces = replaces
+            do { return try await client.store(load) ? .written : .kept } catch {
+                // Without RESTORE, only a temporary key can write the longest bitmaps and keep an existing key.
+                guard case .rejected = error, !replaces, value.sparse?.length ?? 0 > Limits.stringBytesDefault else {
+                    throw error
+                }
+            }
+        } else if let payload = try? value.payload.encoded() {
             let options = ["ABSTTL"] + (replaces ? ["REPLACE"] : [])
             do {
                 _ = try await client.write("RESTORE", key, words([expiry]) + [payload] + words(options))
@@ -170,7 +176,8 @@ struct StagedValue: Sendable {
     }
 
     func add(_ elements: [ValueElement], isFirst: Bool, _ client: KVClient) async throws {
-        for (number, part) in LoadCommands.parts(of: elements).enumerated() {
+        var entries = LongStreamEntries()
+        for (number, part) in LoadCommands.parts(of: entries.restating(elements, of: type)).enumerated() {
             let isFirst = isFirst && number == 0
             let replies = try await client.write(transaction: adding(part, isFirst: isFirst), key: name)
             guard isFirst || replies.first == .integer(1) else { throw loss }

@@ -8,14 +8,17 @@ struct ValueLimits {
 
     /// The size of a string as the limit counts it; the default limit and higher ones leave out pages of zeros.
     func countedBytes(of string: [UInt8]) -> Int {
-        (stringBytesMax >= Limits.stringBytesDefault ? SparseString(string)?.storedBytes : nil) ?? string.count
+        guard stringBytesMax >= Limits.stringBytesDefault else { return string.count }
+        let sparse = string.count > stringBytesMax ? SparseString(string) : SparseString(ifMostlyZeros: string)
+        return sparse?.storedBytes ?? string.count
     }
 
     /// Why the cluster would refuse a string or an element of this size; nil if it would not.
     ///
     /// Elements also have a fixed limit of 16 MiB, which the RDB reader has applied already.
     func refusal(of byteCount: Int, in type: KeyType?) -> String? {
-        guard byteCount > stringBytesMax else { return nil }
+        // RESTORE accepts every string that APPEND can build.
+        guard byteCount > max(stringBytesMax, type == .string ? Limits.valueBytesMax : 0) else { return nil }
         let subject = type == .string ? "a string" : "an element"
         return "\(subject) is over the cluster's limits.value_bytes of \(stringBytesMax)"
     }

@@ -15,6 +15,7 @@ struct CollectionLineReader {
     }
 
     private var next: Continuation?
+    private var entries = LongStreamEntries()
 
     /// Parses a line's JSON members as a part of a collection; returns nil if the line holds a string value.
     mutating func part(_ members: Members, of record: Record) throws(JSONError) -> CollectionPart? {
@@ -40,6 +41,8 @@ struct CollectionLineReader {
             }
             part.offset = next.offset
         }
+        if number == 1 { entries = LongStreamEntries() }
+        part.elements = entries.restating(part.elements, of: type)
         next = Continuation(
             ordinal: record.ordinal + 1,
             key: record.key,

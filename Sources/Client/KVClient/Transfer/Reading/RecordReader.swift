@@ -35,6 +35,9 @@ public struct RecordReader {
     private var isTextDoubtful = false
     private var isPieceText = true
 
+    /// Whether a string that the file has without its zeros stays in that form.
+    var keepsSparse = false
+
     /// More detail about the last error and how to fix it, if available.
     public private(set) var explanation: String?
 
@@ -210,8 +213,9 @@ public struct RecordReader {
         if specification.format == .jsonl {
             try fillFromJSON(&record)
         } else {
-            (record.key, record.value) = try fromColumns()
+            try fillFromColumns(&record)
         }
+        if !keepsSparse, let sparse = record.sparse.take() { record.value = sparse.whole }
         nextOrdinal += 1
         return record
     }
@@ -310,7 +314,7 @@ public struct RecordReader {
         explanation = "line \(line): the header has no column '\(name)'; it has: \(names.listed)\(remedy)"
     }
 
-    private mutating func fromColumns() throws(RecordError) -> ([UInt8], [UInt8]) {
+    private mutating func fillFromColumns(_ record: inout Record) throws(RecordError) {
         if columnPositions.isEmpty { findPositions() }
         keyPositions.removeAll(keepingCapacity: true)
         var key: [UInt8] = []
@@ -325,16 +329,23 @@ public struct RecordReader {
             try append(position, column, to: &key)
         }
         if specification.hasHeader { try checkKey() }
-        var value: [UInt8] = []
+        record.key = key
         switch specification.valueColumn {
-        case .whole?: value = wholeRecord()
+        case .whole?: record.value = wholeRecord()
         case let column?:
-            try append(try require(columnPositions[columnPositions.count - 1], column), column, to: &value)
+            try readValue(try require(columnPositions[columnPositions.count - 1], column), column, into: &record)
         case nil:
             let only = try columnLeft()
-            try append(only, .number(only + 1), to: &value)
+            try readValue(only, .number(only + 1), into: &record)
         }
-        return (key, value)
+    }
+
+    private func readValue(_ position: Int, _ column: Column, into record: inout Record) throws(RecordError) {
+        guard specification.decodesBase64, parser.column(position).starts(with: SparseString.columnMark) else {
+            return try append(position, column, to: &record.value)
+        }
+        record.sparse = SparseString(column: parser.column(position))
+        if record.sparse == nil { throw .badBase64(line: line, column: column.description) }
     }
 
     /// Rejects a row whose key is empty, because such rows would overwrite each other.
@@ -422,8 +433,18 @@ public struct RecordReader {
             explanation = "line \(line): \(error.what)"
             throw .badJSON(line: line, what: error.what)
         }
-        if record.collection == nil {
-            record.value = try bytes(specification.valueColumn ?? .name("value"), members, text)
+        guard record.collection == nil else { return }
+        let column = specification.valueColumn ?? .name("value")
+        do { record.value = try bytes(column, members, text) } catch {
+            guard case .missingColumn = error, column == .name("value"), members["ranges"] != nil else { throw error }
+            var string = SparseString()
+            guard let length = string.appendRanges(of: members) else {
+                let what = "'ranges' must be objects with 'offset' and 'value64', in order and within 'length'"
+                explanation = "line \(line): \(what)"
+                throw .badJSON(line: line, what: what)
+            }
+            string.extend(to: length)
+            record.sparse = string
         }
     }
 

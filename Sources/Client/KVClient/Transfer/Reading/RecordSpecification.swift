@@ -115,6 +115,19 @@ public struct Record: Sendable, Equatable {
     /// The elements, if the record is a part of a collection; `value` is empty then.
     public var collection: CollectionPart?
 
+    /// The string, if the file leaves out its zeros and the reader `keepsSparse`; `value` is empty then.
+    var sparse: SparseString?
+    /// The commands that replace a write that a node has refused; see `StringLoad`.
+    var alternative: [LoadCommands.Command]?
+
+    /// About the bytes that are sent for the record's string.
+    var stringBytes: Int { sparse?.transferBytes ?? value.count }
+
+    var stringLoad: StringLoad {
+        let expiry = KeyExpiry(copying: expiresAt)
+        return sparse.map { StringLoad(key: key, $0, expiry: expiry) } ?? StringLoad(key: key, value, expiry: expiry)
+    }
+
     /// Creates a record.
     public init(ordinal: UInt64, line: UInt64, key: [UInt8], value: [UInt8], expiresAt: UInt64 = 0) {
         self.ordinal = ordinal
