@@ -64,6 +64,10 @@ package struct RDBPart: Equatable, Sendable {
     package var elements: [RedisElement]
     package var isFirst: Bool
     package var isLast: Bool
+
+    package init(key: RedisKey, type: RedisType, elements: [RedisElement], isFirst: Bool, isLast: Bool) {
+        (self.key, self.type, self.elements, self.isFirst, self.isLast) = (key, type, elements, isFirst, isLast)
+    }
 }
 
 package enum RDBItem: Equatable, Sendable {
@@ -81,6 +85,8 @@ package enum RDBItem: Equatable, Sendable {
     ///
     /// No more parts of its value follow.
     case tooLarge(RedisKey)
+    /// A running server cannot supply the value; no more parts of it follow.
+    case unreadable(RedisKey, reason: String)
     /// Module data that does not belong to any key.
     case moduleData(type: String)
     case functionLibrary(name: String)
@@ -89,7 +95,9 @@ package enum RDBItem: Equatable, Sendable {
     package var key: RedisKey? {
         switch self {
         case .part(let part): part.key
-        case .moduleValue(let key, _), .array(let key), .attachment(let key, _), .tooLarge(let key): key
+        case .moduleValue(let key, _), .array(let key), .attachment(let key, _), .tooLarge(let key),
+            .unreadable(let key, _):
+            key
         case .moduleData, .functionLibrary: nil
         }
     }

@@ -36,6 +36,7 @@ struct LeftOut {
         case .attachment(_, .moduleMetadata): "the metadata that modules attach to a key is not supported"
         case .attachment(_, .idempotencyIDs): "a stream is imported without the idempotency ids of XADD IDMP"
         case .tooLarge: "a string is over 512 MiB, or an element is over 16 MiB"
+        case .unreadable(_, let reason): reason
         case .moduleData: "the data of modules is not supported"
         case .functionLibrary: functions
         }

@@ -1,3 +1,4 @@
+import KVBase
 import KVClient
 
 /// Opens connections to the servers of a Redis source.
@@ -20,7 +21,9 @@ struct RedisConnector {
     /// Connects without logging in.
     func open(_ endpoint: Endpoint) throws -> RedisLink {
         let socket = try RedisSocket(endpoint, tls: settings.tls, timeout: settings.timeout, whileWaiting: whileWaiting)
-        return RedisLink(endpoint, socket)
+        let link = RedisLink(endpoint, socket)
+        link.soleDatabase = UInt64(settings.address.database?.number ?? 0)
+        return link
     }
 
     /// Connects and logs in.

@@ -10,7 +10,7 @@ func wallClockMilliseconds() -> UInt64 { UInt64(Date().timeIntervalSince1970 * 1
 extension RedisLink {
     enum KeyState {
         case absent
-        case present(DumpedValue)
+        case present(SourceValue)
         /// Another node of the Redis Cluster has the key.
         case elsewhere(Redirection)
     }
@@ -42,6 +42,9 @@ extension RedisLink {
         guard try select(database) else {
             for key in keys { try receive(key, .absent) }
             return
+        }
+        guard try !isKvrocks() else {
+            return try KvrocksKeys(self, in: database, isAsking: isAsking).read(keys, receive)
         }
         let opening = isAsking ? ["ASKING", "MULTI"] : ["MULTI"]
         let (head, exec) = (opening.flatMap { Self.encoded($0) }, Self.encoded("EXEC"))
@@ -105,14 +108,19 @@ extension RedisLink {
         }
         let line = try readLine()
         guard line.first == "$", let count = UInt64(line.dropFirst()) else {
-            let reply = try accepted(readValue(after: line), "DUMP")
-            guard reply == .null else { throw unexpected("an unexpected reply to DUMP") }
+            let reply = try readValue(after: line)
+            // The server has queued the command, so its refusal concerns only this key.
+            if case .error("ERR", let message) = reply {
+                return .present(SourceValue(key, unreadable: "the source refused DUMP (\(message))"))
+            }
+            guard try accepted(reply, "DUMP") == .null else { throw unexpected("an unexpected reply to DUMP") }
             return .absent
         }
         // DUMP found the key, so it also existed when its expiry was read. A negative time therefore means no expiry.
         var key = key
         key.expiresAt = time < 0 ? 0 : max(1, UInt64(time) + timeBase)
-        return .present(try DumpedValue(of: key, byteCount: count, from: self))
+        let dumped = try DumpedValue(of: key, byteCount: count, from: self)
+        return .present(SourceValue(key, read: dumped.forEachItem))
     }
 }
 

@@ -18,6 +18,12 @@ final class RedisLink {
         truncatesStrings: true,
         depthMax: 16
     )
+    private static let valueLimits = RESPReader.Limits(
+        lineBytesMax: stringBytesMax,
+        stringBytesMax: Limits.stringBytesMax + 1,
+        truncatesStrings: true,
+        depthMax: 16
+    )
     /// The limit for the long texts of INFO and CLUSTER NODES.
     private static let textBytesMax = 16 << 20
     /// The errors of a server that is starting, failing over or busy.
@@ -28,6 +34,11 @@ final class RedisLink {
     private var buffer = ByteBuffer()
     private var receivedBytes: UInt64 = 0
     private var database: UInt64 = 0
+    /// The number under which the keys of a server without databases are imported.
+    var soleDatabase: UInt64 = 0
+    /// Whether the server accepts any SELECT and ignores it, as Kvrocks and some proxies do; nil until that matters.
+    private var ignoresSelect: Bool?
+    private var knownIsKvrocks: Bool?
     /// The cached result of `expiryCommand`.
     var knownExpiryCommand: String?
     /// False once the server has refused MEMORY USAGE.
@@ -101,16 +112,24 @@ final class RedisLink {
         try infoIfAllowed("replication")?.currentHistory(at: endpoint)
     }
 
+    func isKvrocks() throws -> Bool {
+        if knownIsKvrocks == nil { knownIsKvrocks = try infoIfAllowed("server")?["kvrocks_version"] != nil }
+        return knownIsKvrocks == true
+    }
+
     /// Selects a database; returns false if the server does not have it.
     func select(_ number: UInt64) throws -> Bool {
         // Send SELECT only if the database changes, so that importing database 0 needs no permission for SELECT.
         guard number != database else { return true }
+        if ignoresSelect == true { return number == soleDatabase }
         let reply = try ask("SELECT \(number)")
         if case .error("ERR", let message) = reply, message.contains("out of range") || message.contains("cluster mode")
         {
             return false
         }
         try accepted(reply, "SELECT")
+        if ignoresSelect == nil { ignoresSelect = try probe("SELECT \(Int32.max)") == .simple("OK") }
+        if ignoresSelect == true { return number == soleDatabase }
         database = number
         return true
     }
@@ -164,9 +183,14 @@ final class RedisLink {
     func readValue() throws -> RESPValue { try readValue(after: readLine()) }
 
     /// Reads the rest of the reply whose first line is `line`.
-    func readValue(after line: String) throws -> RESPValue {
+    func readValue(after line: String) throws -> RESPValue { try readValue(after: line, Self.limits) }
+
+    /// Reads a reply whose strings are data, and may be as long as any that a cluster stores.
+    func readData() throws -> RESPValue { try readValue(after: readLine(), Self.valueLimits) }
+
+    private func readValue(after line: String, _ limits: RESPReader.Limits) throws -> RESPValue {
         var shown: String { "the line '\(shownText(Array(line.utf8.prefix(60))))'" }
-        var decoder = RESPDecoder(Self.limits)
+        var decoder = RESPDecoder(limits)
         var head = ByteBuffer(string: line + "\r\n")
         do {
             if let value = try decoder.next(&head) { return value }

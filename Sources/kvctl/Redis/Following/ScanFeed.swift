@@ -104,6 +104,10 @@ final class ScanFeed: SourceFeed {
             if try link.infoIfAllowed("memory")?.number("number_of_libraries") ?? 0 > 0 {
                 queue.job.leaveOut("the libraries of \(master.endpoint)", because: LeftOut.functions)
             }
+            let omissions = try KvrocksOmissions(link)
+            for part in omissions.libraries { queue.job.leaveOut(part.name, because: part.reason) }
+            queue.job.report(omissions.namespaces)
+            for warning in omissions.warnings { queue.job.tellOnce("warning: \(warning)") }
             scan = try KeyScan(link, scope: queue.job.scope)
             // Count the attempt only now, so that waiting for a replica to synchronize does not use up the attempts.
             try attempts.begin(at: master)

@@ -71,6 +71,15 @@ final class ServerImport {
         for master in layout.masters {
             try source.links.using(master.endpoint) { link in
                 _ = try link.info("replication")
+                guard try !link.isKvrocks() else {
+                    let problem =
+                        "cannot follow Kvrocks at \(master.endpoint), because it does not replicate as Redis does"
+                    throw CtlFailure(
+                        .error,
+                        "cannot_follow",
+                        "\(problem); stop the writers, and import without --follow"
+                    )
+                }
                 try link.read([Array("kvctl-import-probe".utf8)], in: 0, isAsking: source.isCluster) { _, _ in }
             }
         }

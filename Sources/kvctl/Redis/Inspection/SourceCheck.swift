@@ -78,6 +78,11 @@ final class SourceCheck {
                     users: users.isEmpty ? nil : users.compactMap(\.text),
                     notifications: try link.ask("CONFIG GET \(setting)")[field: setting]?.text
                 )
+                let omissions = try KvrocksOmissions(link)
+                for part in omissions.libraries + omissions.namespaces {
+                    _ = leftOut.add(part.name, because: part.reason)
+                }
+                for warning in omissions.warnings { report.note(warning) }
                 if memory?.number("number_of_libraries") ?? 0 > 0 {
                     _ = leftOut.add("the libraries of \(master.endpoint)", because: LeftOut.functions)
                 }
@@ -96,7 +101,7 @@ final class SourceCheck {
         }
     }
 
-    private func check(_ value: DumpedValue) throws {
+    private func check(_ value: SourceValue) throws {
         let (name, database) = (value.key.name, value.key.database)
         var (elements, bytes, longest) = (0, name.count, 0)
         var type: KeyType?
@@ -112,7 +117,13 @@ final class SourceCheck {
                 if part.type != .stream || StreamID(text: element.member[...]) != nil { elements += 1 }
                 let stored = part.type == .string ? limits.countedBytes(of: element.member) : element.member.count
                 bytes += stored + element.value.count
-                longest = max(longest, stored, element.value.count)
+                var valueBytes = element.value.count
+                if part.type == .stream, valueBytes > limits.stringBytesMax,
+                    case .entry(_, let fields) = StreamItem(member: element.member[...], value: element.value[...])
+                {
+                    valueBytes = fields.map(\.count).max() ?? 0
+                }
+                longest = max(longest, stored, valueBytes)
             }
         }
         reason = limits.refusal(of: longest, in: type) ?? reason

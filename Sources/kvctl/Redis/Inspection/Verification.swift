@@ -133,7 +133,7 @@ final class Verification {
     }
 
     private func difference(
-        _ value: DumpedValue?,
+        _ value: SourceValue?,
         _ copy: Fingerprint?,
         horizon: UInt64
     ) throws -> Fingerprint.Difference? {

@@ -12,12 +12,17 @@ final class KeyScan {
     private let link: RedisLink
     private var databases: ArraySlice<UInt64>
     private var cursor = Array("0".utf8)
+    private var restarts = ScanRestarts()
 
     init(_ link: RedisLink, scope: ImportScope) throws {
         self.link = link
         link.socket.patience = RedisSocket.silenceMax
         history = try link.currentHistory()
-        databases = try link.info("keyspace").databases.filter(scope.isAskedFor).ordered()[...]
+        var numbers = try link.info("keyspace").databases.filter(scope.isAskedFor)
+        // INFO misleads if the server ignores SELECT, or counts its keys only on demand as Kvrocks does.
+        let others = try scope.onlyDatabase.map { [$0] } ?? (link.isKvrocks() ? Database.selectable : [])
+        for number in others.map({ UInt64($0.number) }) where try link.select(number) { numbers.insert(number) }
+        databases = numbers.ordered()[...]
     }
 
     /// Returns the next keys, or nil at the end; a page can be empty, and a key can come twice.
@@ -31,8 +36,25 @@ final class KeyScan {
         let reply = try link.require("SCAN", [cursor, Array("COUNT".utf8), Array("\(Self.pageKeys)".utf8)]).elements
         guard reply.count == 2, let next = reply[0].bytes else { throw link.unexpected("an unexpected reply to SCAN") }
         cursor = next
-        if cursor.elementsEqual("0".utf8) { databases.removeFirst() }
+        try restarts.note(pageStartingWith: reply[1].elements.first?.bytes, at: link.endpoint)
+        if cursor.elementsEqual("0".utf8) { (databases, restarts) = (databases.dropFirst(), ScanRestarts()) }
         return (database, reply[1].elements.compactMap(\.bytes))
+    }
+}
+
+/// Stops a scan that would never end, because Kvrocks silently starts over if it has forgotten the cursor.
+struct ScanRestarts {
+    private static let countMax = 5
+
+    private var first: [UInt8]?
+    private var count = 0
+
+    mutating func note(pageStartingWith name: [UInt8]?, at endpoint: Endpoint) throws {
+        if name != nil, name == first { count += 1 }
+        first = first ?? name
+        guard count >= Self.countMax else { return }
+        let problem = "\(endpoint) keeps starting a scan from the beginning"
+        throw CtlFailure(.error, "source_protocol", "\(problem); stop other clients' scans, and import again")
     }
 }
 

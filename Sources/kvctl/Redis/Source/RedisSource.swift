@@ -119,7 +119,7 @@ final class RedisSource {
     }
 
     /// Reads the keys in any order, and passes nil for those that do not exist.
-    func read(_ keys: [[UInt8]], in database: UInt64, _ receive: ([UInt8], DumpedValue?) throws -> Void) throws {
+    func read(_ keys: [[UInt8]], in database: UInt64, _ receive: ([UInt8], SourceValue?) throws -> Void) throws {
         var routes = Dictionary(grouping: keys) {
             Route(endpoint: (layout.owner(of: $0) ?? layout.masters[0]).endpoint)
         }

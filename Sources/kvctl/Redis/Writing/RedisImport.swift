@@ -91,7 +91,8 @@ final class RedisImport {
             guard let key = storedKey(part.key.name, in: part.key.database, reports: part.isLast) else { break }
             part.key.name = key
             try store(part)
-        case .moduleValue(let key, _), .array(let key), .tooLarge(let key): try leaveOut(key, because: reason)
+        case .moduleValue(let key, _), .array(let key), .tooLarge(let key), .unreadable(let key, _):
+            try leaveOut(key, because: reason)
         case .attachment(let key, _):
             guard let key = storedKey(key.name, in: key.database, reports: false) else { break }
             leaveOut("a detail of \(shown(key))", because: reason)
