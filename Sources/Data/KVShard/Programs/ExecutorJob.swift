@@ -44,6 +44,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             if case .program(let code) = request.body {
                 answer = runProgram(code)
             } else {
+                if request.operation == .inSession { trial.allowCommands(count: 1, bytes: bytes.count) }
                 perform(request, bytes) { answer = $0.owned }
             }
             guard case .success = answer else { return false }
@@ -202,6 +203,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             }
             parts.append((request, bytes))
         }
+        trial.allowCommands(count: parts.count, bytes: encoded.count)
         for (position, part) in parts.enumerated() where part.request.operation == .check {
             var holds = false
             trial.run(part.bytes) { holds = $0.outcome == .done }

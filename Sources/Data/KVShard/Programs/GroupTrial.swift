@@ -60,6 +60,8 @@ package final class GroupTrial<Store: RowStore> {
     private var copies = RequestArena()
     /// The value of `writtenBytes` when the current job started.
     private var jobStart = 0
+    /// The limit on the current job's encoded writes.
+    private var jobBytesMax = 0
     private var heldBytes = 0
     /// The first key that the current job used.
     ///
@@ -163,7 +165,13 @@ package final class GroupTrial<Store: RowStore> {
     func beginJob() {
         (workBytesLeft, jobStart, heldBytes) = (limits.readBytesMax, writtenBytes, 0)
         (failure, obstacle, spansSlots, firstSlot) = (nil, nil, false, nil)
+        jobBytesMax = limits.writtenBytesMax
         firstKey.removeAll(keepingCapacity: true)
+    }
+
+    /// Lets the running transaction log its own commands if they fit into one entry, however low the setting is.
+    func allowCommands(count: Int, bytes: Int) {
+        jobBytesMax = max(jobBytesMax, min(bytes + count * EntryFormat.overheadBytesMax, limits.entryBytesMax))
     }
 
     /// Fails the running job; only the first error is kept.
@@ -201,7 +209,7 @@ package final class GroupTrial<Store: RowStore> {
 
     /// Throws if writing this many additional bytes would exceed the current job's write limit.
     func requireRoom(for bytes: Int) throws(ServiceError) {
-        if writtenBytes + bytes - jobStart > limits.writtenBytesMax { throw failing(with: limits.tooLarge) }
+        if writtenBytes + bytes - jobStart > jobBytesMax { throw failing(with: limits.tooLarge) }
     }
 
     // MARK: Shards
@@ -334,7 +342,7 @@ package final class GroupTrial<Store: RowStore> {
         writes.append(Write(request: request, slot: slot, shard: overlay.shard, epoch: overlay.mark.epoch))
         writtenBytes += request.count + EntryFormat.overheadBytesMax
         if writtenBytes - jobStart > limits.entryBytesMax || overlay.entry.allowance.use == .used { needsParts = true }
-        if writtenBytes - jobStart > limits.writtenBytesMax { fail(limits.tooLarge) }
+        if writtenBytes - jobStart > jobBytesMax { fail(limits.tooLarge) }
     }
 }
 

@@ -9,6 +9,19 @@ extension EndToEnd {
             "cluster.feature_level=1",
         ]
 
+        @Test func `may carry more than a lowered limit, as a lone command may`() throws {
+            try TestCluster.run(nodes: 1, settings: ["limits.atomic_bytes=1MiB"]) { cluster in
+                let client = try RESPConnection(port: cluster.node(1).resp, within: 60)
+                let (session, value) = (
+                    try client.ask("KV.SESSION", "OPEN").plain, String(repeating: "x", count: 700_000)
+                )
+                for exec in ["EXEC", "KV.SESSION DO \(session) 1 1 EXEC"] {
+                    try client.run("MULTI", "SET {t}a \(value)", "SET {t}b \(value)")
+                    #expect(try client.pipeline(exec) == ["[OK OK]"])
+                }
+            }
+        }
+
         @Test func `changes nothing, also in a session, and leaves the feature level alone`() throws {
             try TestCluster.run(nodes: 1, settings: Self.settings) { cluster in
                 let client = try RESPConnection(port: cluster.node(1).resp, within: 180)
