@@ -37,7 +37,7 @@ struct ElementReader {
             guard unitsLeft > 0 else { return nil }
             unitsLeft -= 1
             guard let encoding = try encodingOfNextUnit(&input) else { return try plainElement(&input) }
-            let bytes = try input.readString()
+            let bytes = try input.readBlock()
             if !input.hasSkippedString { block = try PackedEntries(encoding, bytes, offset: input.offset) }
         }
     }

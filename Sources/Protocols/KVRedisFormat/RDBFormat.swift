@@ -12,7 +12,7 @@ import KVBase
 package enum RDBFormat {
     /// The length of the signature and the version.
     package static let headerBytes = 9
-    /// The maximum size in bytes of a key, an element or a packed block that the reader loads into memory.
+    /// The maximum size in bytes of a key or an element that the reader loads into memory.
     package static let elementBytesMax = Limits.valueBytesMax
     /// The maximum number of elements in one part of a value.
     package static let partElementsMax = 5_000

@@ -98,6 +98,11 @@ struct RDBInput {
         return []
     }
 
+    /// Reads a packed block, whose framing makes it longer than the longest element or stream entry in it.
+    mutating func readBlock() throws(RDBError) -> [UInt8] {
+        try readString(skippingOver: 4 * RDBFormat.elementBytesMax)
+    }
+
     mutating func skipString() throws(RDBError) { _ = try readString(bytesMax: 0) }
 
     private mutating func readString(bytesMax: UInt64) throws(RDBError) -> [UInt8]? {

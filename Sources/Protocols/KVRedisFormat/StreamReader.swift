@@ -79,7 +79,7 @@ struct StreamReader {
 
     private mutating func openNode(_ input: inout RDBInput) throws(RDBError) {
         nodesLeft -= 1
-        let (key, block) = (try input.readString(), try input.readString())
+        let (key, block) = (try input.readString(), try input.readBlock())
         guard !input.hasSkippedString else { return }
         guard key.count == 16 else { throw input.damaged("a node of a stream has no id") }
         node = Node(firstID: Self.id(raw: key), entries: try PackedEntries(.listpack, block, offset: input.offset))

@@ -121,7 +121,10 @@ struct CollectionTransferTests {
         let summary = try await importer.run()
         #expect(
             summary.examples.map(\.reason)
-                == ["refused: ERR too long", "refused: an earlier part of this key was refused"]
+                == [
+                    "refused: ERR too long; the key has only its earlier parts",
+                    "refused: an earlier part of this key was refused",
+                ]
         )
         #expect(!sent(to: server).contains("RPUSH l d"))
         try await server.stop()

@@ -118,7 +118,7 @@ final class SourceCheck {
                 let stored = part.type == .string ? limits.countedBytes(of: element.member) : element.member.count
                 bytes += stored + element.value.count
                 var valueBytes = element.value.count
-                if part.type == .stream, valueBytes > limits.stringBytesMax,
+                if part.type == .stream, valueBytes > min(limits.stringBytesMax, Limits.valueBytesMax),
                     case .entry(_, let fields) = StreamItem(member: element.member[...], value: element.value[...])
                 {
                     valueBytes = fields.map(\.count).max() ?? 0

@@ -14,9 +14,8 @@ struct ValueLimits {
     }
 
     /// Why the cluster would refuse a string or an element of this size; nil if it would not.
-    ///
-    /// Elements also have a fixed limit of 16 MiB, which the RDB reader has applied already.
     func refusal(of byteCount: Int, in type: KeyType?) -> String? {
+        if type != .string, byteCount > Limits.valueBytesMax { return "an element is over 16 MiB" }
         // RESTORE accepts every string that APPEND can build.
         guard byteCount > max(stringBytesMax, type == .string ? Limits.valueBytesMax : 0) else { return nil }
         let subject = type == .string ? "a string" : "an element"
