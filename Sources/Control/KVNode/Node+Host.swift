@@ -3,6 +3,7 @@ package import KVBase
 package import KVEnvironment
 package import KVNodeCore
 package import KVOperations
+import KVReplication
 package import KVRequests
 import KVRouting
 package import KVService
@@ -10,6 +11,9 @@ package import KVService
 // The interface for the process that hosts the node.
 
 extension Node {
+    /// Leaves time for the rest of a shutdown within the 30 seconds that service managers usually allow.
+    private static let fetchNanosecondsMax: UInt64 = 10_000_000_000
+
     /// The current size of the block cache in bytes.
     ///
     /// Any thread may read this property.
@@ -57,13 +61,28 @@ extension Node {
             control.sentinel.updateSoon()
             // Let a running transaction round finish. Although this node no longer leads shard 0, it can still end the
             // round through the new leaders.
-            guard !requests.coordinator.isIdle else { return completion() }
+            guard !requests.coordinator.isIdle else { return awaitFetches(then: completion) }
             core.lifecycle.wait(
                 until: core.clock.monotonicNanoseconds + 500_000_000,
                 { self.requests.coordinator.isIdle },
-                then: completion
+                then: { self.awaitFetches(then: completion) }
             )
         }
+    }
+
+    /// Gives the peers time to fetch the replies to their writes, which may hold the only copy of a removed value.
+    private func awaitFetches(then completion: @escaping @Sendable () -> Void) {
+        guard core.host.answers.hasMessages else { return completion() }
+        core.lifecycle.wait(
+            until: core.clock.monotonicNanoseconds + Self.fetchNanosecondsMax,
+            { !self.core.host.answers.hasMessages },
+            then: { [self] in
+                if core.host.answers.hasMessages {
+                    core.log.warning("stopping before all long replies were fetched; their clients get an error")
+                }
+                completion()
+            }
+        )
     }
 
     /// Starts the node's sentinel, for the listener `resp_sentinel`.

@@ -83,6 +83,9 @@ package final class OpenAnswers: @unchecked Sendable {
     /// Whether `advance` has nothing to do.
     package var isIdle: Bool { entries.isEmpty && notices.isEmpty }
 
+    /// Whether a peer has yet to fetch a message, or a running write has reserved room for one.
+    package var hasMessages: Bool { shareBytes[.writeReplies, default: 0] + shareBytes[.transfers, default: 0] > 0 }
+
     // MARK: The budget
 
     package func hasRoom(in share: Share) -> Bool {

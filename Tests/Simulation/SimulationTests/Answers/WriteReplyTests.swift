@@ -67,6 +67,14 @@ struct WriteReplyTests {
         try stage.expectNoneOpen()
     }
 
+    @Test func `a leader that stops cleanly waits until its replies are fetched`() throws {
+        let slow = take(0..<1, isReading: false)
+        try stage.placed.run(for: .seconds(1))
+        stage.placed.tell(stage.leader) { node in node.handOver { node.stop {} } }
+        try stage.placed.run(for: .seconds(4))
+        try expectValues(1, at: slow)
+    }
+
     @Test func `a write that finds no room for a whole lease is refused without effect`() throws {
         let slow = [take(0..<1, isReading: false), take(1..<2, isReading: false)]
         try stage.placed.run(for: .seconds(1))
