@@ -111,6 +111,11 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
         leaveGate()
     }
 
+    private func failAtLimit(_ line: String) {
+        if order.isReadOnly { session.readGuard.noteFailure(of: sequence, ServiceError(.tooLarge, line)) }
+        fail(line)
+    }
+
     private func leaveGate() {
         if exchange(&isInGate, with: false), let slot { session.shared.scriptGate.leave(slot) }
     }
@@ -209,10 +214,10 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
         case .readAgain: read(host.keys.keys)
         case .runOnThread: if !runOnThread(view) { moveToLeader(placement.moveByPreference()) }
         case .move(let move): moveToLeader(move)
-        case .fail(let line): fail(line)
+        case .fail(let line): if case .refused = outcome { failAtLimit(line) } else { fail(line) }
         case .failAtLimit(let line):
             session.shared.scriptOverruns.add()
-            fail(line)
+            failAtLimit(line)
         }
     }
 

@@ -127,6 +127,7 @@ struct Transaction: CommandHandlers {
             session.destination.run(command, capture)
             guard let refusal = capture.refusal else { continue }
             if batch.items.count > first { batch.removeItems(from: first) }
+            session.readGuard.noteRefusal(of: queue)
             throw .discarding(becauseOf: refusal.text)
         }
         defer { batch.redirects = shared.settings.isRedirecting }

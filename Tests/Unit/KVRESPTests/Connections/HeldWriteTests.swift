@@ -83,6 +83,17 @@ struct HeldWriteTests {
         #expect(try harness.pipeline("DEL k") == ":1")
     }
 
+    @Test(
+        arguments: [
+            "MGET k %", "MULTI\r\nGET k\r\nGET %\r\nEXEC", "EVAL_RO \"return redis.call('MGET', 'k', ARGV[1])\" 0 %",
+        ]
+    )
+    func `a write is refused behind a read that has met a limit of the listener`(read: String) throws {
+        let text = read.replacing("%", with: String(repeating: "x", count: 5_000))
+        #expect(try harness.send("\(text)\r\nDEL k\r\n").contains("the write was not run"))
+        #expect(try harness.pipeline("DEL k") == ":1")
+    }
+
     @Test func `a failed read stops only the writes that depend on its key`() throws {
         let replies = try send("GET k\r\nSET b 1\r\nCOPY b k REPLACE\r\nDEL b\r\n", failingWith: .overloaded)
         #expect(replies.split(separator: "\r\n").map { $0.prefix(4) } == ["-OVE", "+OK", "-TRY", "-TRY"])

@@ -90,6 +90,7 @@ struct Dispatcher: SessionPart {
             }
             if session.subscriber.isListening { session.tracking.trackWrites(index, arguments) }
         } catch {
+            if !error.isCommandsOwn { session.readGuard.noteRefusal(of: index, arguments) }
             session.destination.replyError(error.text)
         }
         session.pipeline.endCommand()

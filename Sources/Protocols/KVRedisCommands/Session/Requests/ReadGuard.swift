@@ -26,7 +26,10 @@ struct ReadGuard: SessionPart {
 
     /// The failed reads, until all commands that the client sent without knowing of them have been handled.
     fileprivate final class FailedReads {
-        var last: UInt64 = 0
+        /// The last read that the service has failed.
+        var last: UInt64?
+        /// All errors are written once the commands before this sequence number are answered.
+        var end: UInt64 = 0
         /// Nil stands for all slots.
         var slots: Set<Slot>? = []
         var areRetryable = true
@@ -96,14 +99,41 @@ struct ReadGuard: SessionPart {
             !session.hasClientLeft, session.replies.contains(sequence), case let reply = session.replies[sequence],
             !reply.isSilent, !onlyInspects(Int(reply.command))
         else { return }
-        let (reads, isKnown) = (failed ?? FailedReads(), failed?.last == sequence)
-        (session.readGuardState.failed, session.readGuardState.isActive) = (reads, true)
-        (reads.last, reads.hasAllInput) = (max(reads.last, sequence), false)
-        reads.areRetryable = reads.areRetryable && error.isRetryable
+        let reads = failedReads(before: sequence + 1, isRetryable: error.isRetryable)
+        let isKnown = reads.last == sequence
+        reads.last = sequence
         guard !isKnown, reads.slots != nil else { return }
         var slots = session.readGuardState.submitted.filter { $0.tag >> 20 == sequence }.map { $0.slot }
         for read in logged?.slots ?? [] where read.sequence == sequence { slots.append(read.slot) }
         if slots.isEmpty { reads.slots = nil } else { reads.slots?.formUnion(slots) }
+    }
+
+    /// Notes a command that has met a limit before it made any request.
+    @inline(never)
+    func noteRefusal(of index: Int, _ arguments: Arguments) {
+        guard session.table.entries[index].flags.contains(.readOnly), !session.dispatcher.isSilent,
+            !onlyInspects(index)
+        else { return }
+        var slots: [Slot] = []
+        // A key that is too long cannot be removed either.
+        _ = visitOwnKeys(index, arguments) { if shared.limits.allows(key: $0) { slots.append(Slot(key: $0)) } }
+        guard !slots.isEmpty else { return }
+        let reads = failedReads(before: session.replies.tail, isRetryable: false)
+        reads.slots?.formUnion(slots)
+    }
+
+    /// Notes a transaction that has met a limit before it made any request.
+    func noteRefusal(of queue: CommandQueue) {
+        guard queue.onlyReads else { return }
+        for queued in queue.commands { queued.withArguments { noteRefusal(of: queued.index, $0) } }
+    }
+
+    private func failedReads(before end: UInt64, isRetryable: Bool) -> FailedReads {
+        let reads = failed ?? FailedReads()
+        (session.readGuardState.failed, session.readGuardState.isActive) = (reads, true)
+        (reads.end, reads.hasAllInput) = (max(reads.end, end), false)
+        reads.areRetryable = reads.areRetryable && isRetryable
+        return reads
     }
 
     /// Forgets the reads that no longer concern any write.
@@ -112,7 +142,7 @@ struct ReadGuard: SessionPart {
     @inline(never)
     func review() {
         if !hasLoggedReads { session.readGuardState.logged = nil }
-        if let failed, failed.last < session.replies.head, session.backlog.isWritable {
+        if let failed, failed.end <= session.replies.head, session.backlog.isWritable {
             if session.transport?.hasPendingInput != true { failed.hasAllInput = true }
             if failed.hasAllInput, !session.reader.hasInput { session.readGuardState.failed = nil }
         }
