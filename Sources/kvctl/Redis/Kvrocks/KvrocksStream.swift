@@ -27,13 +27,13 @@ struct KvrocksStream {
         let name = try value.required(group[field: "name"]?.bytes)
         // Kvrocks's count of read entries can be too low, so the cluster is left to work out the lag.
         try body(.group(name[...], lastID: id(group[field: "last-delivered-id"]), readCount: nil))
-        for consumer in try value.ask("XINFO CONSUMERS", group: name).elements {
+        for consumer in try value.ask("XINFO CONSUMERS", word: name).elements {
             let (idle, own) = (consumer[field: "idle"], try value.required(consumer[field: "name"]?.bytes))
             let activeAt = try moment(ago: consumer[field: "inactive"] ?? idle)
             try body(.consumer(own[...], group: name[...], seenAt: moment(ago: idle), activeAt: activeAt))
         }
         func pending(from start: StreamID) throws -> RESPValue {
-            try value.ask("XPENDING", group: name, "\(start) + \(KvrocksValue.pageElements)")
+            try value.ask("XPENDING", word: name, "\(start) + \(KvrocksValue.pageElements)")
         }
         try forEachRow(width: 4, page: pending) { id, row in
             let (owner, time, count) = try (value.required(row[1].bytes), moment(ago: row[2]), value.number(row[3]))

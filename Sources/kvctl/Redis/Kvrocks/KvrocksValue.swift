@@ -77,26 +77,31 @@ struct KvrocksValue {
 
     /// Passes the first and the last word of each element to `body`.
     private func scan(_ command: String, width: Int, _ body: ([UInt8], [UInt8]) throws -> Void) throws {
-        var (cursor, restarts) = ("0", ScanRestarts())
+        var (cursor, restarts) = (Array("0".utf8), ScanRestarts())
         repeat {
-            let reply = try ask(command, "\(cursor) COUNT \(Self.pageElements)").elements
+            let reply = try ask(command, word: cursor, "COUNT \(Self.pageElements)").elements
             let words = try required(reply.last).elements.map { try required($0.bytes) }
             try restarts.note(pageStartingWith: words.first, at: link.endpoint)
             for last in stride(from: width - 1, to: words.count, by: width) {
                 try body(words[last + 1 - width], words[last])
             }
-            cursor = try required(reply.first?.text)
-        } while cursor != "0"
+            cursor = try required(reply.first?.bytes)
+            // Without `redis-cursor-compatible`, the cursor is a full page's last member, even if that is `0`.
+            // Kvrocks drops one leading underscore from the cursor that it receives.
+            if words.count == width * Self.pageElements, cursor == words[words.count - width] {
+                cursor.insert(UInt8(ascii: "_"), at: 0)
+            }
+        } while !cursor.elementsEqual("0".utf8)
     }
 
     // MARK: Asking
 
     var tooLarge: Unreadable { Unreadable(reason: LeftOut.reason(.tooLarge(key)) ?? "") }
 
-    /// Sends a command with the key, a consumer group if one is given, and the words of `options`.
-    func ask(_ command: String, group: [UInt8]? = nil, _ options: String = "") throws -> RESPValue {
+    /// Sends a command with the key, a binary `word` if one is given, and the words of `options`.
+    func ask(_ command: String, word: [UInt8]? = nil, _ options: String = "") throws -> RESPValue {
         let words = options.utf8.split(separator: UInt8(ascii: " ")).map { Array($0) }
-        try link.request(RedisLink.encoded(command, [key.name] + (group.map { [$0] } ?? []) + words))
+        try link.request(RedisLink.encoded(command, [key.name] + (word.map { [$0] } ?? []) + words))
         return try accepted(link.readData(), command)
     }
 

@@ -44,6 +44,18 @@ extension EndToEnd {
             }
         }
 
+        @Test func `collections are complete if cursors are the names of members`() throws {
+            try run { source, address, cluster in
+                let numbers = (-999...500).map { "\($0)" }.joined(separator: " ")
+                let fields = (1...1_500).map { "_x\($0) v" }.joined(separator: " ")
+                try source.run("CONFIG SET redis-cursor-compatible no", "SADD set \(numbers)", "HSET hash \(fields)")
+                try cluster.kvctl("import", "--from", address).successfulText()
+                let target = try cluster.connect(1)
+                #expect(try target.ask("SCARD", "set") == .number(1_500))
+                #expect(try target.ask("HLEN", "hash") == .number(1_500))
+            }
+        }
+
         @Test(arguments: [("", 0), ("/2", 2)])
         func `the keys go to the database of the address, and no other changes`(suffix: String, number: Int) throws {
             try run { source, address, cluster in
