@@ -27,7 +27,9 @@ struct KvrocksStream {
         let name = try value.required(group[field: "name"]?.bytes)
         // Kvrocks's count of read entries can be too low, so the cluster is left to work out the lag.
         try body(.group(name[...], lastID: id(group[field: "last-delivered-id"]), readCount: nil))
-        for consumer in try value.ask("XINFO CONSUMERS", word: name).elements {
+        // Kvrocks 2.14 goes on to list the consumers of the following groups.
+        let consumerCount = max(0, Int(try value.number(group[field: "consumers"])))
+        for consumer in try value.ask("XINFO CONSUMERS", word: name).elements.prefix(consumerCount) {
             let (idle, own) = (consumer[field: "idle"], try value.required(consumer[field: "name"]?.bytes))
             let activeAt = try moment(ago: consumer[field: "inactive"] ?? idle)
             try body(.consumer(own[...], group: name[...], seenAt: moment(ago: idle), activeAt: activeAt))

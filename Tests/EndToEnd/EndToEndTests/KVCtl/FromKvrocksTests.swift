@@ -56,6 +56,17 @@ extension EndToEnd {
             }
         }
 
+        @Test func `a group gets only its own consumers`() throws {
+            try run { source, address, cluster in
+                try source.run("XGROUP CREATE stream a 0 MKSTREAM", "XGROUP CREATE stream b 0")
+                try source.run("XGROUP CREATECONSUMER stream a one", "XGROUP CREATECONSUMER stream b two")
+                try cluster.kvctl("import", "--from", address).successfulText()
+                let target = try cluster.connect(1)
+                #expect(try target.ask("XGROUP", "CREATECONSUMER", "stream", "a", "one") == .number(0))
+                #expect(try target.ask("XGROUP", "CREATECONSUMER", "stream", "a", "two") == .number(1))
+            }
+        }
+
         @Test(arguments: [("", 0), ("/2", 2)])
         func `the keys go to the database of the address, and no other changes`(suffix: String, number: Int) throws {
             try run { source, address, cluster in
