@@ -14,8 +14,8 @@ package protocol ByteStream: AnyObject {
     var isWritable: Bool { get }
     /// A count that grows whenever the other side reads; it costs a system call.
     var deliveredBytes: Int { get }
-    /// Whether input has reached this host that the owner has not received; it costs a system call.
-    var hasPendingInput: Bool { get }
+    /// An upper bound on the input that has reached this host, but not yet the owner; it costs a system call.
+    var pendingInputBytes: Int { get }
     /// The error that has broken the connection, if any.
     var failure: (any Error)? { get }
 
@@ -42,7 +42,7 @@ package protocol ByteStream: AnyObject {
 
 extension ByteStream {
     /// The default suits a stream that never holds back input.
-    package var hasPendingInput: Bool { false }
+    package var pendingInputBytes: Int { 0 }
 }
 
 package protocol ByteStreamOwner: AnyObject {

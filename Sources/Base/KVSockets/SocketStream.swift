@@ -61,10 +61,11 @@ final class SocketStream: ByteStream {
         return writtenBytes - (stage == .closed ? 0 : StallWatch.bytesInKernel(of: descriptor))
     }
 
-    var hasPendingInput: Bool {
+    var pendingInputBytes: Int {
         var count: CInt = 0
         if stage != .closed { _ = ioctl(descriptor, UInt(FIONREAD), &count) }
-        return count > 0 || heldInput != nil || receiveSlot != nil
+        // A read that has not been delivered has at most 64 KiB.
+        return Int(count) + (heldInput != nil || receiveSlot != nil ? 64 << 10 : 0)
     }
 
     func open(for owner: (any ByteStreamOwner)?) {

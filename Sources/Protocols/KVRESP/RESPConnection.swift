@@ -67,7 +67,7 @@ final class RESPConnection: ByteStreamOwner, SessionTransport {
         if hasClientLeft { session.clientLeft() }
     }
 
-    var hasPendingInput: Bool { stream.hasPendingInput }
+    var pendingInputBytes: Int { stream.pendingInputBytes }
 
     func send(_ bytes: ByteBuffer) { stream.send(bytes) }
 

@@ -22,7 +22,7 @@ package final class FakeStream: ByteStream {
 
     package var queuedBytes = 0 { didSet { owner?.streamQueueChanged() } }
     package var deliveredBytes = 0
-    package var hasPendingInput = false
+    package var pendingInputBytes = 0
     package private(set) var isReading = true
     package var failure: (any Error)? { nil }
 

@@ -155,7 +155,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     /// A closing session discards the input.
     package func receive(_ bytes: ByteBuffer) {
         shared.receivedBytes.add(UInt64(bytes.readableBytes))
-        if !isClosing { bytes.withUnsafeReadableBytes(reader.read) }
+        if !isClosing { bytes.withUnsafeReadableBytes(reader.receive) }
     }
 
     /// Submits the requests of the commands received so far.

@@ -18,8 +18,8 @@ package protocol SessionTransport: AnyObject {
     /// Resumes reading from the connection, which was paused while `RedisSession.wantsInput` was false.
     func resumeReading()
 
-    /// Whether input has reached this host that the session has not received yet.
-    var hasPendingInput: Bool { get }
+    /// An upper bound on the input that has reached this host, but not yet the session.
+    var pendingInputBytes: Int { get }
 
     /// Whether the session should pause, given that it holds `bytes` of output in addition to the backlog.
     func isCongested(adding bytes: Int) -> Bool
@@ -36,7 +36,7 @@ extension SessionTransport {
     package var isLingering: Bool { false }
     package func finish(lingering: Bool) { close() }
     package func resumeReading() {}
-    package var hasPendingInput: Bool { false }
+    package var pendingInputBytes: Int { 0 }
     package func isCongested(adding bytes: Int) -> Bool { false }
     package func countUnread(_ bytes: Int) {}
     package func recountUnread() {}

@@ -106,12 +106,19 @@ struct HeldWriteTests {
 
     @Test(arguments: [false, true])
     func `a later write is refused only if it was sent before the error`(wasInSocket: Bool) throws {
-        try harness.channel.fakeStream().hasPendingInput = wasInSocket
+        try harness.channel.fakeStream().pendingInputBytes = wasInSocket ? 7 : 0
         _ = try send("GET k\r\n", failingWith: .tooLarge)
-        try harness.channel.fakeStream().hasPendingInput = false
+        try harness.channel.fakeStream().pendingInputBytes = 0
         _ = try harness.pipeline("DEL k")
         #expect(isKept == wasInSocket)
         #expect(try harness.pipeline("SET k v") == "+OK")
+    }
+
+    @Test func `the refusals end although a busy client's socket is never empty`() throws {
+        try harness.channel.fakeStream().pendingInputBytes = 7
+        _ = try send("GET k\r\n", failingWith: .tooLarge)
+        #expect(try harness.send("DEL k\r\n").contains("the write was not run"))
+        #expect(try harness.send("DEL k\r\n") == ":1\r\n")
     }
 
     @Test func `an MGET over the limit keeps its values`() throws {

@@ -16,6 +16,7 @@ struct CommandReader: SessionPart {
         /// The command with a long argument that is being read, and the memory that it holds outside `input`.
         fileprivate var longCommand: LongCommand?
         fileprivate var longCommandBytes = 0
+        fileprivate var receivedBytes = 0
         fileprivate var isProcessing = false
         fileprivate var isPaused = false
         /// Whether the client must back off because the node was overloaded.
@@ -45,8 +46,21 @@ struct CommandReader: SessionPart {
     /// When an incomplete command began to arrive, in nanoseconds of uptime; nil if there is none.
     var partSince: UInt64? { state.partSince }
 
+    /// The size of all input since the session began.
+    var receivedBytes: Int { state.receivedBytes }
+
+    /// Whether all commands that begin in the first `bytes` of the input have been dispatched.
+    func hasHandled(bytes: Int) -> Bool {
+        state.longCommand == nil && receivedBytes - inputBytes - session.readAhead.byteCount >= bytes
+    }
+
+    func receive(_ bytes: UnsafeRawBufferPointer) {
+        state.receivedBytes += bytes.count
+        read(bytes)
+    }
+
     /// Takes the next bytes; the reader stays paused for as long as the `ReadAhead` has earlier ones.
-    func read(_ bytes: UnsafeRawBufferPointer) {
+    private func read(_ bytes: UnsafeRawBufferPointer) {
         if state.isPaused, keepsAhead { return session.readAhead.append(bytes) }
         if state.input.readableBytes == 0, !state.isPaused, mayProcess() {
             state.borrowedBytes = bytes.count

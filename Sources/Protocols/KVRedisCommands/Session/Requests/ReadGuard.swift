@@ -33,8 +33,8 @@ struct ReadGuard: SessionPart {
         /// Nil stands for all slots.
         var slots: Set<Slot>? = []
         var areRetryable = true
-        /// Whether the socket has been empty since the last error was written.
-        var hasAllInput = false
+        /// How many bytes of input had reached this host when the last error was sent.
+        var inputEnd = Int.max
     }
 
     let session: RedisSession
@@ -131,7 +131,7 @@ struct ReadGuard: SessionPart {
     private func failedReads(before end: UInt64, isRetryable: Bool) -> FailedReads {
         let reads = failed ?? FailedReads()
         (session.readGuardState.failed, session.readGuardState.isActive) = (reads, true)
-        (reads.end, reads.hasAllInput) = (max(reads.end, end), false)
+        (reads.end, reads.inputEnd) = (max(reads.end, end), .max)
         reads.areRetryable = reads.areRetryable && isRetryable
         return reads
     }
@@ -143,8 +143,10 @@ struct ReadGuard: SessionPart {
     func review() {
         if !hasLoggedReads { session.readGuardState.logged = nil }
         if let failed, failed.end <= session.replies.head, session.backlog.isWritable {
-            if session.transport?.hasPendingInput != true { failed.hasAllInput = true }
-            if failed.hasAllInput, !session.reader.hasInput { session.readGuardState.failed = nil }
+            // TLS makes the pending bytes an overestimate, which a later review corrects.
+            let arrived = session.reader.receivedBytes + (session.transport?.pendingInputBytes ?? 0)
+            failed.inputEnd = min(failed.inputEnd, arrived)
+            if session.reader.hasHandled(bytes: failed.inputEnd) { session.readGuardState.failed = nil }
         }
         session.readGuardState.isActive = logged != nil || failed != nil
     }

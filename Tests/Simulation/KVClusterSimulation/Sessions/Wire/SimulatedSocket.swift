@@ -74,7 +74,7 @@ final class SimulatedSocket: ByteStream, @unchecked Sendable {
 
     // MARK: The node's end
 
-    var hasPendingInput: Bool { readBytes < arrivedBytes }
+    var pendingInputBytes: Int { arrivedBytes - readBytes }
     var queuedBytes: Int { isClosed ? 0 : sentBytes - acceptedBytes }
 
     func open(for owner: (any ByteStreamOwner)?) {
