@@ -40,10 +40,10 @@ struct SessionPlan: Sendable {
             options.strings || focus.map { $0.needsLongStrings || $0.keyKind == nil && random.chance(0.4) } == true
         self.focus = focus
         self.seed = random.next()
-        pageSize = hasLongStrings ? StringPageSize(shift: random.chance(0.85) ? 4 : 6) : nil
+        pageSize = hasLongStrings ? StringPageSize(shift: random.chance(0.85) || options.limits ? 4 : 6) : nil
         staysAtLowLevel = !hasLongStrings && focus?.favourite == nil && random.chance(0.15)
         isDivided = !staysAtLowLevel && random.chance(0.35) || focus?.needsGroups == true
-        movesShards = random.chance(isDivided ? 0.35 : 0.12)
+        movesShards = random.chance(isDivided ? 0.35 : 0.12) || focus?.limit == .parkedRequests
         splitsShards = !staysAtLowLevel && random.chance(0.2)
         // A fault excuses most refusals.
         hasFaults = random.chance(options.limits ? 0.2 : 0.7)
@@ -79,7 +79,7 @@ struct SessionPlan: Sendable {
             // These faults last for the whole run, so they would excuse every refusal.
             options.faults.subtract([.loss, .duplication, .reordering, .damage, .clock])
             options.faultPauseNanosecondsMax = 3_000_000_000
-            options.readsAtFollowers = !seed.isMultiple(of: 2)
+            options.readsAtFollowers = !seed.isMultiple(of: 2) && focus?.limit != .linkReplyBytes
         }
         guard pageSize != nil else { return options }
         if hasFaults, seed.isMultiple(of: 3) { options.faults.insert(.diskFull) }
@@ -113,6 +113,10 @@ struct SessionPlan: Sendable {
         if !shrinksLimits, random.chance(0.25) { settings.group.atomicLimits.bytesMax = size(2 << 10, 8 << 10) }
         if !shrinksLimits, random.chance(0.15) { settings.group.atomicLimits.readBytesMax = size(4 << 10, 32 << 10) }
         if !shrinksLimits, random.chance(0.2) { settings.group.atomicLimits.working.bytesMax = size(8 << 10, 64 << 10) }
+        // An entry must hold one part of a large write.
+        for bytes in [Limit.entryRowBytes, .entryPageBytes].compactMap({ limits.values[$0] }) {
+            settings.group.atomicLimits.partBytes = min(settings.group.atomicLimits.partBytes, bytes / 2)
+        }
         if random.chance(0.7) { settings.replyBytesMax = size(8 << 10, 24 << 10, 64 << 10, 16 << 20) }
         if random.chance(0.15) { settings.group.readBytesMax = 1 << 10 }
         if random.chance(0.15) { settings.group.applyBytesMax = 200 }

@@ -24,7 +24,8 @@ final class SessionWorkload: @unchecked Sendable {
     init(_ cluster: SimulatedCluster, _ plan: SessionPlan, report: @escaping (String, String) -> Void) {
         let stage = SessionStage(cluster, plan, report: report)
         self.stage = stage
-        clients = (0..<2 + stage.random.below(4)).map { _ in SessionClient(stage) }
+        let clientCount = plan.focus?.favourite != nil ? 5 : 2 + stage.random.below(4)
+        clients = (0..<clientCount).map { _ in SessionClient(stage) }
         subscriber = plan.staysAtLowLevel ? nil : SessionSubscriber(stage)
         cluster.onReplicaApplied = { [unowned self] host, replica in
             if let difference = marks.compare(replica, on: host.id) { stage.report(.applied, difference) }

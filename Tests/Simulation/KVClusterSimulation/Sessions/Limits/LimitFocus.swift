@@ -4,6 +4,13 @@ import KVRequests
 ///
 /// Consecutive seeds take the limits in turn, so that a batch meets even those that chance seldom reaches.
 struct LimitFocus {
+    /// The limits that only several requests together meet get more turns.
+    private static let turns = Limit.allCases + seldomMet + seldomMet
+    private static let seldomMet: [Limit] = [
+        .coordinatorJobs, .coordinatorBytes, .coordinatorRoundBytes, .lockWaiterBytes, .waitingScans, .linkReplyBytes,
+        .stringBytes,
+    ]
+
     let limit: Limit
     private(set) var needsGroups = false
     private(set) var needsLongStrings = false
@@ -12,7 +19,7 @@ struct LimitFocus {
     private(set) var favourite: RequestMaker.Kind?
 
     init(seed: UInt64) {
-        limit = Limit.allCases[Int(seed % UInt64(Limit.allCases.count))]
+        limit = Self.turns[Int(seed % UInt64(Self.turns.count))]
         switch limit {
         case .stringBytes, .uploadMilliseconds, .answerLeaseMilliseconds, .answerShareBytes:
             (needsLongStrings, favourite) = (true, .command)
@@ -23,12 +30,14 @@ struct LimitFocus {
         case .watchedKeys: favourite = .watchedTransaction
         case .waitingScans: favourite = .keyCount
         case .sessionResults, .sessionResultBytes: favourite = .sessionWrite
-        case .executorJobs, .executorBytes, .atomicReadBytes, .workingBytes, .scriptReplyBytes, .entryPageBytes:
+        case .executorJobs, .executorBytes, .atomicReadBytes, .scriptReplyBytes, .entryPageBytes:
             (keyKind, favourite) = (.list, .script)
-        case .commandHeldBytes, .commandReadBytes, .collectionReplyBytes: (keyKind, favourite) = (.set, .transaction)
+        case .workingBytes, .commandHeldBytes, .commandReadBytes, .collectionReplyBytes:
+            (keyKind, favourite) = (.set, .transaction)
         case .entryRowBytes, .transactionReplyBytes, .homeTransactionReplyBytes:
             (keyKind, favourite) = (.string, .transaction)
-        case .viewPartBytes, .homeViewBytes, .linkReplyBytes: (keyKind, favourite) = (.string, .command)
+        case .viewPartBytes, .homeViewBytes: (keyKind, favourite) = (.string, .command)
+        case .linkReplyBytes: (keyKind, favourite) = (.string, .reads)
         default: break
         }
     }

@@ -37,21 +37,22 @@ extension Limit {
     fileprivate var shrunkRange: ClosedRange<Int> {
         switch self {
         case .keyBytes: 100...ModelCommand.keyPaddingBytes
-        case .stringBytes: 3_000...12_000
+        case .stringBytes: 4_200...12_000
         case .elementBytes: 1_000...5_000
         case .messageBytes: 50...200
         case .commandArguments: 12...24
         case .commandBytes, .argumentBytes, .queuedCommandBytes, .atomicBytes, .scriptReplyBytes: 2_000...12_000
         case .watchedKeys, .blockingKeys, .scriptKeys, .loopScriptKeys, .sessionResults: 1...2
-        case .atomicReadBytes, .workingBytes, .commandReadBytes: 4_000...40_000
+        case .atomicReadBytes, .commandReadBytes: 2_000...40_000
+        case .workingBytes: 100...10_000
         case .collectionReplyBytes, .transactionReplyBytes: 1_000...12_000
         case .commandHeldBytes: 100...2_000
-        // An entry must hold one part of a large write.
-        case .entryRowBytes, .entryPageBytes: 5_000...20_000
+        case .entryRowBytes, .entryPageBytes: 3_000...20_000
         case .sessionResultBytes: 100...2_000
-        case .uploadMilliseconds: 5...100
+        case .uploadMilliseconds: 1...30
         case .executorJobs, .coordinatorJobs, .lockWaiters, .waitingScans, .parkedRequests: 1...3
-        case .executorBytes, .uncommittedBytes: 2_000...20_000
+        case .executorBytes: 2_000...20_000
+        case .uncommittedBytes: 100...5_000
         case .coordinatorBytes, .lockWaiterBytes: 10...500
         case .waitingReads, .forwardedRequests: 4...20
         case .viewPartBytes, .homeViewBytes, .homeTransactionReplyBytes, .homeFetchBytes: 10...1_000
