@@ -32,12 +32,13 @@ struct LimitFocus {
         case .sessionResults, .sessionResultBytes: favourite = .sessionWrite
         case .executorJobs, .executorBytes, .atomicReadBytes, .scriptReplyBytes, .entryPageBytes:
             (keyKind, favourite) = (.list, .script)
-        case .workingBytes, .commandHeldBytes, .commandReadBytes, .collectionReplyBytes:
+        case .commandHeldBytes, .commandReadBytes, .collectionReplyBytes:
             (keyKind, favourite) = (.set, .transaction)
         case .entryRowBytes, .transactionReplyBytes, .homeTransactionReplyBytes:
             (keyKind, favourite) = (.string, .transaction)
         case .viewPartBytes, .homeViewBytes: (keyKind, favourite) = (.string, .command)
         case .linkReplyBytes: (keyKind, favourite) = (.string, .reads)
+        case .workingBytes: (needsGroups, keyKind) = (true, .string)
         default: break
         }
     }

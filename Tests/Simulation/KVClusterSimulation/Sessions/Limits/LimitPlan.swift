@@ -16,6 +16,8 @@ struct LimitPlan: CustomStringConvertible {
             values[limit] = range.lowerBound + random.below(1 + random.below(range.count))
         }
         values[focus] = focus.shrunkRange.lowerBound
+        // A transaction may always use twice its limit on writes.
+        if focus == .workingBytes { values[.atomicBytes] = Limit.atomicBytes.shrunkRange.lowerBound }
         // As with the built-in values, one part of a long reply must fit into the limits of a command.
         let commandLimits: [Limit] = [.commandReadBytes, .commandHeldBytes, .collectionReplyBytes]
         if commandLimits.contains(focus) { values[.listingPartBytes] = nil }
