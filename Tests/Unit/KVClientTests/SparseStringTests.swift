@@ -38,6 +38,14 @@ struct SparseStringTests {
         #expect(long.alternative(after: "ERR", "string exceeds maximum allowed size") == nil)
     }
 
+    @Test func `a bitmap with too many pages is never written range by range`() {
+        var string = SparseString()
+        let byte: [UInt8] = [1]
+        for page in 0...16_384 { byte.withUnsafeBytes { string.append($0, at: page * 8_192) } }
+        let load = StringLoad(key: [0x6b], string, expiry: .keep)
+        #expect(shown(load.alternative(after: "ERR", "the value is too large for RESTORE")) == ["SET k …"])
+    }
+
     @Test func `a dense string is set, and restored if it is over the limit for arguments`() {
         let load = StringLoad(key: [0x6b], [UInt8](repeating: 1, count: 100_000), expiry: .keep)
         #expect(shown([load.command]) == ["SET k …"] && load.alternative(after: "OOM", "") == nil)

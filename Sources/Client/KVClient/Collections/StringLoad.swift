@@ -57,7 +57,10 @@ package struct StringLoad: Sendable {
         switch value {
         case .whole(let string): return [setting(string)]
         case .sparse(let string):
-            guard string.length > Limits.stringBytesDefault else { return [setting(string.whole)] }
+            // With too many pages, an earlier release stops the transaction halfway, but refuses a SET cleanly.
+            guard string.length > Limits.stringBytesDefault, string.storedBytes <= Limits.stringBytesDefault else {
+                return [setting(string.whole)]
+            }
             var commands = [words("DEL") + [key]]
             func write(_ bytes: [UInt8], at offset: Int) {
                 commands.append([Array("SETRANGE".utf8), key, Array("\(offset)".utf8), bytes])
