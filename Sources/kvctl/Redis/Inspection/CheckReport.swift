@@ -25,6 +25,8 @@ struct CheckReport: InspectionReport {
         "acl", "bgrewriteaof", "bgsave", "cluster", "config", "debug", "failover", "lastsave", "latency", "memory",
         "migrate", "module", "psync", "replconf", "replicaof", "save", "sentinel", "shutdown", "slaveof", "sync",
         "trimslots",
+        // These belong to Kvrocks, to which kvctl itself sends NAMESPACE.
+        "clusterx", "compact", "namespace",
     ]
 
     let source: String

@@ -76,6 +76,7 @@ extension EndToEnd {
                 #expect(try cluster.kvctl("import", "--from", address + suffix, "--follow").code == 1)
                 try cluster.kvctl("import", "--from", address + suffix, "--delete-others").successfulText()
                 try cluster.kvctl("import", "--from", address + suffix, "--verify").successfulText()
+                try cluster.kvctl("import", "--from", address + suffix, "--check").successfulText()
                 for database in 0...3 {
                     #expect(try Array(target.contents(database: database).keys) == [database == number ? "new" : "old"])
                 }
