@@ -38,7 +38,7 @@ final class ScanFeed: SourceFeed {
             ? "changes come from keyspace notifications, which do not cover FLUSHALL, FLUSHDB, SWAPDB and consumer "
                 + "groups. Consumer groups are copied again at the end"
             : "a key that is written meanwhile may be missing or outdated"
-        queue.job.tellOnce("SCAN and DUMP do not give a snapshot: \(limit). Confirm the result with --verify")
+        queue.job.tellOnce("scans do not give a snapshot: \(limit). Confirm the result with --verify")
     }
 
     private var links: RedisLinks { queue.source.links }

@@ -136,7 +136,7 @@ final class ServerImport {
         do {
             return try feeds[master]?.advance(mayFetchSnapshot: !feeds.values.contains { $0.holdsSnapshot }) ?? false
         } catch let refusal as ReplicaFeed.Refused {
-            job.tell("Redis at \(master.endpoint) refuses replicas (\(refusal.reply)); using SCAN and DUMP instead")
+            job.tell("Redis at \(master.endpoint) refuses replicas (\(refusal.reply)); scanning its keys instead")
             feeds[master] = scanFeed(master)
             return true
         }
