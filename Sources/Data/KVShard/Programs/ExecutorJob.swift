@@ -87,7 +87,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         let bytes = isKept ? trial.keep(encoded) : encoded
         guard let request = try? Request(bytes),
             request.operation.mayBeInTransaction || request.operation == .transaction || request.operation == .across
-        else { return body(.failed(Self.undecodable)) }
+        else { return body(.failed(trial.failing(with: Self.undecodable))) }
         if isKept {
             trial.run(request, keptAs: bytes, body)
             return
@@ -105,8 +105,12 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         try trial.visitKeys(in: range, body)
     }
 
+    /// A handler has encoded the request, so decoding fails only at a ceiling of the format.
     private static var undecodable: ServiceError {
-        ServiceError(.badRequest, "this request cannot run in a script or a transaction")
+        ServiceError(
+            .tooLarge,
+            "a command cannot be logged, so nothing was done: keep each element within \(Limits.valueBytesMax) bytes"
+        )
     }
 
     // MARK: Requests
@@ -137,7 +141,9 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             }
         case .claim(let stamp, let inner): claim(stamp, in: request.slot, inner, body)
         case .across(let bytes):
-            guard let inner = try? Request(bytes, from: .logged) else { return body(.failed(Self.undecodable)) }
+            guard let inner = try? Request(bytes, from: .logged) else {
+                return body(.failed(trial.failing(with: Self.undecodable)))
+            }
             if case .transaction(let requests) = inner.body { return transact(requests, body) }
             // A single-key command needs no multi-slot handling. It was wrapped in an `.across` request only because it
             // is too long for one log entry. A repair is the exception, because only its rows may be logged.
@@ -146,7 +152,9 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             }
             guard let shift = shift(in: request.slot) else { return trial.runAcross(inner, body) }
             Self.inLoggedTime(bytes, shift).withUnsafeBytes { bytes in
-                guard let moved = try? Request(bytes, from: .logged) else { return body(.failed(Self.undecodable)) }
+                guard let moved = try? Request(bytes, from: .logged) else {
+                    return body(.failed(trial.failing(with: Self.undecodable)))
+                }
                 trial.runAcross(moved) { $0.movingMoments(earlierBy: shift, isOfTransaction: false, body) }
             }
         default:
@@ -199,7 +207,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         var (reader, parts) = (ByteReader(encoded), [(request: Request, bytes: UnsafeRawBufferPointer)]())
         while !reader.isAtEnd {
             guard let bytes = try? reader.readLengthPrefixed(), let request = try? Request(bytes, from: .logged) else {
-                return body(.failed(Self.undecodable))
+                return body(.failed(trial.failing(with: Self.undecodable)))
             }
             parts.append((request, bytes))
         }

@@ -22,6 +22,17 @@ extension EndToEnd {
             }
         }
 
+        @Test func `is undone if its script builds too long an element, and catches the error`() throws {
+            try TestCluster.run(nodes: 1, settings: ["limits.atomic_bytes=64MiB"]) { cluster in
+                let client = try RESPConnection(port: cluster.node(1).resp, within: 60)
+                let script = "redis.pcall('RPUSH', KEYS[1], string.rep(string.rep('x', 1024), 17 * 1024))"
+                try client.run("SET source 1", "MULTI", "DEL source")
+                _ = try client.ask("EVAL", script, "1", "list")
+                #expect(try client.ask("EXEC").plain.contains("keep each element within"))
+                #expect(try client.ask("EXISTS", "source") == .number(1))
+            }
+        }
+
         @Test func `changes nothing, also in a session, and leaves the feature level alone`() throws {
             try TestCluster.run(nodes: 1, settings: Self.settings) { cluster in
                 let client = try RESPConnection(port: cluster.node(1).resp, within: 180)
