@@ -10,17 +10,6 @@ package struct DumpPayload: Equatable, Sendable {
         case tooLarge
     }
 
-    /// A stream entry that cannot be encoded in a form that both old and new Redis servers can read.
-    package struct UnsafeEntry: Error, CustomStringConvertible {
-        let id: StreamID
-        let byteCount: Int
-
-        package var description: String {
-            "the stream's entry \(id) has a field or value of exactly \(byteCount) bytes; old and new Redis servers "
-                + "encode that length differently, and can crash on the other form"
-        }
-    }
-
     /// The overhead counted for each element, so that the size limit also bounds the number of elements.
     package static let bytesPerElement = 32
     /// The largest value that is decoded by default.
@@ -74,14 +63,12 @@ package struct DumpPayload: Equatable, Sendable {
 
     /// Encodes the payload in the oldest RDB version that can represent the value, so that as many Redis servers as
     /// possible accept it.
-    package func encoded() throws(UnsafeEntry) -> [UInt8] {
+    package func encoded() -> [UInt8] {
         var output = RDBOutput()
         do {
             let version = try type == .stream ? appendStream(to: &output) : appendElements(to: &output)
             output.bytes.append(littleEndian: version)
             try output.finish()
-        } catch let entry as UnsafeEntry {
-            throw entry
         } catch {
             preconditionFailure("a value in memory is readable and has correct counts: \(error)")
         }
@@ -112,9 +99,9 @@ package struct DumpPayload: Equatable, Sendable {
     private func appendStream(to output: inout RDBOutput) throws -> UInt16 {
         let stream = ListedStream(elements)
         let writer = try StreamWriter(stream, padsSizes: false)
-        if let (id, byteCount) = writer.ambiguity { throw UnsafeEntry(id: id, byteCount: byteCount) }
         output.bytes.append((stream.hasConsumers ? RDBValueType.stream3 : .stream2).byte)
         try writer.append(to: &output)
+        if writer.isAmbiguous { return RDBFormat.versionOnlyForKV }
         return stream.hasConsumers ? 11 : 10
     }
 

@@ -25,6 +25,8 @@ package enum RDBFormat {
     /// The RDB format version used by Redis 2.6, the release that introduced DUMP.
     static let firstVersionWithDump: UInt16 = 6
     static let firstVersionWithFieldExpiry: UInt16 = 12
+    /// A version that Redis and Valkey refuse, for payloads that could crash some of their releases.
+    static let versionOnlyForKV: UInt16 = 79
     static let payloadFooterBytes = 10
     /// The maximum expiry time of a hash field, in milliseconds since 1970.
     static let fieldExpiryMax: UInt64 = (1 << 48) - 1

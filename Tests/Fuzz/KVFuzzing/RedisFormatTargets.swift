@@ -53,7 +53,7 @@ enum RedisFormatTargets {
         let stream = items.map(\.encoded).map { RedisElement($0.member, value: $0.value) }
         return RedisType.allCases.compactMap { type in
             let elements = type == .stream ? stream : Array(repeating: element, count: type == .string ? 1 : 3)
-            return try? Array(DumpPayload(type, elements).encoded().dropLast(8))
+            return Array(DumpPayload(type, elements).encoded().dropLast(8))
         }
     }
 

@@ -113,9 +113,9 @@ struct CurrentServerTests {
             return DumpPayload(.stream, [RedisElement(item.member, value: item.value)])
         }
         for count in [16_378, 2_097_146] {
-            #expect(throws: DumpPayload.UnsafeEntry.self) { try payload(count).encoded() }
+            #expect(Array(payload(count).encoded().suffix(10).prefix(2)) == [79, 0])
         }
-        for value in [122, 123, 16_377, 16_379].map(payload) {
+        for value in [122, 123, 16_377, 16_378, 16_379].map(payload) {
             #expect(try DumpPayload(decoding: value.encoded()).elements.first == value.elements.first)
         }
     }

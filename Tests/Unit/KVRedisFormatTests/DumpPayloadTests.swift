@@ -27,7 +27,7 @@ struct DumpPayloadTests {
 
     @Test(arguments: written)
     func `a value is written in the oldest version that can express it`(value: DumpPayload, bytes: String) throws {
-        #expect(try Array(value.encoded().dropLast(8)) == hex(bytes))
+        #expect(Array(value.encoded().dropLast(8)) == hex(bytes))
         #expect(try DumpPayload(decoding: value.encoded()) == value)
     }
 

@@ -75,7 +75,7 @@ struct LongStringTests {
         var frame = StringPayloadFrame(length: text.count)
         for piece in [text[..<13], text[13...]] { frame.add(piece) }
         let payload = frame.head + text + frame.footer
-        #expect(try payload == DumpPayload(.string, [RedisElement(text)]).encoded() && payload.count == frame.byteCount)
+        #expect(payload == DumpPayload(.string, [RedisElement(text)]).encoded() && payload.count == frame.byteCount)
     }
 
     @Test func `a string over 512 MiB is too large under any limit`() {

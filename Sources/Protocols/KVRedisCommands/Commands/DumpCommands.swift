@@ -212,11 +212,7 @@ extension ServiceError {
 
 extension ByteBuffer {
     fileprivate mutating func writePayload(_ payload: DumpPayload) {
-        let bytes: [UInt8]
-        do { bytes = try payload.encoded() } catch {
-            return writeError("ERR cannot dump: \(error); copy the stream with XRANGE and XADD, or with kvctl export")
-        }
-        bytes.withUnsafeBytes { writeBulk($0) }
+        payload.encoded().withUnsafeBytes { writeBulk($0) }
     }
 }
 

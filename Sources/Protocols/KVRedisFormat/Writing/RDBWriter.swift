@@ -80,7 +80,7 @@ package struct RDBWriter {
 
     package mutating func add(_ key: RedisKey, stream: some StreamSource) throws {
         let writer = try StreamWriter(stream, padsSizes: target.padsSizes)
-        if writer.ambiguity != nil, firstAmbiguousStream == nil { firstAmbiguousStream = key }
+        if writer.isAmbiguous, firstAmbiguousStream == nil { firstAmbiguousStream = key }
         try begin(key, .stream3)
         try writer.append(to: &output)
     }

@@ -12,8 +12,8 @@ struct StreamWriter<Source: StreamSource> {
     private var nodeCount = 0
     private var entryCount = 0
     private var firstID: StreamID?
-    /// The first field or value with a length that servers encode differently; see `PackedEntries.hasTwoForms`.
-    private(set) var ambiguity: (id: StreamID, byteCount: Int)?
+    /// Whether a field or value has a length that servers encode differently; see `PackedEntries.hasTwoForms`.
+    private(set) var isAmbiguous = false
 
     /// `padsSizes` chooses the form of those lengths; see `Listpack`.
     init(_ source: Source, padsSizes: Bool) throws {
@@ -23,7 +23,7 @@ struct StreamWriter<Source: StreamSource> {
             if fill.startsNode(with: fields) { nodeCount += 1 }
             entryCount += 1
             if firstID == nil { firstID = id }
-            if ambiguity == nil, let text = fields.first(where: Listpack.hasTwoForms) { ambiguity = (id, text.count) }
+            if fields.contains(where: Listpack.hasTwoForms) { isAmbiguous = true }
         }
     }
 

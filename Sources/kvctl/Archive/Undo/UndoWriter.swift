@@ -103,7 +103,8 @@ struct UndoWriter: Sendable {
                     throw error
                 }
             }
-        } else if let payload = try? value.payload.encoded() {
+        } else {
+            let payload = value.payload.encoded()
             let options = ["ABSTTL"] + (replaces ? ["REPLACE"] : [])
             do {
                 _ = try await client.write("RESTORE", key, words([expiry]) + [payload] + words(options))

@@ -46,9 +46,10 @@ struct DumpTests {
         #expect(try call("PTTL b") == ":-1\r\n")
     }
 
-    @Test func `a stream that would crash some servers is not dumped`() throws {
+    @Test func `a stream that would crash some servers comes back`() throws {
         _ = try call("XADD a 5-1 f " + String(repeating: "v", count: 16_378))
-        #expect(try call("DUMP a").hasPrefix("-ERR cannot dump: the stream's entry 5-1 has a field or value"))
+        #expect(try restore("b", "0", dump("a")) == Self.ok)
+        #expect(try call("XRANGE b - +") == call("XRANGE a - +"))
     }
 
     @Test func `fields keep their expiries`() throws {

@@ -42,13 +42,13 @@ struct UploadTests {
     @Test(arguments: [1, 513, 20_000])
     func `RESTORE stores the string of its payload in parts`(step: Int) throws {
         let harness = try RESPHarness.withSmallPages()
-        let payload = try DumpPayload(.string, [RedisElement(Array(value.utf8))]).encoded()
+        let payload = DumpPayload(.string, [RedisElement(Array(value.utf8))]).encoded()
         func restore(_ key: String, _ payload: [UInt8], _ option: String? = nil) -> [UInt8] {
             let words =
                 ["RESTORE", key, "5000"].map { Array($0.utf8) } + [payload] + (option.map { [Array($0.utf8)] } ?? [])
             return Array("*\(words.count)\r\n".utf8) + words.flatMap { "$\($0.count)\r\n".utf8 + $0 + [13, 10] }
         }
-        let list = try DumpPayload(.list, (0..<3).map { _ in RedisElement(Array(value.utf8)) }).encoded()
+        let list = DumpPayload(.list, (0..<3).map { _ in RedisElement(Array(value.utf8)) }).encoded()
         let bytes = [
             restore("k", payload), restore("k", payload), restore("k", payload, "REPLACE"),
             restore("bad", payload.dropLast() + [~payload[payload.count - 1]], "REPLACE"), restore("list", list),
