@@ -139,6 +139,8 @@ struct Blocking: CommandHandlers {
             guard let line = state.errorLine else {
                 return finish(sequence, .notFound) { $0.writeNullArray(isRESP3: $1) }
             }
+            // As in Redis, the commands behind an abandoned wait never run, because they may rely on its element.
+            if line == Self.inputEndedLine { session.closeWhenAnswered() }
             finish(sequence, .failed) { output, _ in output.writeError(line) }
         }
     }

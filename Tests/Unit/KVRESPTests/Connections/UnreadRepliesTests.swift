@@ -102,9 +102,9 @@ struct UnreadRepliesTests {
         #expect(!harness.channel.isActive)
     }
 
-    @Test func `the writes of a client that has left still run, except blocking pops and unfinished commands`() throws {
+    @Test func `the writes of a client that has left still run, except unfinished commands`() throws {
         let (harness, stream) = try stalled()
-        _ = try harness.pipeline("RPUSH jobs a", "BLPOP jobs 0", "GET n", "MULTI", "INCR n", "EXEC", "PUBLISH news 1")
+        _ = try harness.pipeline("RPUSH jobs a", "GET n", "MULTI", "INCR n", "EXEC", "PUBLISH news 1")
         _ = try harness.call("EVAL", "return redis.call('INCR', KEYS[1])", "1", "n")
         _ = try harness.call("SET", "long", value)
         _ = try harness.send("MULTI\r\nINCR n\r\nEXE")
@@ -113,6 +113,15 @@ struct UnreadRepliesTests {
         #expect(harness.server.connectionCount == 0 && buffers.bytes == 0)
         let replies = try harness.pipeline("EXISTS k", "LLEN jobs", "GET n", "STRLEN long", on: harness.connect())
         #expect(replies == ":0 :1 $1 2 :10000")
+    }
+
+    @Test func `a blocking command ends the writes of a client that has left`() throws {
+        let (harness, stream) = try stalled()
+        _ = try harness.pipeline("RPUSH jobs a", "BLMOVE jobs taken LEFT LEFT 0", "DEL jobs")
+        stream.close()
+        _ = try harness.received()
+        #expect(harness.server.connectionCount == 0)
+        #expect(try harness.pipeline("LLEN jobs", on: harness.connect()) == ":1")
     }
 
     @Test func `the session of a client that has left ends if it makes no progress`() throws {
