@@ -21,4 +21,6 @@ package struct AnswerLimits: Sendable {
     var renewalNanoseconds: UInt64 { leaseNanoseconds / 12 }
     /// The part of a share at which one connection must wait, so that a slow client leaves room for others.
     var connectionBytesMax: Int { max(1, shareBytesMax / 8) }
+    /// The most that one connection counts against a share, so that it cannot stop all others.
+    var countedBytesMax: Int { shareBytesMax / 4 * 3 }
 }

@@ -72,6 +72,8 @@ package final class OpenAnswers: @unchecked Sendable {
     private var entries: [Int64: Entry] = [:]
     private var shareBytes: [Share: Int] = [:]
     private var connectionBytes: [UInt32: Int] = [:]
+    /// The bytes by which single connections exceed `countedBytesMax`, because their replies were underestimated.
+    private var excessBytes = 0
     private var notices: [NodeID: AnswerNotice] = [:]
     private var nextRenewal: UInt64 = 0
     private var retiring: [(tablet: Tablet, remove: () -> Void)] = []
@@ -90,7 +92,8 @@ package final class OpenAnswers: @unchecked Sendable {
 
     package func hasRoom(in share: Share) -> Bool {
         closeDropped()
-        return Limit.answerShareBytes.admits(shareBytes[share, default: 0] + 1, under: limits.shareBytesMax)
+        let bytes = shareBytes[share, default: 0] - (share == .writeReplies ? excessBytes : 0)
+        return Limit.answerShareBytes.admits(bytes + 1, under: limits.shareBytesMax)
     }
 
     package func hasRoom(forConnection connection: UInt32) -> Bool {
@@ -156,7 +159,9 @@ package final class OpenAnswers: @unchecked Sendable {
         counts.bytes += sign * entry.bytes
         shareBytes[entry.share, default: 0] += sign * entry.bytes
         guard let connection = entry.connection else { return }
-        let bytes = connectionBytes[connection, default: 0] + sign * entry.bytes
+        let before = connectionBytes[connection, default: 0]
+        let bytes = before + sign * entry.bytes
+        excessBytes += max(bytes, limits.countedBytesMax) - max(before, limits.countedBytesMax)
         connectionBytes[connection] = bytes > 0 ? bytes : nil
     }
 

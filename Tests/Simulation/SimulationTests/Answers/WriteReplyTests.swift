@@ -58,6 +58,24 @@ struct WriteReplyTests {
         #expect(try stage.placed.get("after", at: stage.leader) == "0")
     }
 
+    @Test func `a slow client with underestimated replies does not stop another`() throws {
+        var batch = RequestBatch()
+        for tag in stride(from: UInt64(0), to: 6, by: 2) {
+            "new".withBytes { key in
+                AnswerStage.value.withUnsafeBytes { batch.put(key, $0, tag: tag) }
+                batch.delete(key, tag: tag + 1, flags: .returnPrevious)
+            }
+        }
+        let slow = AnswerStage.Client(0)
+        stage.placed.tell(stage.outsider) { [batch] node in
+            node.submit(batch, to: slow)
+            slow.countMax = 0
+        }
+        try stage.placed.run(for: .seconds(1))
+        try #require(try stage.counts(at: stage.leader).bytes > 30_000)
+        try expectValues(1, at: take(4..<5))
+    }
+
     @Test func `kept replies and waiting writes survive a transfer of leadership`() throws {
         let slow = take(0..<4, isReading: false)
         try stage.placed.run(for: .seconds(6))

@@ -110,13 +110,21 @@ final class HeavyWrites {
                 {
                     let certain = scale.certainBytes
                     weight += self.weight(of: request, on: &scale, at: router)
-                    written = min(max(written, scale.certainBytes - certain), Limits.valueBytesMax)
+                    let grown = item.operation == .setRange ? Self.offset(ofSetRange: request) : 0
+                    written = min(max(written, grown, scale.certainBytes - certain), Limits.valueBytesMax)
                 }
                 guard written >= RecentLongWrites.bytesMin else { continue }
                 recent.note(bytes: written, in: item.slot, now: router.core.clock.monotonicNanoseconds)
             }
             return weight
         }
+    }
+
+    /// The gap before a range weighs nothing in pages, but the next command may return it.
+    @inline(never)
+    private static func offset(ofSetRange request: UnsafeRawBufferPointer) -> Int {
+        guard case .setRange(let offset, _) = try? Request(request, from: .logged).body else { return 0 }
+        return Int(clamping: offset)
     }
 
     /// This is a function of its own, because its closure would otherwise retain the router for every write of a batch.
