@@ -106,7 +106,7 @@ struct CurrentServerTests {
         #expect(read.flatMap(\.elements).map(\.member.count) == [count, 1])
     }
 
-    @Test func `only the lengths with two forms cannot be dumped`() throws {
+    @Test func `the lengths with two forms get a version that only kv restores`() throws {
         func payload(_ count: Int) -> DumpPayload {
             let item = StreamItem.entry(StreamID(1, 1), fields: [[0x66], ArraySlice(repeating: 0, count: count)])
                 .encoded

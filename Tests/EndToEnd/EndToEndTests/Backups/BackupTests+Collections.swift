@@ -123,7 +123,7 @@ extension EndToEnd.`backups of a cluster` {
         #expect(brief.contains("sadd large:set (2 arguments, 13 bytes)") && !brief.contains("element-"))
         #expect(brief.contains(/collect +collection \d+ slot \d+ pages \d+/))
         let full = try succeed(Command.run(Programs.walreplay, ["records", data, "--values"])).text
-        #expect(full.contains("transaction [srem large:set element-2; sadd large:set late]"))
+        #expect(full.contains(/srem large:set element-2\s+shard \d+ sadd large:set late/))
         let trace = try succeed(Command.run(Programs.sstdump, ["find", data, "large:set"])).text
         #expect(trace.contains("srem large:set"))
     }

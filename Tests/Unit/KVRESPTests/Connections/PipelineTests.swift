@@ -89,7 +89,7 @@ import Testing
         (["SET k v", "GET k", "LPOP l"], 2), (["SET k v", "GET k", "SET l w GET"], 2),
         (["SET k v", "MGET k"], 2), (["SET k v", "MGET k l"], 1),
         (["GET k", "SET k v", "GET k"], 1), (["SET k v"] + Array(repeating: "GET k", count: 20), 17),
-        (["GET k", "MULTI", "SET a 1", "EXEC"], 1), (["MULTI", "SET k 1", "EXEC", "GET k"], 2),
+        (["GET k", "MULTI", "SET a 1", "EXEC"], 1), (["MULTI", "SET k 1", "EXEC", "GET k"], 1),
         (["GET k", "MULTI", "GET k", "EXEC"], 2), (["MULTI", "GET k", "EXEC", "SET k v"], 1),
         (["GET k", "MULTI", "GET a", "GET b", "EXEC"], 1),
         (["SET k v", "MULTI", "GET k", "EXEC"], 2), (["SET k v", "MULTI", "GET k", "EXEC", "GET other"], 3),

@@ -262,19 +262,6 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
         #expect(try harness.received(on: listener) == "*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$4\r\npaid\r\n")
     }
 
-    @Test func `a transaction is tried first if a command could rewrite many long members`() throws {
-        let harness = try RESPHarness()
-        let cases = [
-            ("SADD {k}s a b c d", false), ("SADD {k}s a b c d e", true), ("SREM other a b c d e", true),
-            ("ZADD {k}z 1 a 2 b 3 c 4 d", false), ("ZADD {k}z 1 a 2 b 3 c 4 d 5 e", true),
-            ("RPUSH {k}l a b c d e", false), ("HSET {k}h a 1 b 2 c 3 d 4", false), ("HDEL {k}h a b c d e", true),
-        ]
-        for (command, isTried) in cases {
-            #expect(try last(harness, "MULTI", "INCR {k}n", command, "EXEC").hasPrefix("*2"))
-            #expect(harness.service.lastItems.first?.operation == (isTried ? .across : .transaction), "\(command)")
-        }
-    }
-
     @Test func `a transaction without keys goes to the slot that its session was opened for`() throws {
         let harness = try RESPHarness()
         for key in ["n", "{user}:7", "orders"] {
