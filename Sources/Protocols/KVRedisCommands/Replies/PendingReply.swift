@@ -77,7 +77,7 @@ final class Aggregate {
     /// Whether the values together have exceeded their limit.
     var isTooLong = false
     var outcome = 0
-    /// For MGET and for EXEC over several slots: the position of each value in `bytes`; a negative count means null.
+    /// For MGET: the position of each value in `bytes`; a negative count means null.
     var values: [ArgumentRange]
     var bytes: [UInt8] = []
     /// The highest part index received so far, plus one.

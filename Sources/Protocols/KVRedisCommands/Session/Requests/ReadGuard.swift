@@ -56,6 +56,11 @@ struct ReadGuard: SessionPart {
     // MARK: Reads
 
     func noteSubmitted(reads: [RequestBatch.Item]) {
+        // Most clients send one read at a time, and overwriting it is much cheaper than refilling the array.
+        guard reads.count != 1 || session.readGuardState.submitted.count != 1 else {
+            session.readGuardState.submitted[0] = reads[0]
+            return
+        }
         session.readGuardState.submitted.removeAll(keepingCapacity: true)
         if reads.count <= Self.keysMax { session.readGuardState.submitted.append(contentsOf: reads) }
     }
