@@ -32,7 +32,8 @@ extension EndToEnd {
         }
 
         @Test func `is undone in an upgraded cluster, whose feature level stays`() throws {
-            try TestCluster.run(settings: LimitEdge.settings + ["cluster.feature_level=1", "placement.replicas=all"]) { cluster in
+            try TestCluster.run(settings: LimitEdge.settings + ["cluster.feature_level=1", "placement.replicas=all"]) {
+                cluster in
                 var edge = try #require(LimitEdge.light.first { $0.name == "decimal sum" })
                 edge.paths = [.transaction, .transactionAcross, .transactionInSession, .script]
                 for node in cluster.nodes { try check([edge], RESPConnection(port: node.resp, within: 150)) }
