@@ -1,4 +1,4 @@
-/// What the clients must do in a batch of runs with shrunk limits.
+/// The actions that clients must take in a batch of runs with shrunk limits.
 enum ClientCount: String, CaseIterable {
     case longPipeline = "pipelines of hundreds of commands"
     case blockedSender = "replies left unread by a client that was still sending"

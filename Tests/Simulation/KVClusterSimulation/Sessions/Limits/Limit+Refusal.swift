@@ -2,7 +2,7 @@ import Glibc
 import KVRequests
 
 extension Limit {
-    /// What must be true if a node refuses a request because of a limit.
+    /// The condition that must hold if a node refuses a request because of a limit.
     enum Evidence {
         /// This measure of the request exceeds the limit.
         case request((Exchange) -> Int)

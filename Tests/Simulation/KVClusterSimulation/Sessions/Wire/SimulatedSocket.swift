@@ -32,7 +32,7 @@ final class SimulatedSocket: ByteStream, @unchecked Sendable {
     /// The output that the node has sent, that the buffers have taken, and that the client has read.
     private(set) var (sentBytes, acceptedBytes, deliveredBytes) = (0, 0, 0)
 
-    /// What both kernels together hold in one direction.
+    /// The bytes that both kernels together hold in one direction.
     private let bufferBytes: Int
     private var owner: (any ByteStreamOwner)?
     private var input = ByteBuffer()
