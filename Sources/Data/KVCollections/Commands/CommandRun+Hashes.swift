@@ -42,18 +42,27 @@ extension CommandRun {
     }
 
     func addDecimalToField() throws {
-        guard let amount = arguments[2].withUnsafeBytes(DecimalNumber.init) else {
+        guard let amount = try decimalNumber(arguments[2]) else {
             let isInfinite = arguments[2].score?.isInfinite == true
             throw isInfinite ? ServiceError.refused("value is NaN or Infinity") : ServiceError.notAFloat
         }
         try updateField { value in
-            guard let number = value.withUnsafeBytes(DecimalNumber.init) else {
+            guard let number = try decimalNumber(value) else {
                 throw ServiceError(.notANumber, "hash value is not a float")
             }
-            guard let sum = number.adding(amount).map({ Bytes(text: $0.text) }) else { throw ServiceError.overflow }
+            guard let sum = number.adding(amount).map({ Bytes(text: $0.text) }) else {
+                throw workspace.context.isTrial ? Decision.Failure.decimalTooLarge.error : ServiceError.overflow
+            }
             try reply(sum)
             return sum
         }
+    }
+
+    /// Returns nil for a text that is not a decimal number; in a trial, a number that is too large is refused instead.
+    private func decimalNumber(_ text: Bytes) throws -> DecimalNumber? {
+        if let number = text.withUnsafeBytes(DecimalNumber.init) { return number }
+        guard workspace.context.isTrial, text.withUnsafeBytes(DecimalNumber.isPastLimits) else { return nil }
+        throw ServiceError.decimalPastLimits
     }
 
     /// Updates the field that the command names; an absent field counts as 0.

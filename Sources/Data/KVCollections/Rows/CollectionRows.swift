@@ -93,6 +93,8 @@ package struct CommandContext: Sendable {
     ///
     /// Never set this for a command that replicas apply, because earlier releases run such a command to its end.
     package var stopsAtDamage = false
+    /// Whether the command is only tried, and is not logged if it meets a limit.
+    package var isTrial = false
     /// Whether the log records the changed rows instead of the command.
     package var logsRows = false
 

@@ -19,7 +19,8 @@ extension Decision.Failure {
             ServiceError(.outOfRange, "\(number) and \(amount) together leave 64 bits")
         case .valueTooLong(let length):
             ServiceError(.tooLarge, "a value of \(length) bytes, over \(Limits.valueBytesMax)")
-        case .notADecimal: ServiceError(.notANumber, "the value is not a decimal number below 10^21")
+        case .notADecimal, .storedDecimalPastLimits:
+            ServiceError(.notANumber, "the value is not a decimal number below 10^21")
         case .decimalTooLarge: ServiceError(.outOfRange, "the sum is not below 10^21")
         case .isCompound: ServiceError(.badRequest, "this request is not one of a single key")
         case .wrongType: .wrongType

@@ -17,6 +17,16 @@ extension ServiceError {
         default: false
         }
     }
+
+    /// Replaces, in a trial, the stored errors that do not tell a number that is too large from bad input.
+    package static var decimalPastLimits: ServiceError {
+        ServiceError(.tooLarge, "value is not a valid float: decimal numbers below 10^21 are supported")
+    }
+}
+
+extension Decision.Failure {
+    /// The error for a request that is only tried, and is not logged if it is refused.
+    package var errorInTrial: ServiceError { self == .storedDecimalPastLimits ? .decimalPastLimits : error }
 }
 
 extension Reply {

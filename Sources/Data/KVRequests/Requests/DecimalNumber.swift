@@ -6,6 +6,7 @@ package struct DecimalNumber: Equatable, Sendable {
     package static let fractionDigitsMax = 17
     /// The maximum length of text that can be parsed.
     package static let textBytesMax = 256
+    private static let redisTextBytesMax = 5 << 10
 
     /// The number times 10¹⁷.
     private let scaled: Int128
@@ -55,6 +56,11 @@ package struct DecimalNumber: Equatable, Sendable {
         }
         guard let magnitude = Self.scale(digits, fractionDigits) else { return nil }
         scaled = isNegative ? -magnitude : magnitude
+    }
+
+    /// Whether the text is a number that Redis could add, but that this type cannot hold.
+    package static func isPastLimits(_ text: UnsafeRawBufferPointer) -> Bool {
+        text.count <= redisTextBytesMax && DecimalNumber(text) == nil && ScoreText.read(text)?.isFinite == true
     }
 
     private static func exponent(_ text: UnsafeRawBufferPointer) -> Int? {

@@ -53,6 +53,8 @@ package struct Decision {
         case sumTooLarge(Int64, Int64)
         case valueTooLong(Int)
         case notADecimal
+        /// The stored value is a number, but not one that `DecimalNumber` can hold.
+        case storedDecimalPastLimits
         case decimalTooLarge
         case isCompound
         case wrongType
@@ -238,7 +240,8 @@ package struct Decision {
             return
         }
         guard !live.kind.isSpread, let number = DecimalNumber(live.bytes) else {
-            self.init(failing: .notADecimal)
+            let isNumber = !live.kind.isSpread && DecimalNumber.isPastLimits(live.bytes)
+            self.init(failing: isNumber ? .storedDecimalPastLimits : .notADecimal)
             return
         }
         guard let sum = number.adding(amount) else {

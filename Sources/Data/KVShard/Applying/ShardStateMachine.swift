@@ -324,7 +324,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             let decision = Decision(request, row: stored, time: time)
             answer.outcome = decision.outcome
             answer.integer = decision.integer
-            if let failure = decision.failure { answer.fault = entry.note(failure.error) }
+            if let failure = decision.failure {
+                answer.fault = entry.note(isTrying ? failure.errorInTrial : failure.error)
+            }
             if isLive {
                 answer.version = row.version
                 answer.expiresAt = row.expiresAt

@@ -100,7 +100,7 @@ extension ShardStateMachine {
         (context.revision, context.revisionOrigin) = (trialRevision, trialInputs.revisionOrigin)
         context.secret = trialInputs.secret ?? mark.chainedHash
         context.allowance = entry.allowance
-        context.stopsAtDamage = stopsAtDamage
+        (context.stopsAtDamage, context.isTrial) = (stopsAtDamage, isTrying)
         context.recordsEvents = entry.demand.contains(.changes)
         let workBytesMax =
             entry.collections.workBytesMax

@@ -59,7 +59,7 @@ extension GroupTrial: CollectionRows {
         context.wallTime = context.time
         context.interruptionBytes = workBytesLeft
         context.heldBytesMax = max(limits.working.bytesMax, 2 * limits.bytesMax)
-        (context.recordsEvents, context.stopsAtDamage, context.logsRows) = (true, true, true)
+        (context.recordsEvents, context.stopsAtDamage, context.logsRows, context.isTrial) = (true, true, true, true)
         context.allowance = Allowance(bytes: limits.bytesMax)
         return context
     }

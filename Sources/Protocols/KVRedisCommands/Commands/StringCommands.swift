@@ -324,6 +324,6 @@ struct StringCommands: CommandHandlers {
         }
         let isInfinite = text.lowercased().contains("inf")
         if isInfinite { return .own("ERR increment would produce NaN or Infinity") }
-        return .line("ERR value is not a valid float: decimal numbers below 10^21 are supported")
+        return RESPError(ServiceError.decimalPastLimits)
     }
 }

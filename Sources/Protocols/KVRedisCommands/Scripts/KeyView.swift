@@ -229,7 +229,7 @@ struct KeyView: ScriptKeys {
                 entry.isChanged = true
             }
             var reply = Reply(decision.outcome, expiresAt: before?.expiresAt ?? 0, integer: decision.integer)
-            reply.error = decision.failure?.error
+            reply.error = decision.failure?.errorInTrial
             if decision.returnsPrevious, before != nil { reply.value = bytes }
             if request.operation == .addDecimal, reply.error == nil, let row = entry.row {
                 row.bytes.withUnsafeBytes { sum in

@@ -49,6 +49,22 @@ struct LimitEdge: Sendable {
         LimitEdge(name: "decimal sum", refusal: "overflow", preparation: [["SET", "{a}k", "8e20"]]) {
             ["INCRBYFLOAT", "{a}k", "\(1 + $0)e20"]
         },
+        LimitEdge(name: "stored decimal", refusal: "float", preparation: [["MSET", "{a}0", "9e20", "{a}1", "1e21"]]) {
+            ["INCRBYFLOAT", "{a}\($0)", "1"]
+        },
+        LimitEdge(name: "decimal amount for a field", refusal: "float") {
+            ["HINCRBYFLOAT", "{a}k", "f", "\(9 + $0)e20"]
+        },
+        LimitEdge(name: "decimal sum in a field", refusal: "overflow", preparation: [["HSET", "{a}k", "f", "8e20"]]) {
+            ["HINCRBYFLOAT", "{a}k", "f", "\(1 + $0)e20"]
+        },
+        LimitEdge(
+            name: "decimal in a field",
+            refusal: "float",
+            preparation: [["HSET", "{a}k", "0", "9e20", "1", "1e21"]]
+        ) {
+            ["HINCRBYFLOAT", "{a}k", "\($0)", "1"]
+        },
         LimitEdge(
             name: "keys of a blocking pop",
             refusal: "at most 1024 keys",
