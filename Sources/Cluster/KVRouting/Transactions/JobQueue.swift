@@ -30,7 +30,6 @@ struct Job {
 struct JobQueue {
     static var countMax: Int { Limit.coordinatorJobs.value }
     static var bytesMax: Int { Limit.coordinatorBytes.value }
-    static let roundSlotsMax = 1_024
 
     private var jobs: Deque<Job> = []
     /// The jobs that could not run; they are kept apart, because every turn would otherwise examine them again.
@@ -84,7 +83,7 @@ struct JobQueue {
             work.want(job.keys)
             taken.append(job)
             if job.runsAlone || !Limit.coordinatorRoundJobs.admits(taken.count + 1)
-                || work.slotCount >= Self.roundSlotsMax
+                || !Limit.coordinatorRoundSlots.admits(work.slotCount + 1)
             {
                 break
             }

@@ -76,7 +76,8 @@ final class TransactionRound: @unchecked Sendable {
         if host.disk.failure == .readsHang, claimQueuedPass() { return end(.givenUp(silent: [])) }
         guard !open.isEmpty, let first = jobs.first else { return }
         let isLarge =
-            work.fetchedBytes > Self.partBytes || work.slotCount > JobQueue.roundSlotsMax || !result.shares.isEmpty
+            work.fetchedBytes > Self.partBytes || !Limit.coordinatorRoundSlots.admits(work.slotCount)
+            || !result.shares.isEmpty
         let doublings = UInt64(min(3, first.setbacks + (isLarge ? 2 : 0)))
         guard now >= lastProgress + patienceNanoseconds << doublings else { return }
         for position in jobs.indices { jobs[position].setbacks += 1 }

@@ -70,6 +70,16 @@ package enum Limit: UInt8, CaseIterable, Sendable {
 
     /// The values of a read of several keys that the home scheduler copies.
     case homeViewBytes
+    /// The keys of such a read.
+    case homeViewKeys
+    /// A reply that the connection's thread reads itself; the replica paces longer ones.
+    case directReplyBytes
+    /// The keys of one read on the connection's thread.
+    case directViewKeys
+    /// The strings that one entry reads and rewrites on the home scheduler.
+    case homeRowBytes
+    /// The requests of a read-only transaction on the home scheduler.
+    case homeTransactionBytes
     /// The replies of a read-only transaction on the home scheduler.
     case homeTransactionReplyBytes
     /// The rows that the home scheduler fetches for the coordinator.
@@ -79,6 +89,7 @@ package enum Limit: UInt8, CaseIterable, Sendable {
     case continuedTrialBytes
     case coordinatorRoundJobs
     case coordinatorRoundBytes
+    case coordinatorRoundSlots
     case entryTransactions
     case forwardedMessageBytes
     /// A longer reply travels between nodes in parts.
@@ -109,6 +120,10 @@ package enum Limit: UInt8, CaseIterable, Sendable {
     case longReplyCommands
     /// The values of an MGET that are gathered before its reply begins.
     case wholeValuesBytes
+    /// The reads that follow a write through the log; further ones wait, because every replica runs a logged read.
+    case loggedReads
+    /// The keys of pending reads that later writes are compared with; more than this count as all keys.
+    case guardedKeys
 
     @inline(__always)
     package var builtIn: Int {
@@ -149,12 +164,18 @@ package enum Limit: UInt8, CaseIterable, Sendable {
         case .parkedRequests: 10_000
         case .forwardedRequests: 100_000
         case .homeViewBytes: 256 << 10
+        case .homeViewKeys: 2_048
+        case .directReplyBytes: 256 << 10
+        case .directViewKeys: 2_048
+        case .homeRowBytes: 12 << 20
+        case .homeTransactionBytes: 16 << 10
         case .homeTransactionReplyBytes: 64 << 10
         case .homeFetchBytes: 128 << 10
         case .executorRoundBytes: 256 << 10
         case .continuedTrialBytes: 2 << 20
         case .coordinatorRoundJobs: 256
         case .coordinatorRoundBytes: 512 << 10
+        case .coordinatorRoundSlots: 1_024
         case .entryTransactions: 16
         case .forwardedMessageBytes: 1 << 20
         case .wholeForwardedReplyBytes: Limits.valueBytesMax + 512 << 10
@@ -174,6 +195,8 @@ package enum Limit: UInt8, CaseIterable, Sendable {
         case .readAheadBytes: 1 << 30
         case .longReplyCommands: 16
         case .wholeValuesBytes: 2 << 20
+        case .loggedReads: 16
+        case .guardedKeys: 2_048
         }
     }
 }

@@ -292,7 +292,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             let machine = touched[next]
             (machine.entry.demand, machine.entry.allowance) = (demand, allowance)
             let preparation: ShardStateMachine<Store>.Preparation
-            if homeBytes > CollectionStage.homeRowBytesMax, stamp.index > machine.mark.appliedIndex,
+            if !Limit.homeRowBytes.admits(homeBytes), stamp.index > machine.mark.appliedIndex,
                 !machine.entry.hasResults(for: stamp.index)
             {
                 machine.entry.begin(stamp, after: machine.mark)

@@ -352,7 +352,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             entry.track(request.key, rowCount, answer, kind: kind)
             // `addDecimal` replies with the new value.
             if request.operation == .addDecimal { answer.value = entry.known[request.key]?.bytes }
-            if !isOnWorker, entry.arena.count > CollectionStage.homeRowBytesMax { entry.collections.needsWorker = true }
+            if !isOnWorker, !Limit.homeRowBytes.admits(entry.arena.count) { entry.collections.needsWorker = true }
         }
         return answer
     }

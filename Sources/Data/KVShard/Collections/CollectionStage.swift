@@ -13,8 +13,6 @@ struct CollectionStage {
     /// It grows with `commandCount`, so that a long pipeline of cheap commands need not be rerun on a worker.
     static func homeWorkBytesMax(_ commandCount: Int) -> Int { min(12 << 20, 4 << 20 + commandCount * 8 << 10) }
 
-    /// How many bytes of strings an entry may read and rewrite on the home scheduler.
-    static let homeRowBytesMax = 12 << 20
     /// The largest page to cache.
     ///
     /// Larger pages hold a single long value, and would evict many small pages.

@@ -5,30 +5,27 @@ import KVRequests
 // A view is a read-only transaction, possibly with conditions (`Request.isView`). It gets the same reply as a logged
 // transaction, but needs no log entry.
 
-/// The size limits for running a view (a read-only transaction) on the home scheduler; a larger view runs on a worker.
-private enum HomeBounds {
-    static let requestBytesMax = 16 << 10
-    static let collectionReadsMax = 16
-}
+/// A worker runs a view that has more reads of collections than this.
+private let homeCollectionReadsMax = 16
 
 extension ShardReader {
     /// Checks all conditions, then runs the requests in order.
     ///
     /// The reply's value holds all their replies. With `memoryOnly`, it returns `needsDisk` if a block must be read or
-    /// the view exceeds `HomeBounds`.
+    /// the view is too large for the home scheduler.
     func view(
         _ bytes: UnsafeRawBufferPointer,
         _ clocks: (logged: UInt64, wall: UInt64),
         memoryOnly: Bool,
         _ body: (borrowing Reply) -> Void
     ) throws(ApplyError) -> Progress {
-        guard !memoryOnly || bytes.count <= HomeBounds.requestBytesMax else { return .needsDisk }
+        guard !memoryOnly || Limit.homeTransactionBytes.admits(bytes.count) else { return .needsDisk }
         let requests: [Request]
         do {
             requests = try Request.requests(ofTransaction: bytes)
             // Leave a transaction with many collection reads to a worker. Each read has its own work limit, so together
             // they could stall the home scheduler.
-            if memoryOnly, requests.count(where: { $0.operation == .collectionRead }) > HomeBounds.collectionReadsMax {
+            if memoryOnly, requests.count(where: { $0.operation == .collectionRead }) > homeCollectionReadsMax {
                 return .needsDisk
             }
         } catch {

@@ -22,9 +22,6 @@ struct GroupView: Sendable {
         let slot: Slot
     }
 
-    /// A worker handles a read of more keys than this.
-    private static let homeReadsMax = 2_048
-
     /// The state that all parts are read from.
     let position: ReadPosition
     private let bytes: [UInt8]
@@ -72,7 +69,7 @@ struct GroupView: Sendable {
 
     var count: Int { reads.count }
     var places: [LockQueue.Place] { reads.map { LockQueue.Place(shard: $0.shard, slot: $0.slot) } }
-    var hasManyReads: Bool { count > Self.homeReadsMax }
+    var hasManyReads: Bool { !Limit.homeViewKeys.admits(count) }
     /// The approximate memory that the view takes.
     var byteCount: Int { bytes.count + count * MemoryLayout<Read>.stride + shards.count * 128 }
 

@@ -31,10 +31,6 @@ final class ViewReader: @unchecked Sendable {
 
     private typealias Items = UnsafeBufferPointer<RequestBatch.Item>
 
-    /// A longer reply, or a read of more keys together, is left to the replica, which paces such work.
-    private static let replyBytesMax = 256 << 10
-    private static let joinedReadsMax = 2_048
-
     private let reads: DirectReads
     private let views: DirectReads.Views
     private let limits: Limits
@@ -124,7 +120,7 @@ final class ViewReader: @unchecked Sendable {
         _ bytes: UnsafeRawBufferPointer,
         to sink: any ReplySink
     ) -> Bool {
-        guard joined.count <= Self.joinedReadsMax else { return false }
+        guard Limit.directViewKeys.admits(joined.count) else { return false }
         var (replies, firstTag) = ([UInt8](), UInt64?.none)
         replies.reserveCapacity(512)
         for position in joined where isDue(position) {
@@ -132,7 +128,7 @@ final class ViewReader: @unchecked Sendable {
             let item = items[position]
             var fits = false
             let isRead = shard.read(item.request(in: bytes), item) { reply in
-                fits = replies.count + (reply.value?.count ?? 0) <= Self.replyBytesMax
+                fits = Limit.directReplyBytes.admits(replies.count + (reply.value?.count ?? 0))
                 if fits { ReplyFormat.append(reply, tag: item.tag, to: &replies) }
             }
             guard isRead, fits else { return false }
@@ -158,7 +154,7 @@ final class ViewReader: @unchecked Sendable {
     @inline(__always)
     private func admits(_ bytes: Int, for tag: UInt64, to sink: any ReplySink) -> Bool {
         guard bytes >= ReplyBudget.chargedBytesMin else { return true }
-        guard bytes <= Self.replyBytesMax else { return false }
+        guard Limit.directReplyBytes.admits(bytes) else { return false }
         guard let budget = limits.budget else { return true }
         guard !budget.isHalfUsed, [.ready, .blocked].contains(sink.demand(for: tag, bytes: bytes)) else { return false }
         sink.keep(ReplyCharge(bytes, to: budget), for: tag)

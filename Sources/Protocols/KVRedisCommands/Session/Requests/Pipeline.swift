@@ -46,11 +46,6 @@ struct Pipeline: SessionPart {
     let session: RedisSession
     private var state: State { session.pipelineState }
 
-    /// How many reads may follow a write through the log.
-    ///
-    /// Further reads wait, because every replica runs a logged read.
-    private static let loggedReadsMax = 16
-
     /// The requests that have not been submitted yet.
     var batch: RequestBatch {
         get { state.batch }
@@ -266,7 +261,7 @@ struct Pipeline: SessionPart {
 
     /// Whether a read can join the batch's writes, which saves waiting for their commit.
     private func mayFollowThroughLog(_ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
-        state.loggedReadCount < Self.loggedReadsMax && !state.batch.joins && consistency != .stale
+        Limit.loggedReads.admits(state.loggedReadCount + 1) && !state.batch.joins && consistency != .stale
             && entry.flags.isDisjoint(with: [.transaction, .mayBeLong, .blocking]) && entry.firstKey == 1
             && (entry.lastKey == 1 || arguments.count == 2) && entry.accepts(argumentCount: arguments.count)
             // A transaction's reply must have room for a usual value, plus framing.

@@ -41,9 +41,6 @@ struct ReadGuard: SessionPart {
     private var logged: LoggedReads? { session.readGuardState.logged }
     private var failed: FailedReads? { session.readGuardState.failed }
 
-    /// More keys than this are not tracked one by one, and count as all keys.
-    private static let keysMax = 2_048
-
     /// These writes return only a value that stays stored.
     private static let counters: Set = [
         "incr", "decr", "incrby", "decrby", "incrbyfloat", "hincrby", "hincrbyfloat", "zincrby",
@@ -62,7 +59,7 @@ struct ReadGuard: SessionPart {
             return
         }
         session.readGuardState.submitted.removeAll(keepingCapacity: true)
-        if reads.count <= Self.keysMax { session.readGuardState.submitted.append(contentsOf: reads) }
+        if Limit.guardedKeys.admits(reads.count) { session.readGuardState.submitted.append(contentsOf: reads) }
     }
 
     func freeBuffers() { session.readGuardState.submitted = [] }
@@ -90,7 +87,7 @@ struct ReadGuard: SessionPart {
     }
 
     private func add(_ key: UnsafeRawBufferPointer, of sequence: UInt64, to reads: LoggedReads) {
-        if reads.slots.count == Self.keysMax { (reads.keyHashes, reads.slots) = (nil, []) }
+        if !Limit.guardedKeys.admits(reads.slots.count + 1) { (reads.keyHashes, reads.slots) = (nil, []) }
         guard reads.keyHashes?.insert(Self.hash(key)) != nil else { return }
         reads.slots.append((sequence, Slot(key: key)))
     }

@@ -23,7 +23,8 @@ struct LimitFocus {
         switch limit {
         case .stringBytes, .uploadMilliseconds, .answerLeaseMilliseconds, .answerShareBytes:
             (needsLongStrings, favourite) = (true, .command)
-        case .coordinatorJobs, .coordinatorBytes, .coordinatorRoundJobs, .coordinatorRoundBytes, .homeFetchBytes:
+        case .coordinatorJobs, .coordinatorBytes, .coordinatorRoundJobs, .coordinatorRoundBytes, .coordinatorRoundSlots,
+            .homeFetchBytes:
             (needsGroups, favourite) = (true, .transaction)
         case .lockWaiters, .lockWaiterBytes: (needsGroups, favourite) = (true, .watchedTransaction)
         case .blockingKeys: (keyKind, favourite) = (.list, .blockingPop)
@@ -34,10 +35,11 @@ struct LimitFocus {
             (keyKind, favourite) = (.list, .script)
         case .commandHeldBytes, .commandReadBytes, .collectionReplyBytes:
             (keyKind, favourite) = (.set, .transaction)
-        case .entryRowBytes, .transactionReplyBytes, .homeTransactionReplyBytes:
+        case .entryRowBytes, .transactionReplyBytes, .homeTransactionBytes, .homeTransactionReplyBytes:
             (keyKind, favourite) = (.string, .transaction)
         case .viewPartBytes, .homeViewBytes: (keyKind, favourite) = (.string, .command)
-        case .linkReplyBytes: (keyKind, favourite) = (.string, .reads)
+        case .linkReplyBytes, .directReplyBytes, .directViewKeys, .homeViewKeys:
+            (keyKind, favourite) = (.string, .reads)
         case .workingBytes: (needsGroups, keyKind) = (true, .string)
         default: break
         }

@@ -59,14 +59,15 @@ extension Limit {
         case .waitingReads, .forwardedRequests: 4...20
         case .viewPartBytes, .homeViewBytes, .homeTransactionReplyBytes, .homeFetchBytes: 10...1_000
         case .executorRoundBytes, .continuedTrialBytes, .coordinatorRoundBytes, .forwardedMessageBytes: 10...1_000
-        case .coordinatorRoundJobs, .entryTransactions: 1...2
+        case .directReplyBytes, .homeRowBytes, .homeTransactionBytes: 10...1_000
+        case .coordinatorRoundJobs, .coordinatorRoundSlots, .entryTransactions, .homeViewKeys, .directViewKeys: 1...2
         case .wholeForwardedReplyBytes, .linkReplyBytes: 2_000...8_000
         case .answerLeaseMilliseconds: 600...1_500
         case .answerShareBytes: 1_000...8_000
         case .listingPartBytes, .wholeValuesBytes: 10...1_000
         case .messagePartBytes, .pushedReplyBytes, .batchBytes, .turnOutputBytes: 200...2_000
         case .requestsInFlight: 2...10
-        case .batchRequests, .longReplyCommands: 1...4
+        case .batchRequests, .longReplyCommands, .loggedReads, .guardedKeys: 1...4
         case .unreadBytes, .readAheadBytes: 1_000...16_000
         }
     }
