@@ -53,7 +53,9 @@ package enum CollectionEngine {
             guard listing.columns != .bytes else {
                 return try StringReads(run).resume(listing, of: StoredString(listing.key, row, run.workspace))
             }
-            try run.emit(listing, of: StoredCollection(listing.key, row, run.workspace))
+            let collection = try StoredCollection(listing.key, row, run.workspace)
+            guard listing.columns != .pages else { return try run.emitPage(listing, collection) }
+            try run.emit(listing, of: collection)
         }
     }
 

@@ -86,7 +86,7 @@ extension CommandRun {
         if workspace.context.stopsAtDamage, arguments[1].elementsEqual(CollectionRepair.checkWord) {
             return try checkTable()
         }
-        var cursor = try cursor(1)
+        let start = try cursor(1)
         let wanted = try integer(2, atLeast: 0, ServiceError.mustBePositive)
         guard let row = try workspace.row(of: arguments[0]) else { return reply(.null) }
         guard row.kind.type != .string else {
@@ -97,7 +97,38 @@ extension CommandRun {
             return try StringReads(self).reply(0..<string.length, of: string)
         }
         let collection = try StoredCollection(arguments[0], row, workspace)
+        // Earlier releases read the cursor `00` as 0, and return the whole value.
+        if wanted == 0, workspace.context.partBytes < .max, arguments[1].elementsEqual("00".utf8) {
+            return try emitPage(Listing(key: collection.key, columns: .pages, owedCount: collection.count), collection)
+        }
+        _ = try replyWithPage(of: collection, from: start, wanted: wanted, bytesMax: CollectionPage.bytesMax)
+    }
+
+    /// Few enough elements for an event loop to convert in one turn.
+    private static var listedPageElements: Int { 8_192 }
+
+    /// Writes one page as a part of a long reply.
+    func emitPage(_ listing: Listing, _ collection: StoredCollection) throws {
+        // The longest element must fit behind the others, whatever `limits.atomic_bytes` is.
+        workspace.allowance = Allowance(bytes: 4 * Limits.valueBytesMax)
+        let (wanted, bytesMax) = (Self.listedPageElements, workspace.context.partBytes)
+        let written = try replyWithPage(of: collection, from: listing.position, wanted: wanted, bytesMax: bytesMax)
+        var next = listing
+        next.position = written.cursor
+        next.owedCount -= written.count
+        if !collection.isRanked, next.position == 0, next.owedCount != 0 { try workspace.noteDamage() }
+        rest = next.position == 0 ? nil : next
+    }
+
+    /// Returns the cursor of the next page, and the number of elements in this one.
+    private func replyWithPage(
+        of collection: StoredCollection,
+        from start: UInt64,
+        wanted: Int,
+        bytesMax: Int
+    ) throws -> (cursor: UInt64, count: Int) {
         let type = collection.type
+        var cursor = start
         var (count, total) = (0, collection.count)
         func emit(_ element: Element) throws {
             try reply(element, type.hasValues ? .membersAndValues : .members)
@@ -105,7 +136,7 @@ extension CommandRun {
             if type == .sortedSet { reply(.score(element.score)) }
             count += 1
         }
-        var hasRoom: Bool { wanted == 0 || (count < wanted && result.count < CollectionPage.bytesMax) }
+        var hasRoom: Bool { wanted == 0 || (count < wanted && result.count < bytesMax) }
         try replyWithHeader {
             if type == .list {
                 let first = min(Int(clamping: cursor), collection.count)
@@ -130,6 +161,7 @@ extension CommandRun {
             let numbers = [Int64(total), Int64(cursor)].map(ResultToken.integer)
             return [.array(3)] + numbers + [.array(count * type.valuesPerElement)]
         }
+        return (cursor, count)
     }
 
     /// OBJECT ENCODING.

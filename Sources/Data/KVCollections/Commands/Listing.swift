@@ -12,6 +12,8 @@ package struct Listing: Sendable {
         case entries
         /// The bytes of a string.
         case bytes
+        /// Everything that DUMP needs; each part is a `CollectionPage`.
+        case pages
     }
 
     let key: Bytes
@@ -19,7 +21,7 @@ package struct Listing: Sendable {
     /// The remaining ranks of a list, a sorted set or a stream, or the remaining offsets of a string.
     var ranks = 0..<0
     var isReversed = false
-    /// The scan cursor at which the listing of a hash or a set continues.
+    /// The scan cursor at which the listing of a hash, a set or pages continues.
     var position: UInt64 = 0
     /// How many elements of a hash or a set the reply's header has promised, and no part has delivered yet.
     var owedCount = 0

@@ -72,6 +72,8 @@ extension KeyEvents {
         isNew: Bool
     ) {
         if isNew { append(.new, destination) }
+        // A RESTORE in parts reports its own event.
+        guard !UploadedValue.isTemporary(source) else { return }
         guard !options.contains(.keepsSource) else { return append(.copyTo, destination) }
         let isMove = Database(of: source) != Database(of: destination)
         append(isMove ? .moveFrom : .renameFrom, source)

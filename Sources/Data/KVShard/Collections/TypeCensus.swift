@@ -146,7 +146,7 @@ private struct ShardCount: Sendable {
                 }
             } else {
                 let row = try walk.row()
-                let isUpload = row.kind.isPagedString && row.expiresAt != 0 && Database(of: walk.userKey) == .system
+                let isUpload = row.kind.isSpread && row.expiresAt != 0 && Database(of: walk.userKey) == .system
                 if !isUpload { counts.keys[row.kind.type, default: 0] += 1 }
                 if row.kind.isPagedString { counts.bytes[.string, default: 0] += UInt64(row.stringPageBytes) }
                 owner = (0, row.kind.type)
