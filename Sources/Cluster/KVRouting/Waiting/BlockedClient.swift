@@ -31,6 +31,8 @@ final class BlockedClient: @unchecked Sendable {
     private var atRisk: [BlockingRequest.Source] = []
     private var hasWaited = false
     private var isWithdrawn = false
+    /// Set while each attempt to pop is refused as `overloaded`; the time is that of the first refusal.
+    private var overload: (error: ServiceError, since: UInt64)?
     /// The step of the session in which the keys' elements were last counted.
     private var countingStep: UInt64?
 
@@ -177,7 +179,11 @@ final class BlockedClient: @unchecked Sendable {
         session.call(leaderOf: part.group, orRetry: restart) {
             makeOrder(for: part, flags: flags, holdMilliseconds: hold)
         } answered: { [self, group = part.group] result in
+            if case .failure(let error) = result, error.code == .overloaded {
+                overload = (error, overload?.since ?? now)
+            }
             guard let answer = try? WaitAnswer(decoding: result.get()) else { return recover() }
+            if mayHold, answer == .nothing { overload = nil }
             atRisk = []
             switch answer {
             case .reply(let reply):
@@ -267,6 +273,7 @@ final class BlockedClient: @unchecked Sendable {
         }
         guard let failure else {
             atRisk = []
+            if let error = lastingOverload { return finish(.failure(error)) }
             return isStuckAcrossGroups ? finish(.failure(Self.stuck)) : sweep()
         }
         guard !atRisk.isEmpty else { return finish(.failure(failure)) }
@@ -277,6 +284,12 @@ final class BlockedClient: @unchecked Sendable {
             answer(.failure(outcome(after: failure)))
         }
         session.later { self.settle(sources, since: began) }
+    }
+
+    /// The refusal that ends a command whose timeout has passed, because retrying has not helped.
+    private var lastingOverload: ServiceError? {
+        guard let overload, now > deadline else { return nil }
+        return now - overload.since >= waits.core.settings.leaderWaitNanoseconds ? overload.error : nil
     }
 
     /// Whether a command that moves an element to another group still fails well after its timeout.
