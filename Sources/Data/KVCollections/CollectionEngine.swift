@@ -35,8 +35,11 @@ package enum CollectionEngine {
     ) throws -> CommandOutcome {
         let workspace = Workspace(rows, context, slot: slot, packedElementsMax: request.packedElementsMax)
         if context.stopsAtDamage { workspace.checksLookups = !request.command.isWrite }
-        let run = try CommandRun(request, workspace)
-        return try run.outcome { try run.dispatch() }
+        let run = CommandRun(request.command, workspace)
+        return try run.outcome {
+            try run.turn(to: request)
+            try run.dispatch()
+        }
     }
 
     /// Produces the next part of a long reply.

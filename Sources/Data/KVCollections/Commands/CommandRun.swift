@@ -30,12 +30,9 @@ final class CommandRun {
         self.workspace = workspace
     }
 
-    convenience init(_ request: CollectionRequest, _ workspace: Workspace) throws {
-        self.init(request.command, workspace)
-        try turn(to: request)
-    }
-
-    /// Switches to the next request of a series, keeping the open collections and the reply so far.
+    /// Takes the first or next request, keeping the open collections and the reply so far.
+    ///
+    /// Call it inside `outcome`, because the arguments count towards a limit.
     func turn(to request: CollectionRequest) throws {
         try workspace.spend(request.encodedArguments.count)
         command = request.command

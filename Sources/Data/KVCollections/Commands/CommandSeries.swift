@@ -34,10 +34,11 @@ package struct CommandSeries {
     ) throws {
         guard let first = requests.first else { return nil }
         let workspace = Workspace(rows, context, slot: slot, packedElementsMax: first.packedElementsMax)
-        let run = try CommandRun(first, workspace)
+        let run = CommandRun(first.command, workspace)
         var (steps, isWhole) = ([Step](), false)
         steps.reserveCapacity(requests.count)
         let outcome = try run.outcome {
+            try run.turn(to: first)
             guard let collection = try run.edit(run.arguments[0], type) else { return }
             let id = collection.space.id
             for request in requests {

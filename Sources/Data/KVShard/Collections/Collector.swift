@@ -19,7 +19,7 @@ package struct Collector: Sendable {
     package struct Budget: Sendable {
         fileprivate var heads = Collector.headsMax
         /// The number of pages to delete one by one.
-        fileprivate var pages = 16_384
+        fileprivate var pages = min(16_384, Collector.halfEntryPages)
 
         package init() {}
 
@@ -30,7 +30,9 @@ package struct Collector: Sendable {
     /// Opening a shard costs about as much as checking this many heads.
     private static let headsPerShard = 16
     /// A value with more pages than this is removed with a range deletion.
-    private static let singlePagesMax = 1_024
+    private static var singlePagesMax: Int { min(1_024, halfEntryPages) }
+    /// The deletions that fill half a log entry; an order that overfills its entry would fail in every round.
+    private static var halfEntryPages: Int { Limit.entryPageBytes.value / CollectionFormat.rowOverheadBytes / 2 }
     /// The maximum numbers of range deletions in one round and shard, for collections and for strings.
     ///
     /// Range deletions are costly: each one slows down scans, and 128 of them force a memtable flush. The range of a

@@ -35,7 +35,8 @@ extension Limit {
         case .atomicReadBytes: (["the commands read over"], .data(factor: 40))
         case .workingBytes: (["more memory than memory.limit"], .data(factor: 16))
         case .scriptReplyBytes: (["a reply in the script"], .data(factor: 1))
-        case .collectionReplyBytes: (["command's reply would be", "reply of over 16 MiB"], .data(factor: 1))
+        case .collectionReplyBytes:
+            (["command's reply would be", "reply of over 16 MiB", "reply of a blocking command"], .data(factor: 1))
         case .transactionReplyBytes: (["the transaction's replies"], .data(factor: 1))
         case .commandReadBytes: (["would read more than"], .data(factor: 40))
         case .commandHeldBytes: (["would need more memory"], .data(factor: 8))
