@@ -83,6 +83,7 @@ nav:
           - design/splits.md
           - design/standby.md
           - design/strings.md
+          - design/payloads.md
           - design/threats.md
           - design/transactions.md
       - Formats:

@@ -43,21 +43,12 @@ package struct DumpPayload: Equatable, Sendable {
         var bytes = 0
         self.init(.string, [])
         while true {
-            let item: RDBItem?
-            do { item = try reader.next() } catch { throw .badData }
-            switch item {
-            case .part(let part):
-                bytes += part.elements.reduce(0) { $0 + $1.byteCount + Self.bytesPerElement }
-                guard bytes <= bytesMax else { throw .tooLarge }
-                type = part.type
-                elements += part.elements
-                guard part.isLast else { continue }
-                guard reader.unread.isEmpty else { throw .badData }
-                return
-            case .tooLarge: throw .tooLarge
-            case nil, .attachment: throw .badData
-            default: throw .unsupportedType
-            }
+            let part = try reader.nextPart(ofValueBytes: UInt64(body.count))
+            bytes += part.elements.reduce(0) { $0 + $1.byteCount + Self.bytesPerElement }
+            guard bytes <= bytesMax else { throw .tooLarge }
+            type = part.type
+            elements += part.elements
+            if part.isLast { return }
         }
     }
 
@@ -78,31 +69,23 @@ package struct DumpPayload: Equatable, Sendable {
     /// Returns the RDB version that introduced the chosen encoding.
     private func appendElements(to output: inout RDBOutput) throws -> UInt16 {
         let firstExpiry = firstFieldExpiry()
-        let stored: RDBValueType =
-            switch type {
-            case .list: .list
-            case .set: .set
-            case .sortedSet: .sortedSetWithTextScores
-            case .hash: firstExpiry == 0 ? .hash : .expiringHash
-            case .string, .stream: .string
-            }
+        let stored = RDBValueType(listing: type, hasExpiries: firstExpiry != 0)
         output.bytes.append(stored.byte)
         if type == .string {
             for element in elements { output.bytes.append(string: element.member) }
         } else {
             try output.append(self, as: stored, firstExpiry: firstExpiry)
         }
-        return firstExpiry == 0 ? RDBFormat.firstVersionWithDump : RDBFormat.firstVersionWithFieldExpiry
+        return stored.payloadVersion(isAmbiguous: false)
     }
 
     /// Returns the RDB version that introduced the chosen encoding.
     private func appendStream(to output: inout RDBOutput) throws -> UInt16 {
         let stream = ListedStream(elements)
         let writer = try StreamWriter(stream, padsSizes: false)
-        output.bytes.append((stream.hasConsumers ? RDBValueType.stream3 : .stream2).byte)
+        output.bytes.append(stream.encoding.byte)
         try writer.append(to: &output)
-        if writer.isAmbiguous { return RDBFormat.versionOnlyForKV }
-        return stream.hasConsumers ? 11 : 10
+        return stream.encoding.payloadVersion(isAmbiguous: writer.isAmbiguous)
     }
 
     /// Appends the checksum to a payload, which must already end with its version.
@@ -110,5 +93,45 @@ package struct DumpPayload: Equatable, Sendable {
         let checksum = CRC64.of(bytes[...])
         bytes.append(littleEndian: checksum)
         return bytes
+    }
+}
+
+extension RDBReader {
+    /// Reads the next part of a payload whose value must take exactly `byteCount` bytes.
+    mutating func nextPart(ofValueBytes byteCount: UInt64) throws(DumpPayload.Failure) -> RDBPart {
+        let item: RDBItem?
+        do { item = try next() } catch { throw .badData }
+        switch item {
+        case .part(let part) where !part.isLast || offset == byteCount: return part
+        case .tooLarge: throw .tooLarge
+        case nil, .part, .attachment: throw .badData
+        default: throw .unsupportedType
+        }
+    }
+}
+
+extension RDBValueType {
+    /// The oldest encoding that DUMP uses for a type.
+    init(listing type: RedisType, hasExpiries: Bool) {
+        self =
+            switch type {
+            case .string: .string
+            case .list: .list
+            case .set: .set
+            case .sortedSet: .sortedSetWithTextScores
+            case .hash: hasExpiries ? .expiringHash : .hash
+            case .stream: .stream2
+            }
+    }
+
+    /// The RDB version of a payload that DUMP writes in this encoding.
+    func payloadVersion(isAmbiguous: Bool) -> UInt16 {
+        switch self {
+        case _ where isAmbiguous: RDBFormat.versionOnlyForKV
+        case .stream2: 10
+        case .stream3: 11
+        case .expiringHash: RDBFormat.firstVersionWithFieldExpiry
+        default: RDBFormat.firstVersionWithDump
+        }
     }
 }

@@ -78,9 +78,24 @@ enum RedisFormatTargets {
         }
     }
 
+    private static func built(_ value: DumpPayload) -> [UInt8] {
+        var (builder, bytes) = (PayloadBuilder(value.type), [UInt8]())
+        for element in value.elements { builder.add([element]) }
+        while !builder.finishStep() {}
+        while builder.byteCount > 0 { bytes += builder.takePiece() }
+        return bytes
+    }
+
     /// Appends a valid checksum, so that mutated input reaches the decoder.
     private static func readPayload(_ bytes: UnsafeRawBufferPointer) {
-        guard let value = try? DumpPayload(decoding: DumpPayload.withChecksum(Array(bytes))) else { return }
+        let (payload, long) = (DumpPayload.withChecksum(Array(bytes)), LongPayload())
+        payload.withUnsafeBytes(long.append)
+        let first = LongPayload.holdsCollection(bytes) ? try? long.nextPart() : nil
+        guard let value = try? DumpPayload(decoding: payload) else { return }
+        if LongPayload.holdsCollection(bytes) {
+            require(first.map { value.elements.starts(with: $0.elements) } == true, "a payload differs in parts")
+            require(built(value) == value.encoded(), "a payload differs if it is built in steps")
+        }
         let again = try? DumpPayload(decoding: value.encoded())
         guard value.type == .stream else { return require(again == value, "a value does not read back") }
         // A stream need not round-trip: duplicate groups and consumers are merged only when it is stored.

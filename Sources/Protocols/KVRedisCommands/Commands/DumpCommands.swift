@@ -33,8 +33,6 @@ private func restoreCommand(_ name: String, _ summary: String) -> Command {
     }
 }
 
-private let busyKey = "BUSYKEY Target key name already exists."
-
 /// The options of RESTORE; IDLETIME and FREQ are only checked, and the key counts as newly written.
 private struct RestoreOptions {
     var replaces = false
@@ -67,6 +65,8 @@ private struct RestoreOptions {
 // MARK: Handlers
 
 struct DumpCommands: CommandHandlers {
+    static let busyKey = "BUSYKEY Target key name already exists."
+
     let session: RedisSession
 
     fileprivate func dump(_ arguments: Arguments) throws(RESPError) {
@@ -80,7 +80,10 @@ struct DumpCommands: CommandHandlers {
                 output.writeError(error.respLine)
             }
         }
-        let whole = CollectionPage.arguments(key: key, cursor: 0, count: 0)
+        let isAlone = !session.destination.isCapturing
+        if isAlone { detail.dumped = (key, consistency) }
+        let whole =
+            isAlone ? CollectionDump.arguments(key: key) : CollectionPage.arguments(key: key, cursor: 0, count: 0)
         batch.collection(.page, whole, tag: expect(.converted, .read, detail), consistency: consistency)
     }
 
@@ -99,27 +102,44 @@ struct DumpCommands: CommandHandlers {
                 let condition: Condition = options.replaces ? .none : .absent
                 return batch.put(key, arguments[3], tag: tag, condition: condition, expiry: expiry)
             }
-            decoded = try decode(arguments[3], bytesMax: limits.bufferedBytesMax)
+            if let payload = session.uploads.lentPayload { return restoreInParts(key, payload, expiry, options) }
+            let mayUseParts = !session.destination.isCapturing && LongPayload.holdsCollection(arguments[3])
+            let bytesMax = mayUseParts ? limits.wholeCollectionBytesMax(service.stringPolicy) : limits.bufferedBytesMax
+            decoded = try decode(arguments[3], bytesMax: bytesMax)
+            if decoded == nil, mayUseParts {
+                let payload = LongPayload()
+                payload.append(arguments[3])
+                return restoreInParts(key, payload, expiry, options)
+            }
         } catch {
             guard !options.replaces, error.isCommandsOwn else { throw error }
             // The TTL or the payload is invalid. Look up the key anyway, because Redis reports BUSYKEY instead if the
             // key exists.
-            detail.convert = { reply, output, _ in output.writeError(reply.outcome == .found ? busyKey : error.text) }
+            detail.convert = { reply, output, _ in
+                output.writeError(reply.outcome == .found ? Self.busyKey : error.text)
+            }
             return batch.head(key, tag: expect(.converted, .read, detail), consistency: consistency)
         }
         // A limit is thrown even if the key exists, so that a transaction sees it.
         guard let payload = decoded else { throw RESPError(ServiceError(DumpPayload.Failure.tooLarge)) }
-        try limits.check(payload)
+        try requireLimits(of: payload)
         if payload.type == .string, let value = payload.elements.first?.member, value.count > Limits.valueBytesMax {
             return restoreInSteps(key, options) { value.withUnsafeBytes { batch.put(key, $0, tag: 0, expiry: expiry) } }
         }
         if payload.type == .stream, payload.elements.contains(where: { $0.value.count > Limits.valueBytesMax }) {
-            return try restoreLongEntries(key, payload.elements, expiry, options)
+            return restoreInSteps(key, options) {
+                batch.delete(key, tag: 0)
+                batch.extend(Array(key), with: payload, expiry: expiry)
+            }
         }
         let load = CollectionLoad(payload, mode: options.replaces ? .replace : .create, expiry: expiry)
         detail.convert = { reply, output, _ in
             do throws(ServiceError) {
-                if try CollectionResult(reply) == .null { output.writeError(busyKey) } else { output.writeSimple("OK") }
+                if try CollectionResult(reply) == .null {
+                    output.writeError(Self.busyKey)
+                } else {
+                    output.writeSimple("OK")
+                }
             } catch {
                 output.writeError(error.respLine)
             }
@@ -128,37 +148,20 @@ struct DumpCommands: CommandHandlers {
         session.destination.sendLastIfLong()
     }
 
-    /// Restores a stream, with XADD for the entries whose items are too long.
-    ///
-    /// A payload lists the entries in order, and then the state.
-    private func restoreLongEntries(
+    /// Throws if an element is too long to be stored.
+    func requireLimits(of payload: DumpPayload) throws(RESPError) {
+        try RestoreLimits(shared).check(payload)
+        guard payload.type == .stream else { return }
+        for fields in payload.elements.compactMap(\.fieldsOfLongEntry) { try requireFit(fields.lazy.map(\.count)) }
+    }
+
+    private func restoreInParts(
         _ key: UnsafeRawBufferPointer,
-        _ items: [RedisElement],
+        _ payload: LongPayload,
         _ expiry: Expiry,
         _ options: RestoreOptions
-    ) throws(RESPError) {
-        var steps: [(command: CollectionCommand, arguments: [[UInt8]])] = []
-        var short: [RedisElement] = []
-        func loadShort(expiry: Expiry) {
-            let load = CollectionLoad(DumpPayload(.stream, exchange(&short, with: [])), mode: .extend, expiry: expiry)
-            steps.append((load.command, load.arguments(key: Array(key))))
-        }
-        for item in items {
-            guard item.value.count > Limits.valueBytesMax,
-                case .entry(_, let fields) = StreamItem(member: item.member[...], value: item.value[...])
-            else {
-                short.append(item)
-                continue
-            }
-            try requireFit(fields.lazy.map(\.count))
-            if !short.isEmpty { loadShort(expiry: .keep) }
-            steps.append((.xadd, [Array(key), item.member] + fields.map { Array($0) }))
-        }
-        loadShort(expiry: expiry)
-        restoreInSteps(key, options) {
-            batch.delete(key, tag: 0)
-            for (command, arguments) in steps { batch.collection(command, arguments, tag: 0) }
-        }
+    ) {
+        CollectionRestore(payload, to: Array(key), replaces: options.replaces, expiry: expiry, for: session).start()
     }
 
     /// Restores a value that was not uploaded, but is too long for the arguments of one command on collections.
@@ -204,7 +207,9 @@ extension ServiceError {
             case .wrongVersionOrChecksum: "DUMP payload version or checksum are wrong"
             case .badData: "Bad data format"
             case .unsupportedType: "Bad data format: arrays and module types are not supported"
-            case .tooLarge: "the value is too large for RESTORE; raise limits.atomic_bytes, or use kvctl import"
+            case .tooLarge:
+                "the value is too large for RESTORE; send it outside of transactions, scripts and sessions,"
+                    + " raise limits.atomic_bytes, or use kvctl import"
             }
         self.init(failure == .tooLarge ? .tooLarge : .badRequest, message)
     }
@@ -217,7 +222,7 @@ extension ByteBuffer {
 }
 
 extension DumpPayload {
-    fileprivate init(_ page: CollectionPage) {
+    init(_ page: CollectionPage) {
         self.init(
             RedisType(page.type),
             page.elements.map { RedisElement($0.member, value: $0.value, score: $0.score, expiresAt: $0.expiresAt) }
@@ -226,7 +231,7 @@ extension DumpPayload {
 }
 
 extension CollectionLoad {
-    fileprivate init(_ payload: DumpPayload, mode: Mode, expiry: Expiry) {
+    init(_ payload: DumpPayload, mode: Mode, expiry: Expiry) {
         let type: ValueType =
             switch payload.type {
             case .string: .string

@@ -7,12 +7,19 @@ import KVRequests
 /// A value that other commands can build is thus accepted, even if one SET could not carry it.
 struct RestoreLimits {
     private let limits: RequestLimits
-    /// The limit on a payload that is held in memory, and on its decoded value.
+    /// The limit on a payload that is restored in one write, and on its decoded value.
     let bufferedBytesMax: Int
 
     init(_ shared: RESPShared) {
         limits = shared.limits
         bufferedBytesMax = max(limits.valueBytesMax, shared.settings.argumentBytesMax).withRoomForElement
+    }
+
+    /// A lone RESTORE stores a larger collection in parts.
+    ///
+    /// Parts raise the feature level, so during an upgrade they are used only if one write is not enough.
+    func wholeCollectionBytesMax(_ policy: StringPolicy) -> Int {
+        policy.isActive ? min(policy.rules.pageSize.wholeTransferBytesMax, bufferedBytesMax) : bufferedBytesMax
     }
 
     /// Why a string of this length is refused; the shard counts the stored pages itself.

@@ -16,6 +16,8 @@ struct LongReplies {
         var next: OwnedReply?
         /// The source of a long string's further parts; nil after the last one.
         var string: StringReply?
+        /// The source of the further parts of a collection's payload; nil after the last one.
+        var dump: CollectionDump?
     }
 
     /// The maximum number of potentially long replies that may be pending on one connection.

@@ -215,10 +215,14 @@ struct ReplyQueue: SessionPart {
     @inline(never)
     private func drop(_ tag: UInt64) { state.charges?.noteDropped(tag) }
 
-    /// Answers with another error if the client must get one; otherwise counts the failure and returns false.
+    /// Returns true if the client gets another error or another attempt; otherwise counts the failure and returns false.
     @inline(never)
     private func rewordsFailure(_ tag: UInt64, _ reply: borrowing Reply) -> Bool {
         let (error, sequence) = (reply.error, tag >> 20)
+        if error == .repliesTooMuch, opensDump(sequence, firstPage: nil) {
+            session.pipeline.countAnswered(.read)
+            return true
+        }
         let hadNoEffect = error?.code == .unknownOutcome && state.pending.changesNothing(sequence)
         if let reworded = moved(error) ?? (hadNoEffect ? error?.withoutEffect : nil) {
             receive(tag, .failed(reworded))
@@ -240,6 +244,9 @@ struct ReplyQueue: SessionPart {
         let sequence = tag >> 20
         guard case let slot = state.pending[sequence], let aggregate = state.pending[aggregateOf: sequence] else {
             return
+        }
+        if aggregate.dumped != nil, reply.outcome == .result, reply.integer != 0 {
+            if opensDump(sequence, firstPage: OwnedReply(copying: reply)) { return }
         }
         if slot.shape.isWhole { return finish(sequence, slot, aggregate, reply) }
         aggregate.take(part: Int(tag & 0xfffff), reply, bytesMax: shared.settings.outputBytesMax)
@@ -356,6 +363,7 @@ struct ReplyQueue: SessionPart {
         guard session.backlog.isWritable, let part = state.longReplies.take(sequence) else { return }
         guard !session.hasClientLeft else { return endLongReply(sequence, .ok) { _ in } }
         if let string = part.string { return send(part.bytes, andContinue: string, of: sequence) }
+        if let dump = part.dump { return send(part.bytes, andContinue: dump, of: sequence) }
         let slot = state.pending[sequence]
         guard let next = part.next, let source = slot.source else {
             return endLongReply(sequence, .ok) { $0.writeImmutableBuffer(part.bytes) }
@@ -435,6 +443,36 @@ struct ReplyQueue: SessionPart {
             let rest = string.download.isFinished ? nil : string
             state.longReplies.hold(LongReplies.Part(bytes: bytes, string: rest), for: sequence)
             session.markDirty()
+        }
+    }
+
+    /// Returns false unless the command is a lone DUMP; no page is fetched until all earlier replies are sent.
+    private func opensDump(_ sequence: UInt64, firstPage: OwnedReply?) -> Bool {
+        guard let (key, consistency) = state.pending[aggregateOf: sequence]?.dumped else { return false }
+        session.pipeline.beginLongReply()
+        let isSilent = state.pending[sequence].isSilent
+        let dump = isSilent ? nil : CollectionDump(of: key, firstPage: firstPage, consistency, for: session)
+        state.longReplies.hold(LongReplies.Part(bytes: ByteBuffer(), dump: dump), for: sequence)
+        session.markDirty()
+        return true
+    }
+
+    private func send(_ bytes: ByteBuffer, andContinue dump: CollectionDump, of sequence: UInt64) {
+        state.output.writeImmutableBuffer(bytes)
+        session.markDirty()
+        dump.next { result in
+            guard !session.isClosed else { return }
+            switch result {
+            case .failure(let error):
+                shared.reject(error)
+                failLongReply(sequence, error, hasBegun: false)
+            case .success(let bytes):
+                state.longReplies.hold(
+                    LongReplies.Part(bytes: bytes, dump: dump.isFinished ? nil : dump),
+                    for: sequence
+                )
+                session.markDirty()
+            }
         }
     }
 

@@ -38,12 +38,9 @@ struct RDBOutput {
             guard stored.type != .hash || expiry == 0 || (firstExpiry != 0 && expiry >= firstExpiry) else {
                 throw InconsistentSource(description: "a field expires before the hash's first expiry")
             }
-            if stored == .expiringHash { bytes.append(length: expiry == 0 ? 0 : expiry - firstExpiry + 1) }
-            bytes.append(string: member)
-            if stored.type == .hash { bytes.append(string: value) }
+            if stored == .expiringHash { bytes.append(fieldExpiry: expiry, after: firstExpiry) }
+            bytes.append(member, value, score, as: stored)
             if stored == .valkeyExpiringHash { bytes.append(littleEndian: expiry == 0 ? UInt64.max : expiry) }
-            if stored == .sortedSet { bytes.append(littleEndian: score.bitPattern) }
-            if stored == .sortedSetWithTextScores { bytes.append(textScore: score) }
             count += 1
             try drainIfFull()
         }
@@ -70,7 +67,24 @@ extension [UInt8] {
         append(contentsOf: string)
     }
 
-    fileprivate mutating func append(textScore score: Double) {
+    /// Appends an element without its expiry.
+    mutating func append(
+        _ member: ArraySlice<UInt8>,
+        _ value: ArraySlice<UInt8>,
+        _ score: Double,
+        as stored: RDBValueType
+    ) {
+        append(string: member)
+        if stored.type == .hash { append(string: value) }
+        if stored == .sortedSet { append(littleEndian: score.bitPattern) }
+        if stored == .sortedSetWithTextScores { append(textScore: score) }
+    }
+
+    mutating func append(fieldExpiry expiry: UInt64, after firstExpiry: UInt64) {
+        append(length: expiry == 0 ? 0 : expiry - firstExpiry + 1)
+    }
+
+    private mutating func append(textScore score: Double) {
         guard score.isFinite else { return append(score < 0 ? RDBTextScore.negativeInfinity : RDBTextScore.infinity) }
         let text = score.description.utf8
         append(UInt8(text.count))

@@ -80,22 +80,25 @@ package struct ListedStream: StreamSource {
 
     /// Takes the items of a stream, with the entries in order.
     package init(_ elements: [RedisElement]) {
-        for element in elements {
-            switch StreamItem(member: element.member[...], value: element.value[...]) {
-            case .entry(let id, let fields): entries.append((id, fields))
-            case .state(let last, let deleted, let added): state = (last, deleted, added)
-            case .group(let name, let last, let read): allGroups.append((name, last, read))
-            case .consumer(let name, let group, let seen, let active):
-                members[group, default: []].append((name, seen, active))
-            case .pending(let id, let group, let consumer, let time, let count):
-                pending[group, default: []].append((id, time, count))
-                owned[group, default: [:]][consumer, default: []].append(id)
-            case nil: break
-            }
+        for element in elements { add(StreamItem(member: element.member[...], value: element.value[...])) }
+    }
+
+    mutating func add(_ item: StreamItem?) {
+        switch item {
+        case .entry(let id, let fields): entries.append((id, fields))
+        case .state(let last, let deleted, let added): state = (last, deleted, added)
+        case .group(let name, let last, let read): allGroups.append((name, last, read))
+        case .consumer(let name, let group, let seen, let active):
+            members[group, default: []].append((name, seen, active))
+        case .pending(let id, let group, let consumer, let time, let count):
+            pending[group, default: []].append((id, time, count))
+            owned[group, default: [:]][consumer, default: []].append(id)
+        case nil: break
         }
     }
 
-    var hasConsumers: Bool { !members.isEmpty }
+    /// The oldest encoding that can represent the stream.
+    var encoding: RDBValueType { members.isEmpty ? .stream2 : .stream3 }
 
     package func forEachEntry(_ body: (StreamID, [Name]) throws -> Void) throws {
         for (id, fields) in entries { try body(id, fields) }

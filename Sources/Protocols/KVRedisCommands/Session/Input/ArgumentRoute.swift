@@ -7,7 +7,7 @@ enum ArgumentRoute: Equatable {
     /// The argument stays in the input buffer, like a short one.
     case buffer
     case upload(ValuePlace)
-    /// The payload of RESTORE, which is uploaded if it holds a long string, and otherwise takes the other route.
+    /// The payload of RESTORE, which takes the other route unless it holds a long string or a large collection.
     indirect case payload(ValuePlace, otherwise: ArgumentRoute)
     /// The command is skipped; the string says which limit the argument exceeds.
     case refuse(String)

@@ -7,7 +7,8 @@ import KVService
 /// Reads the rest of a command that has a long argument, and runs it.
 ///
 /// A string's long value leaves the input as it arrives, and goes to an upload. The command then runs with the upload's
-/// reference in place of the value. Other long arguments stay in the input.
+/// reference in place of the value. The payload of a large collection goes to a `LongPayload`. Other long
+/// arguments stay in the input.
 final class LongCommand {
     enum Progress {
         /// The command has run, or was refused; the parser is ready for the bytes that follow.
@@ -23,11 +24,17 @@ final class LongCommand {
     /// The value that is arriving, and the number of arguments after it.
     private var incoming: (value: IncomingValue, argumentsAfter: Int)?
     private var uploads: [ValueUpload] = []
+    private var payload: LongPayload?
+    /// While the payload arrives: its length, and the number of arguments after it.
+    private var awaited: (length: Int, argumentsAfter: Int)?
     /// The value of a SET whose options are not known yet, and the position of the command's name.
     private var copy: (bytes: [UInt8], namePosition: Int)?
 
     /// The memory that the command holds outside the input.
-    var byteCount: Int { words.bytes.count + (incoming?.value.byteCount ?? 0) + (copy?.bytes.count ?? 0) }
+    var byteCount: Int {
+        let valueBytes = incoming?.value.byteCount ?? payload?.byteCount ?? 0
+        return words.bytes.count + valueBytes + (copy?.bytes.count ?? 0)
+    }
 
     /// Stops storing the value that is arriving.
     func cancel() { incoming?.value.upload.cancel() }
@@ -42,7 +49,13 @@ final class LongCommand {
         while true {
             let bytes = UnsafeRawBufferPointer(rebasing: all[consumed...])
             let (count, progress) =
-                incoming == nil ? readArguments(bytes, &parser, session) : readValue(bytes, &parser, session)
+                if incoming != nil {
+                    readValue(bytes, &parser, session)
+                } else if awaited != nil {
+                    readPayload(bytes, &parser)
+                } else {
+                    readArguments(bytes, &parser, session)
+                }
             consumed += count
             if let progress { return (consumed, progress) }
         }
@@ -75,6 +88,18 @@ final class LongCommand {
         }
     }
 
+    private func readPayload(_ bytes: UnsafeRawBufferPointer, _ parser: inout RequestParser) -> (Int, Progress?) {
+        guard let payload, let (length, argumentsAfter) = awaited else { preconditionFailure("no payload is arriving") }
+        let count = min(bytes.count, length - payload.byteCount)
+        payload.append(UnsafeRawBufferPointer(rebasing: bytes[..<count]))
+        guard bytes.count >= count + 2 else { return (count, .needsInput) }
+        guard bytes[count...].starts(with: "\r\n".utf8) else { return (count, .malformed(RequestParser.lacksLineEnd)) }
+        words.append([])
+        awaited = nil
+        parser.expect(arguments: argumentsAfter)
+        return (count + 2, nil)
+    }
+
     private func readArguments(
         _ bytes: UnsafeRawBufferPointer,
         _ parser: inout RequestParser,
@@ -93,6 +118,11 @@ final class LongCommand {
                     } else if session.service.stringPolicy.prefersUpload(of: payload, byteCount: argument.length) {
                         return beginUpload(of: argument, holding: payload, at: place, bytes, &parser, session)
                     }
+                } else if LongPayload.holdsCollection(head), place.namePosition == 0, !session.transaction.isOpen,
+                    argument.length
+                        > RestoreLimits(session.shared).wholeCollectionBytesMax(session.service.stringPolicy)
+                {
+                    return beginPayload(argument, at: place, bytes, &parser, session)
                 }
             }
             switch route {
@@ -166,20 +196,53 @@ final class LongCommand {
         }
     }
 
+    /// Checks everything that can be known before a collection's payload arrives, so that a refusal takes no memory.
+    private func beginPayload(
+        _ argument: LongArgument,
+        at place: ArgumentRoute.ValuePlace,
+        _ bytes: UnsafeRawBufferPointer,
+        _ parser: inout RequestParser,
+        _ session: RedisSession
+    ) -> (Int, Progress?) {
+        guard !session.pipeline.holdsCommands, session.databases.settleSelection() else { return (0, .waits) }
+        let (before, argumentsAfter) = (joined(bytes, parser), parser.unparsedCount - 1)
+        let announced = AnnouncedValue(length: argument.length, place, after: before, argumentsAfter: argumentsAfter)
+        var isRefused: Bool?
+        announced.command.withArguments { isRefused = session.dispatcher.restrainUpload(announced, $0) }
+        guard isRefused != false else { return (0, .waits) }
+        if isRefused == nil {
+            do throws(ServiceError) {
+                try PayloadMemory.requireLength(argument.length)
+                try PayloadMemory(session.shared).requireRoom(for: argument.length)
+                (words, payload, awaited) = (before, LongPayload(), (argument.length, argumentsAfter))
+                return (argument.start, nil)
+            } catch {
+                session.shared.reject(error)
+                session.dispatcher.rejectUnread(place.command, error.respLine)
+            }
+        }
+        parser.skipCommand()
+        return (0, .ended)
+    }
+
     /// Returns false if the command must wait.
     private func run(
         _ bytes: UnsafeRawBufferPointer,
         _ parser: borrowing RequestParser,
         _ session: RedisSession
     ) -> Bool {
-        guard !uploads.isEmpty else { return parser.withArguments(in: bytes, session.dispatcher.execute) ?? true }
+        guard !uploads.isEmpty || payload != nil else {
+            return parser.withArguments(in: bytes, session.dispatcher.execute) ?? true
+        }
         var (command, isTaken) = (joined(bytes, parser), false)
         if let (value, name) = copy, Self.compares(command, namedAt: name) {
             command.ranges[name + 2] = ArgumentRange(offset: command.bytes.count, count: value.count)
             command.bytes += value
         }
         command.withArguments { arguments in
-            isTaken = session.uploads.lend(uploads) { session.dispatcher.execute(arguments) }
+            func execute() -> Bool { session.dispatcher.execute(arguments) }
+            isTaken =
+                payload.map { session.uploads.lend($0, to: execute) } ?? session.uploads.lend(uploads, to: execute)
         }
         return isTaken
     }

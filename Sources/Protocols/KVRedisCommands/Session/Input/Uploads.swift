@@ -40,6 +40,7 @@ struct Uploads: CommandHandlers {
         fileprivate var count: UInt64 = 0
         /// Each upload with the sequence number of its command; nil while the command waits for EXEC.
         fileprivate var held: [(upload: ValueUpload, sequence: UInt64?)]?
+        fileprivate var payload: LongPayload?
     }
 
     enum Beginning {
@@ -135,6 +136,15 @@ struct Uploads: CommandHandlers {
         if execute() { return true }
         hold(Array((state.held ?? []).dropLast(uploads.count)))
         return false
+    }
+
+    /// The payload of the RESTORE that is being dispatched, if its argument is only a placeholder.
+    var lentPayload: LongPayload? { session.uploadsState.payload }
+
+    func lend(_ payload: LongPayload, to execute: () -> Bool) -> Bool {
+        state.payload = payload
+        defer { state.payload = nil }
+        return execute()
     }
 
     /// Ties the uploads of the queued commands to the command that is ending their transaction.
