@@ -16,12 +16,13 @@ final class MalformedRequest: ChannelDuplexHandler, RemovableChannelHandler {
     typealias OutboundOut = HTTPResponsePart
 
     private let metrics: HTTPMetrics
+    private let headBytesMax: Int
     private var reason: String?
 
-    init(_ metrics: HTTPMetrics) { self.metrics = metrics }
+    init(_ metrics: HTTPMetrics, headBytesMax: Int) { (self.metrics, self.headBytesMax) = (metrics, headBytesMax) }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        if let error = error as? HTTPParserError { reason = Self.reason(error) }
+        if let error = error as? HTTPParserError { reason = describe(error) }
         context.fireErrorCaught(error)
     }
 
@@ -43,9 +44,9 @@ final class MalformedRequest: ChannelDuplexHandler, RemovableChannelHandler {
         context.write(Self.wrapOutboundOut(.body(body)), promise: promise)
     }
 
-    private static func reason(_ error: HTTPParserError) -> String {
+    private func describe(_ error: HTTPParserError) -> String {
         switch error {
-        case .headerOverflow: "the request line or the headers are over 80 KiB"
+        case .headerOverflow: "the request line or the headers are over \(headBytesMax >> 10) KiB"
         case .invalidMethod: "unknown HTTP method"
         case .invalidURL, .invalidPath, .invalidHost, .invalidPort, .invalidQueryString, .invalidFragment:
             "the target has bytes that must be percent-encoded"

@@ -9,12 +9,12 @@ import NIOHTTP1
 final class RequestDecoder: ByteToMessageDecoder {
     typealias InboundOut = HTTPServerRequestPart
 
-    /// How long the head of a request may be, in bytes.
-    private static let headBytesMax = 80 << 10
     private static let fieldsMax = 1_000
 
     private let idleConnection: IdleConnection
-    private var decoder = makeDecoder()
+    /// How long the head of a request may be, in bytes.
+    let headBytesMax: Int
+    private var decoder: HTTPRequestDecoder
     /// Whether the incoming request offers an upgrade to another protocol.
     private var isOffering = false
     /// Whether NIO's decoder has stopped after an upgrade offer.
@@ -23,9 +23,14 @@ final class RequestDecoder: ByteToMessageDecoder {
     private var hasDecoded = false
 
     /// Reports incomplete request heads to `idleConnection`, because only the decoder sees them.
-    init(_ idleConnection: IdleConnection) { self.idleConnection = idleConnection }
+    init(_ idleConnection: IdleConnection, keyBytesMax: Int = 0) {
+        self.idleConnection = idleConnection
+        // A scan names up to three keys in percent-encoding, which triples them, and a fourth key in its cursor.
+        headBytesMax = max(80 << 10, 11 * keyBytesMax + (32 << 10))
+        decoder = Self.makeDecoder(headBytesMax)
+    }
 
-    private static func makeDecoder() -> HTTPRequestDecoder {
+    private static func makeDecoder(_ headBytesMax: Int) -> HTTPRequestDecoder {
         var limits = NIOHTTPDecoderLimitConfiguration()
         limits.maxHeaderFieldSize = headBytesMax
         limits.maxHeaderListSize = headBytesMax
@@ -56,7 +61,7 @@ final class RequestDecoder: ByteToMessageDecoder {
         guard hasStopped else { return state }
         (hasStopped, isOffering) = (false, false)
         decoder.decoderRemoved(context: context)
-        decoder = Self.makeDecoder()
+        decoder = Self.makeDecoder(headBytesMax)
         decoder.decoderAdded(context: context)
         return buffer.readableBytes > 0 ? .continue : .needMoreData
     }

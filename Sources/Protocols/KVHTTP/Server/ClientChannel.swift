@@ -49,7 +49,7 @@ struct ClientChannel: ServerChildChannel {
         let settings = server.settings
         let stalledReader = StalledReader(timeout: TimeAmount(settings.writeTimeout))
         let idleConnection = IdleConnection(settings)
-        let decoder = RequestDecoder(idleConnection)
+        let decoder = RequestDecoder(idleConnection, keyBytesMax: server.service.requestLimits.keyBytesMax)
         return [
             HTTPResponseEncoder(), ByteToMessageHandler(decoder),
             PlainRequestHandler(server, on: channel, decoder, stalledReader, idleConnection),
@@ -58,7 +58,7 @@ struct ClientChannel: ServerChildChannel {
             HTTP1ToHTTPServerCodec(secure: false),
             ContinueHandler(server.service.requestLimits),
             LingeringClose(patience: TimeAmount(settings.lingerTimeout)),
-            ConnectionCounter(server.registry), MalformedRequest(server.metrics),
+            ConnectionCounter(server.registry), MalformedRequest(server.metrics, headBytesMax: decoder.headBytesMax),
             HTTPConnectionStateHandler(logger: logger),
         ]
     }
