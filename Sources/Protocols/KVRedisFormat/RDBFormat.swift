@@ -14,6 +14,8 @@ package enum RDBFormat {
     package static let headerBytes = 9
     /// The maximum size in bytes of a key or an element that the reader loads into memory.
     package static let elementBytesMax = Limits.valueBytesMax
+    /// A field of BITFIELD may end eight bytes after the highest offset.
+    package static let stringBytesMax = Limits.stringBytesMax + 8
     /// The maximum number of elements in one part of a value.
     package static let partElementsMax = 5_000
     /// The maximum size in bytes of one part of a value; a part with a single element may be larger.

@@ -15,7 +15,7 @@ struct RDBInput {
     /// Set when `readString` skips a string over the limit; the caller clears it.
     var hasSkippedString = false
 
-    init(stringValueBytesMax: Int = Limits.stringBytesMax, _ source: @escaping () throws -> [UInt8]) {
+    init(stringValueBytesMax: Int = RDBFormat.stringBytesMax, _ source: @escaping () throws -> [UInt8]) {
         (self.stringValueBytesMax, self.source) = (stringValueBytesMax, source)
     }
 

@@ -89,7 +89,7 @@ package enum RDBItem: Equatable, Sendable {
     case unreadable(RedisKey, reason: String)
     /// Module data that does not belong to any key.
     case moduleData(type: String)
-    case functionLibrary(name: String)
+    case functionLibrary(name: String, source: [UInt8])
 
     /// The key to which the item belongs, if any.
     package var key: RedisKey? {

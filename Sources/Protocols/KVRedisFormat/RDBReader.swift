@@ -44,7 +44,7 @@ package struct RDBReader {
     package init(
         payloadOf key: RedisKey,
         version: RDBVersion,
-        stringBytesMax: Int = Limits.stringBytesMax,
+        stringBytesMax: Int = RDBFormat.stringBytesMax,
         _ source: @escaping () throws -> [UInt8]
     ) {
         (input, stage) = (RDBInput(stringValueBytesMax: stringBytesMax, source), .payload(key, version))
@@ -120,7 +120,9 @@ package struct RDBReader {
                 origin.isClusterNode = true
             case .property: origin.note(property: try input.readString(), value: try input.readString())
             case .moduleData: return .moduleData(type: try input.skipModule())
-            case .functions: return .functionLibrary(name: Self.libraryName(try input.readString()))
+            case .functions:
+                let source = try input.readString()
+                return .functionLibrary(name: Self.libraryName(source), source: source)
             case .draftFunction: throw .unsupported("a function of a Redis 7.0 release candidate", offset: offset)
             case .end:
                 stage = .ended

@@ -1,5 +1,6 @@
 import KVBase
 import KVClient
+import KVRedisFormat
 
 /// Imports another cluster by copying its keys and then applying its change stream.
 ///
@@ -16,6 +17,8 @@ actor ClusterMirror {
 
     /// The state file is written at most this often.
     private static let saveInterval = Duration.seconds(1)
+    /// The change stream omits function libraries, so they are read again this often.
+    private static let libraryInterval = Duration.seconds(5)
     /// Limits concurrent copies, since each may hold a page of a collection in memory.
     private static let copiesMax = 8
 
@@ -23,6 +26,9 @@ actor ClusterMirror {
     private let writer: KeyWriter
     private let options: Options
     private let signals: StopSignals
+    private let libraries: LibraryCopy
+    /// When the libraries were last read; nil if the source's user may not read them.
+    private var librariesReadAt: ContinuousClock.Instant? = .now
     private var state = MirrorState()
     private var savedAt = ContinuousClock.now
     private var line = ProgressLine(unit: "keys")
@@ -35,6 +41,7 @@ actor ClusterMirror {
 
     init(source: KVClient, writer: KeyWriter, options: Options, signals: StopSignals) {
         (self.source, self.writer, self.options, self.signals) = (source, writer, options, signals)
+        libraries = LibraryCopy(to: writer.client)
     }
 
     private var target: KVClient { writer.client }
@@ -58,7 +65,23 @@ actor ClusterMirror {
                 deletesOthers = true
             }
         }
+        try await copyLibraries()
         isComplete = true
+    }
+
+    private func copyLibraries() async throws {
+        guard librariesReadAt.take() != nil else { return }
+        let catalog: [UInt8]?
+        do { catalog = try await source.page(of: StoredLibrary.catalogKey)?.elements.first?.member } catch {
+            // A source without this route has no functions either.
+            if case .httpStatus(404, _) = error { return }
+            guard case .httpStatus(403, _) = error else { throw ClusterSource.failure(error) }
+            return line.tell("warning: function libraries are copied only if --from-user names an administrator")
+        }
+        let stored = try catalog?.withUnsafeBytes(StoredLibrary.decodeCatalog) ?? []
+        let sources = Dictionary(stored.map { ($0.name, $0.source) }) { _, last in last }
+        for part in try await libraries.copy(sources, areAll: true) { _ = leftOut.add(part.name, because: part.reason) }
+        librariesReadAt = .now
     }
 
     /// Checks that the import will not destroy data, and returns whether it resumes an earlier run.
@@ -152,6 +175,7 @@ actor ClusterMirror {
                 let isDone = isFinishing && !page.hasMore
                 if isDone || .now - savedAt >= Self.saveInterval { try save(page.position) }
                 if isDone { return true }
+                if let librariesReadAt, .now - librariesReadAt >= Self.libraryInterval { try await copyLibraries() }
                 show(page.hasMore ? ", catching up" : ", following")
             }
         }

@@ -17,7 +17,7 @@ extension KeyWrite {
                     follows: follows
                 )
             case .put(let value, let expiresAt):
-                try await target.load(key, .string, [ValueElement(value)], isFirst: true, expiresAt: expiresAt)
+                try await target.store(StringLoad(key: key, value, expiry: KeyExpiry(copying: expiresAt)))
                 return .written
             }
         }
@@ -38,7 +38,7 @@ extension KeyWrite {
             try await target.store(StringLoad(key: key, string, expiry: KeyExpiry(copying: expiresAt)))
             return .written
         }
-        var (entries, hasWritten) = (LongStreamEntries(), false)
+        var load = PartedLoad(key: key, target)
         var pages = ValuePages { cursor in
             try await ClusterSource.reading {
                 if isLongString, cursor == nil { return try await source.page(ofLongString: key, .linearizable) }
@@ -47,26 +47,17 @@ extension KeyWrite {
         }
         while let step = try await pages.next() {
             guard case .page(let page, let isFirst) = step else {
+                try await load.discard()
                 return try await target.delete(key) ? .deleted : .uncounted
             }
-            let parts = LoadCommands.parts(of: entries.restating(page.elements, of: page.type))
-            do {
-                for (number, part) in (parts.isEmpty ? [[]] : parts).enumerated() {
-                    try await target.load(
-                        key,
-                        page.type,
-                        Array(part),
-                        isFirst: isFirst && number == 0,
-                        expiresAt: page.expiresAt
-                    )
-                    hasWritten = true
-                }
-            } catch {
-                // The first elements must not pass for the whole value.
-                if hasWritten, KeyWriter.refusal(in: error) != nil { try await target.delete(key) }
-                throw error
+            if isFirst {
+                try await load.discard()
+                load = PartedLoad(key: key, target)
             }
+            try await load.add(page.elements, of: page.type, expiresAt: page.expiresAt, isLast: page.cursor == nil)
         }
+        // A value that keeps changing its type has no last page.
+        try await load.discard()
         guard pages.isTorn else { return .written }
         return follows ? .uncounted : .leftOut(reason: LeftOut.keptChanging)
     }

@@ -83,7 +83,7 @@ struct ImportCommand: AsyncParsableCommand {
     )
     var stateFile: String?
     @Flag(help: "Resume an interrupted import of the same file or cluster.") var resume = false
-    @Flag(help: "Import only the given node of a Redis Cluster, or accept the base of an append-only folder.")
+    @Flag(help: "Read only one Redis Cluster node or Kvrocks namespace, or accept the base of an append-only folder.")
     var partialSource = false
     @OptionGroup(title: "Running servers") var server: ServerSourceOptions
     @OptionGroup(title: "Running servers") var cluster: ClusterSource

@@ -163,19 +163,3 @@ final class KeyWriter: Sendable {
         return outcome
     }
 }
-
-extension KVClient {
-    /// Stores a part of a value; the first part replaces the key.
-    ///
-    /// Every part sets the expiry. Otherwise, a key that expires between two parts would be recreated with no expiry.
-    func load(
-        _ key: [UInt8],
-        _ type: KeyType,
-        _ elements: [ValueElement],
-        isFirst: Bool,
-        expiresAt: UInt64
-    ) async throws {
-        let expiry = KeyExpiry(copying: expiresAt)
-        try await load(key, type: type, elements: elements, mode: isFirst ? .replace : .extend, expiry: expiry)
-    }
-}

@@ -19,18 +19,16 @@ struct LeftOut {
     /// The maximum number of distinct reasons; further reasons are counted under "other reasons".
     static let reasonsMax = 100
 
-    static let functions = "functions are not imported; copy them with FUNCTION DUMP and FUNCTION RESTORE"
-
     static let refused = "the cluster refused the write"
     static let keptChanging = "the value kept changing while it was read, so its copy may be wrong"
     static let reservedName = "its name starts with the bytes that mark a database here"
 
     static func reason(_ database: UInt64) -> String { "database \(database) does not exist here" }
 
-    /// Why an item cannot be imported; nil for a part of a value.
+    /// Why an item cannot be imported; nil for a part of a value or a library.
     static func reason(_ item: RDBItem) -> String? {
         switch item {
-        case .part: nil
+        case .part, .functionLibrary: nil
         case .moduleValue(_, let type): "the module type \(type) is not supported"
         case .array: "the array type is not supported"
         case .attachment(_, .moduleMetadata): "the metadata that modules attach to a key is not supported"
@@ -38,7 +36,6 @@ struct LeftOut {
         case .tooLarge: "a string is over 512 MiB, or an element is over 16 MiB"
         case .unreadable(_, let reason): reason
         case .moduleData: "the data of modules is not supported"
-        case .functionLibrary: functions
         }
     }
 

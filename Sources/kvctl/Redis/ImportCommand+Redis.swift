@@ -20,11 +20,13 @@ extension ImportCommand {
             throw ValidationError("--delete-others would delete the other masters' keys; omit --partial-source")
         }
         guard redis.check || redis.verify else { return }
-        guard redis.check != redis.verify, !server.follow, !cluster.deleteOthers, !partialSource else {
+        guard redis.check != redis.verify, !server.follow, !cluster.deleteOthers else {
             throw ValidationError(
-                "--check and --verify import nothing; run each on its own, without --follow, --delete-others or "
-                    + "--partial-source"
+                "--check and --verify import nothing; run each on its own, without --follow or --delete-others"
             )
+        }
+        guard !redis.verify || !partialSource else {
+            throw ValidationError("--verify would report the other masters' keys; omit --partial-source")
         }
     }
 
@@ -86,10 +88,11 @@ extension ImportCommand {
         let target = BlockingTarget(client: KVClient(patientConfiguration(session)))
         let room = redis.check ? await ClusterRoom(asking: session) : nil
         let (keyFormat, isTable) = (global.keyFormat, printsTable)
-        let outcome = await onOwnThread {
+        let outcome = await onOwnThread { [partialSource] in
             Result<any InspectionReport, any Error> {
-                let source = try RedisSource(RedisConnector(settings: settings, whileWaiting: {}))
-                guard source.isPartial != true else {
+                let connector = RedisConnector(settings: settings, whileWaiting: {})
+                let source = try RedisSource(connector, staysAtNode: partialSource)
+                guard partialSource || source.isPartial != true else {
                     let problem = "the source is a node of a Redis Cluster, but does not name the other masters"
                     throw CtlFailure(.notAuthorised, "not_authorised", "\(problem); grant the user +cluster|nodes")
                 }

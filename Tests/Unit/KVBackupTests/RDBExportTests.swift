@@ -93,7 +93,7 @@ struct RDBExportTests {
         batch.put(Database.system.stored("{scripts}".utf8), bytes: [1])
         try save([RequestBatch(), batch])
         let (items, _, outcome) = try export()
-        #expect(items == [.functionLibrary(name: "redis")])
+        #expect(items == [.functionLibrary(name: "redis", source: libraries[0].source)])
         #expect(outcome.keys == 0 && outcome.libraries == 1 && outcome.skippedLibraries == ["server"])
     }
 

@@ -32,9 +32,13 @@ struct CollectionTransferTests {
     /// Starts a fake node that queues commands.
     ///
     /// The `exec` closure chooses the reply to each EXEC, given the number of earlier EXECs.
-    private func node(exec: @escaping @Sendable (Int) -> FakeServer.Action) async throws -> FakeServer {
+    private func node(
+        hasSessions: Bool = true,
+        exec: @escaping @Sendable (Int) -> FakeServer.Action
+    ) async throws -> FakeServer {
         let execs = FakeServer.Log()
         return try await FakeServer.start { words, _ in
+            if !hasSessions, words.contains("OPEN") { return .reply("-NOPERM no sessions\r\n") }
             if words.last == "EXEC" { return exec(execs.add(words)) }
             return .reply(words.contains("OPEN") ? ":7\r\n" : words == ["MULTI"] ? "+OK\r\n" : "+QUEUED\r\n")
         }
@@ -98,8 +102,8 @@ struct CollectionTransferTests {
         #expect(error?.line == 4 && error?.description.contains(reason) == true)
     }
 
-    @Test func `a part of a list that is sent again first cuts off its earlier copy`() async throws {
-        let server = try await node { $0 == 1 ? .close : .reply("*1\r\n:1\r\n") }
+    @Test func `without sessions, a resent part of a list first cuts off its earlier copy`() async throws {
+        let server = try await node(hasSessions: false) { $0 == 1 ? .close : .reply("*1\r\n:1\r\n") }
         var options = ImportOptions(Self.exported)
         options.inFlightMax = 1
         options.requestTimeout = .seconds(300)
@@ -108,12 +112,15 @@ struct CollectionTransferTests {
         #expect(try await importer.run().isComplete)
         let second = ["MULTI", "LTRIM l 0 1", "RPUSH l c", "PEXPIREAT l 99", "EXEC"]
         let third = ["MULTI", "LTRIM l 0 2", "RPUSH l d", "EXEC"]
-        #expect(sent(to: server) == ["MULTI", "DEL l", "RPUSH l a b", "EXEC"] + second + second + third)
+        let writes = Array(sent(to: server).drop { $0 != "MULTI" })
+        #expect(writes == ["MULTI", "DEL l", "RPUSH l a b", "EXEC"] + second + second + third)
         try await server.stop()
     }
 
-    @Test func `after a refused part, the rest of its key is not sent`() async throws {
-        let server = try await node { .reply($0 == 1 ? "*2\r\n+OK\r\n-ERR too long\r\n" : "*1\r\n:1\r\n") }
+    @Test func `without sessions, the parts after a refused one are not sent`() async throws {
+        let server = try await node(hasSessions: false) {
+            .reply($0 == 1 ? "*2\r\n+OK\r\n-ERR too long\r\n" : "*1\r\n:1\r\n")
+        }
         var options = ImportOptions(Self.exported)
         options.requestTimeout = .seconds(300)
         options.giveUpAfter = .seconds(900)

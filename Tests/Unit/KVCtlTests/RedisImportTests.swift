@@ -45,7 +45,7 @@ struct RedisImportTests {
         "redis://:secret@cache", "a.rdb --verify", "--from kv://west:8080 --check",
         "--from redis://cache --check --verify",
         "--from redis://:secret@cache --verify --follow", "--from rediss://cache --from-key k",
-        "--from redis://cache --partial-source --delete-others",
+        "--from redis://cache --partial-source --delete-others", "--from redis://cache --partial-source --verify",
     ])
     func `options that contradict each other are refused without showing a password`(line: String) {
         let words = ["import"] + line.split(separator: " ").map(String.init)
@@ -60,7 +60,7 @@ struct RedisImportTests {
         ("cluster flushslot 5", 0, .dropsSlots([5...5])),
         ("TRIMSLOTS RANGES 1 5 16384", 0, .changesUnknownKeys), ("TRIMSLOTS RANGES 1 5", 0, .changesUnknownKeys),
         ("CLUSTER SYNCSLOTS ACK", 0, .irrelevant), ("FUNCTION RESTORE 0123456789 REPLACE", 0, .irrelevant),
-        ("FUNCTION RESTORE library0123456789", 0, .leftOut(reason: LeftOut.functions)),
+        ("FUNCTION RESTORE library0123456789", 0, .changesLibraries),
         ("SWAPDB 1 0", 2, .replaces(databases: [1, 0])),
         ("FLUSHDB", 2, .replaces(databases: [2])), ("EVAL x 0", 1, .changesUnknownKeys),
         ("MOVE k 0", 2, .transfers(removed: [0x6b], written: [0x6b], database: 0)), ("COPY a db", 0, .changesItsKeys),

@@ -91,7 +91,7 @@ struct UndoTests {
     func `a temporary key has the slot and the database of its key`(name: String, number: Int) throws {
         let database = try #require(Database(number))
         let key = database.stored(name.utf8)
-        let staged = StagedValue.name(for: key, owner: "id-1")
+        let staged = StagedValue.staged(key, owner: "id-1").name
         #expect(Slot(key: staged) == Slot(key: key) && staged.starts(with: database.stored("kvctl-undo:".utf8)))
     }
 

@@ -58,7 +58,8 @@ struct RDBReaderTests {
         #expect(values.removeValue(forKey: "elsewhere") == DumpPayload(.string, [element("x")]))
         #expect(values.removeValue(forKey: "events")?.type == .stream)
         #expect(values == Self.savedValues(hasFieldExpiry: version != "redis-7.0"))
-        #expect(others == [.functionLibrary(name: "tools")])
+        let source = "#!lua name=tools\nredis.register_function('one', function() return 1 end)"
+        #expect(others == [.functionLibrary(name: "tools", source: Array(source.utf8))])
     }
 
     private static let pairZiplist = "11 11000000 0d000000 0200 00 0161 03 fe07 ff"

@@ -23,7 +23,7 @@ extension KVClient {
         let commands = LoadCommands(key: key, type: type)
         guard type != .string else {
             let string = elements[0].member
-            guard string.count <= Limits.stringBytesMax else { throw .stringTooLong(string.count) }
+            guard string.count <= SparseString.lengthMax else { throw .stringTooLong(string.count) }
             try await store(StringLoad(key: key, string, expiry: expiry))
             return
         }
@@ -43,6 +43,7 @@ extension KVClient {
     /// Writes a string atomically; returns false if an existing key was kept.
     @discardableResult
     package func store(_ load: StringLoad) async throws(ClientError) -> Bool {
+        if load.length > Limits.stringBytesMax { return try await store(overlong: load) }
         do { return try await store(load.command, key: load.key) } catch {
             guard case .rejected(let code, let message) = error, let commands = load.alternative(after: code, message)
             else { throw error }
@@ -53,9 +54,53 @@ extension KVClient {
                     throw second
                 }
             }
-            // A low limit counts zeros too, and would stop the transaction halfway on a node of an earlier release.
-            guard await stringLimit() >= Limits.stringBytesDefault else { throw error }
+            // A low limit counts zeros too, and stops the transaction halfway on a node of an earlier release.
+            let staged = StagedKey(importing: load.key)
+            if try await staged.isUsable(by: self) {
+                let step = staged.adding(load.staged(as: staged).commandsWithoutRestore, isFirst: true)
+                return try await complete(load, as: staged, with: step, continues: false)
+            }
+            if let limit = await stringLimit() {
+                guard limit >= Limits.stringBytesDefault else { throw error }
+            } else if try await mayHave(load.key) {
+                throw error
+            }
             try await write(atomically: commands, key: load.key)
+            return true
+        }
+    }
+
+    /// Only BITFIELD writes past 512 MiB, so it adds the last bytes in a second step.
+    private func store(overlong load: StringLoad) async throws(ClientError) -> Bool {
+        let staged = StagedKey(importing: load.key)
+        guard let (head, tail) = load.staged(as: staged).splitAtHighestOffset() else {
+            throw .rejected(code: "ERR", message: "no command writes this string of over 512 MiB; split the value")
+        }
+        try await store(head)
+        return try await complete(load, as: staged, with: staged.adding([tail], isFirst: false), continues: true)
+    }
+
+    private func complete(
+        _ load: StringLoad,
+        as staged: StagedKey,
+        with step: [LoadCommands.Command],
+        continues: Bool
+    ) async throws(ClientError) -> Bool {
+        do throws(ClientError) {
+            let replies = try await write(transaction: step, key: staged.name)
+            guard !continues || replies.first == .integer(1) else { throw StagedKey.loss }
+            return try await staged.publish(load.expiry, replaces: load.replaces, by: self)
+        } catch {
+            // If the cluster cannot delete the temporary key now, the key expires.
+            if case .rejected = error { _ = try? await delete(staged.name) }
+            throw error
+        }
+    }
+
+    /// Whether the key exists, or the cluster refuses to tell.
+    func mayHave(_ key: [UInt8]) async throws(ClientError) -> Bool {
+        do { return try await execute([Array("EXISTS".utf8), key], .read, key: key) != .integer(0) } catch {
+            guard case .rejected = error else { throw error }
             return true
         }
     }
@@ -67,11 +112,11 @@ extension KVClient {
         }
     }
 
-    /// Returns the default if the node does not tell, for example because the user may not run CONFIG.
-    private func stringLimit() async -> Int {
+    /// Returns nil if the node does not tell, for example because the user may not run CONFIG.
+    private func stringLimit() async -> Int? {
         let reply = try? await execute(["CONFIG", "GET", "proto-max-bulk-len"].map { Array($0.utf8) }, isRead: true)
-        guard case .array(let pair) = reply, let digits = pair.last?.bytes else { return Limits.stringBytesDefault }
-        return Int(String(decoding: digits, as: UTF8.self)) ?? Limits.stringBytesDefault
+        guard case .array(let pair) = reply, let digits = pair.last?.bytes else { return nil }
+        return Int(String(decoding: digits, as: UTF8.self))
     }
 }
 

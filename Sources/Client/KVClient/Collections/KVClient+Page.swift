@@ -90,9 +90,21 @@ extension KVClient {
                 return (string, number("expiresAt") ?? 0)
             }
             // One GET is faster for a string that has this much data.
-            guard next > cursor, string.byteCount < length / 16 else { return nil }
+            let canGet = !configuration.endpoints.isEmpty || HTTPAccess.canBePath(key)
+            guard next > cursor, string.byteCount < length / 16 || !canGet else { return nil }
             (cursor, version) = (next, page["version"])
         }
+    }
+
+    /// The source of an import has only HTTP endpoints.
+    private func wholeString(of key: [UInt8], _ consistency: Consistency) async throws(ClientError) -> [UInt8]? {
+        guard configuration.endpoints.isEmpty else { return try await get(key, consistency: consistency) }
+        if HTTPAccess.canBePath(key) { return try await http.get(key, consistency) }
+        guard let (string, _) = try await sparseString(of: key, consistency) else {
+            let problem = "cannot read the long string \(escapedText(key)) over HTTP"
+            throw .unavailable("\(problem); stop its writers, and upgrade the nodes")
+        }
+        return string.whole
     }
 
     /// Reads a string that is too long for JSON, together with its version and expiry.
@@ -104,7 +116,7 @@ extension KVClient {
         while let before = listed {
             guard before.type == .string else { return try await requestPage(of: key, nil, 1000, consistency) }
             let value: [UInt8]?
-            do { value = try await get(key, consistency: consistency) } catch {
+            do { value = try await wholeString(of: key, consistency) } catch {
                 guard error.isWrongType else { throw error }
                 value = nil
             }

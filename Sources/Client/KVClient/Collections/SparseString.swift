@@ -74,6 +74,23 @@ package struct SparseString: Sendable, Equatable {
         length = end
     }
 
+    /// Shortens the string to `start` bytes, and returns the others with their zeros.
+    mutating func removeSuffix(from start: Int) -> [UInt8] {
+        var suffix = [UInt8](repeating: 0, count: length - start)
+        while let last = pieces.last, last.end > start {
+            let count = min(last.bytes.count, last.end - start)
+            suffix.replaceSubrange(last.end - start - count..<last.end - start, with: last.bytes.suffix(count))
+            byteCount -= count
+            if count == last.bytes.count {
+                pieces.removeLast()
+            } else {
+                pieces[pieces.count - 1].bytes.removeLast(count)
+            }
+        }
+        length = start
+        return suffix
+    }
+
     func checksum(after seed: UInt32) -> UInt32 {
         pieces.reduce(CRC32C.checksum(of: UInt64(length), seed: seed)) {
             CRC32C.checksum($1.bytes, seed: CRC32C.checksum(of: UInt64($1.offset), seed: $0))

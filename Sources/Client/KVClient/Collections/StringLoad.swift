@@ -1,3 +1,4 @@
+import FoundationEssentials
 import KVBase
 
 /// Decides how a string is written back to a cluster; every import and undo uses it.
@@ -12,9 +13,9 @@ package struct StringLoad: Sendable {
 
     private static let rangeBytesMax = 1 << 20
 
-    let key: [UInt8]
+    private(set) var key: [UInt8]
     private let value: Value
-    private let expiry: KeyExpiry
+    private(set) var expiry: KeyExpiry
     /// If false, an existing key is kept.
     package var replaces = true
 
@@ -29,6 +30,38 @@ package struct StringLoad: Sendable {
         (self.key, value, self.expiry) = (key, isSparse ? .sparse(string) : .whole(string.whole), expiry)
     }
 
+    var length: Int {
+        switch value {
+        case .whole(let string): string.count
+        case .sparse(let string): string.length
+        }
+    }
+
+    /// The load of the same string into a temporary key.
+    func staged(as staged: StagedKey) -> StringLoad {
+        var load = self
+        (load.key, load.expiry, load.replaces) = (staged.name, .after(StagedKey.life), true)
+        return load
+    }
+
+    /// Divides a string of over 512 MiB into that much and a BITFIELD; nil if no field reaches its last set bit.
+    func splitAtHighestOffset() -> (head: StringLoad, tail: LoadCommands.Command)? {
+        var head =
+            switch value {
+            case .whole(let string): SparseString(string)
+            case .sparse(let string): string
+            }
+        let end = head.removeSuffix(from: Limits.stringBytesMax - 1)
+        [end[0]].withUnsafeBytes { head.append($0, at: Limits.stringBytesMax - 1) }
+        // The field starts with the head's last bit, and has at most 64 bits.
+        let rest = end.dropFirst().reduce(UInt64(0)) { $0 << 8 | UInt64($1) } << (8 * (9 - end.count))
+        guard rest & 1 == 0 else { return nil }
+        let width = min(64, 8 * end.count - 7)
+        let field = Int64(bitPattern: UInt64(end[0]) << 63 | rest >> 1) >> (64 - width)
+        let tail = words("BITFIELD") + [key] + words("SET", "i\(width)", "\(UInt32.max)", "\(field)")
+        return (StringLoad(key: key, head, expiry: expiry), tail)
+    }
+
     var command: LoadCommands.Command {
         switch value {
         case .whole(let string): setting(string)
@@ -36,7 +69,7 @@ package struct StringLoad: Sendable {
         }
     }
 
-    /// The commands to try after a refusal of `command`, if any; several belong in one transaction.
+    /// The commands to try after a refusal of `command`, if any; only `KVClient.store` sends several safely.
     func alternative(after code: String, _ message: String) -> [LoadCommands.Command]? {
         switch value {
         case .whole(let string):
@@ -100,6 +133,12 @@ package struct StringLoad: Sendable {
 }
 
 extension KeyExpiry {
+    /// Whether the time may have passed on the cluster, whose clock can be a few seconds ahead.
+    var mayHavePassed: Bool {
+        guard case .at(let milliseconds) = self else { return false }
+        return Double(milliseconds) / 1_000 <= Date().timeIntervalSince1970 + 5
+    }
+
     /// The expiry of a copied key, where 0 means never.
     package init(copying milliseconds: UInt64) { self = milliseconds == 0 ? .keep : .at(milliseconds: milliseconds) }
 }

@@ -10,7 +10,7 @@ import NIOCore
 /// | inFlight | `acknowledge`                             | acknowledged; the key's next record becomes ready |
 /// | inFlight | `reject`                                  | rejected; the key's next record becomes ready     |
 /// | inFlight | `fail` (no effect, or an unknown outcome) | delayed                                           |
-/// | inFlight | `rephrase`                                | ready                                             |
+/// | inFlight | `rephrase`, `detachFirstPart`             | ready                                             |
 /// | delayed  | the delay has passed                      | ready                                             |
 ///
 /// A record is settled once it is acknowledged or rejected. Only one record per key is in flight, so a retry never
@@ -164,6 +164,16 @@ struct ImportLedger {
         entries[index].state = .ready
         ready.append(sequence)
         return true
+    }
+
+    /// Makes the first of several parts ready again, to be written on its own; returns its key, or nil for other records.
+    mutating func detachFirstPart(_ sequence: UInt64) -> [UInt8]? {
+        let index = index(sequence)
+        guard entries[index].record.collection?.number == 1 else { return nil }
+        entries[index].record.isContinued = false
+        entries[index].state = .ready
+        ready.append(sequence)
+        return entries[index].record.key
     }
 
     /// Schedules a retry for a record that failed or has an unknown outcome.

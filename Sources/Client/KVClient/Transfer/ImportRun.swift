@@ -6,6 +6,7 @@ struct ImportRun {
     enum Event: Sendable {
         case feed(RecordFeed.Event)
         case connection(Int, generation: Int, ImportConnectionEvent)
+        case stepped(sequence: UInt64, ClientError?)
         case stop(String)
     }
 
@@ -23,6 +24,9 @@ struct ImportRun {
     private let outputs: ImportOutputs
 
     private var ledger: ImportLedger
+    /// The checkpoint after the last whole value that was admitted, because a collection resumes from its first part.
+    private var lastMark: ImportLedger.Mark
+    private var stepped: SteppedWrites
     private var connections: [ImportConnection]
     /// Records that were read but are not in the ledger yet.
     ///
@@ -37,6 +41,7 @@ struct ImportRun {
     private var acknowledgedEarlier: UInt64 = 0
     private var refused: Set<UInt64>
     private var inputEnd: InputEnd = .open
+    private var withheldLine: UInt64?
     private var stopped: String?
 
     private let start: ContinuousClock.Instant
@@ -47,6 +52,7 @@ struct ImportRun {
     private var lastJournal: ContinuousClock.Instant
     private var examples: [ImportSummary.Unacknowledged] = []
     private var expiryWarnings = ExpiryWarnings()
+    private var encodingWarning = EncodingWarning()
 
     private enum InputEnd {
         case open
@@ -74,6 +80,8 @@ struct ImportRun {
             startingAt: earlier.map { .init(records: $0.records, line: $0.line, checksum: $0.checksum) } ?? .init(),
             inFlightMax: max(1, options.inFlightMax)
         )
+        lastMark = ledger.mark
+        stepped = SteppedWrites(importer) { [mailbox] in mailbox.post(.stepped(sequence: $0, $1)) }
         connections = importer.endpoints.map { [start] in ImportConnection($0, at: start) }
         feed = RecordFeed(importer.source, options.specification) { [mailbox] in mailbox.post(.feed($0)) }
     }
@@ -82,6 +90,7 @@ struct ImportRun {
         feed.start()
         defer {
             feed.stop()
+            stepped.end()
             for index in connections.indices { connections[index].close() }
             // Close any connection that completes after the import has ended.
             mailbox.end {
@@ -148,8 +157,11 @@ struct ImportRun {
     private mutating func handle(_ event: Event, at now: ContinuousClock.Instant) {
         switch event {
         case .stop(let why): stopped = stopped ?? why
+        case .stepped(let sequence, let error): settle(stepped: sequence, error, at: now)
+        case .feed(.withheld(let line)): withheldLine = line
         case .feed(.records(let batch, let bytes)):
             expiryWarnings.check(batch, now: UInt64(max(0, Date().timeIntervalSince1970) * 1_000))
+            encodingWarning.check(batch, readWith: options.specification)
             batches.append(batch)
             bytesRead = bytes
         case .feed(.ended(let error, let explanation, let bytes)):
@@ -204,10 +216,8 @@ struct ImportRun {
         case .simple("OK"):
             connections[index].proved()
             lastRefusal = nil
-            let record = ledger.acknowledge(sequence)
             patience.acknowledged(at: time)
-            refused.remove(record.ordinal)
-            outputs.acknowledged(record)
+            imported(ledger.acknowledge(sequence))
         case .error(let code, let message) where ReplyCode(code) == .final:
             if !ledger.rephrase(sequence, after: code, message) { refuse(sequence, "\(code) \(message)") }
         case .error(let code, let message):
@@ -218,11 +228,34 @@ struct ImportRun {
         }
     }
 
+    private mutating func settle(stepped sequence: UInt64, _ error: ClientError?, at now: ContinuousClock.Instant) {
+        stepped.ended(sequence)
+        switch error {
+        case nil:
+            patience.acknowledged(at: now)
+            for record in stepped.stored(ledger.acknowledge(sequence)) { imported(record) }
+        case .rejected(let code, let message)?:
+            // A user who may not open sessions can still write the parts in place.
+            guard code == "NOPERM", let key = ledger.detachFirstPart(sequence) else {
+                return refuse(sequence, "\(code) \(message)")
+            }
+            _ = stepped.close(key)
+        case let error?: stopped = stopped ?? error.description
+        }
+    }
+
+    private mutating func imported(_ record: Record) {
+        refused.remove(record.ordinal)
+        outputs.acknowledged(record)
+    }
+
     private mutating func refuse(_ sequence: UInt64, _ why: String) {
         let record = ledger.reject(sequence)
-        refused.insert(record.ordinal)
+        let undone = stepped.close(record.key)
+        refused.formUnion(undone.map(\.ordinal) + [record.ordinal])
         let isPartial = record.collection?.number ?? 1 > 1 && !refused.contains(record.ordinal - 1)
         report(record, "refused: \(why)" + (isPartial ? "; the key has only its earlier parts" : ""))
+        for part in undone { report(part, "refused: a later part of this key was refused") }
         if refused.count >= ClientLimits.importRejectedMax {
             stopped = stopped ?? "\(refused.count) records were refused"
         }
@@ -254,7 +287,8 @@ struct ImportRun {
                     acknowledgedEarlier += 1
                 }
             } else {
-                ledger.admit(record, mark: .init(records: records, line: record.line, checksum: checksum))
+                if !record.isContinued { lastMark = .init(records: records, line: record.line, checksum: checksum) }
+                ledger.admit(record, mark: lastMark)
             }
             batchOffset += 1
             if batchOffset == batch.count {
@@ -281,6 +315,7 @@ struct ImportRun {
                 while sequences.count < most, commands.buffer.readableBytes < Self.sendBytesMax,
                     let (sequence, record) = ledger.take()
                 {
+                    if stepped.take(sequence, record) { continue }
                     if let part = record.collection {
                         // If the previous part of this collection was refused, refuse this part too. A resumed import
                         // resends the refused part, which would undo any parts stored after it.
@@ -289,8 +324,8 @@ struct ImportRun {
                             continue
                         }
                         commands.append(transaction: part.commands(key: record.key, expiresAt: record.expiresAt))
-                    } else if let other = record.alternative {
-                        if other.count == 1 { commands.append(other[0]) } else { commands.append(transaction: other) }
+                    } else if let other = record.alternative?.first {
+                        commands.append(other)
                     } else if record.sparse != nil || record.value.count > SparseString.plainBytesMax {
                         commands.append(record.stringLoad.command)
                     } else {
@@ -298,12 +333,14 @@ struct ImportRun {
                     }
                     sequences.append(sequence)
                 }
-                connections[index].send(commands, sequences)
+                if !sequences.isEmpty { connections[index].send(commands, sequences) }
             }
         }
     }
 
     // MARK: Finishing
+
+    private var acknowledged: UInt64 { acknowledgedEarlier + ledger.acknowledged - stepped.uncounted }
 
     private var isOver: Bool {
         if stopped != nil { return true }
@@ -330,10 +367,10 @@ struct ImportRun {
     private mutating func housekeeping(at now: ContinuousClock.Instant) throws(ImportError) {
         if now - lastTick >= Self.tick {
             lastTick = now
-            outputs.progress(acknowledgedEarlier + ledger.acknowledged)
+            outputs.progress(acknowledged)
             progress(
                 ImportProgress(
-                    acknowledged: acknowledgedEarlier + ledger.acknowledged,
+                    acknowledged: acknowledged,
                     bytesRead: bytesRead,
                     elapsed: now - start,
                     retried: ledger.retried
@@ -357,19 +394,20 @@ struct ImportRun {
     private mutating func conclude() throws(ImportError) -> ImportSummary {
         let now = ContinuousClock.now
         if case .failed(let error, let explanation) = inputEnd, stopped == nil {
-            guard acknowledgedEarlier + ledger.acknowledged > 0 else {
+            guard acknowledged > 0 else {
                 throw explanation.map { .cannotRead($0) } ?? error
             }
             stopped = explanation ?? error.description
         }
-        let left = ledger.unacknowledged()
+        let left = stepped.incomplete.map { (record: $0, wasSent: true) } + ledger.unacknowledged()
         for (record, wasSent) in left { report(record, wasSent ? "sent, outcome unknown" : "not sent") }
         let firstUnsent = firstUnsentLine()
         if let firstUnsent { outputs.unacknowledged("\(firstUnsent)-\t\tnot sent: this line and all that follow") }
         let seconds = (now - start) / .seconds(1)
+        let warnings = (expiryWarnings.texts ?? []) + encodingWarning.texts
         let summary = ImportSummary(
             records: records,
-            acknowledged: acknowledgedEarlier + ledger.acknowledged,
+            acknowledged: acknowledged,
             acknowledgedEarlier: acknowledgedEarlier,
             refused: UInt64(refused.count),
             unacknowledged: UInt64(left.count { !refused.contains($0.record.ordinal) } + refused.count),
@@ -380,7 +418,7 @@ struct ImportRun {
             stopped: stopped,
             firstUnsentLine: firstUnsent,
             examples: examples,
-            warnings: expiryWarnings.texts
+            warnings: warnings.isEmpty ? nil : warnings
         )
         try outputs.finish(acknowledged: summary.acknowledged, state: summary.isComplete ? nil : journal)
         return summary
@@ -392,7 +430,7 @@ struct ImportRun {
         if let batch = batches.first { return max(batch[batchOffset].line, lastLine + 1) }
         switch inputEnd {
         case .reached: return nil
-        case .failed(.badRecord(let error), explanation: _): return error.line
+        case .failed(.badRecord(let error), explanation: _): return withheldLine ?? error.line
         case .failed, .open: return lastLine + 1
         }
     }

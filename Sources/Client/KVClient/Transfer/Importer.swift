@@ -11,8 +11,10 @@ import NIOPosix
 /// After a retryable error or a lost connection, a record is resent on any connection. This is safe because `SET` and
 /// `CollectionPart` are idempotent, provided that nobody else writes the same keys during the import.
 ///
-/// Records with the same key are sent one at a time, in file order. However, imports use no sessions. A request from a
+/// Records with the same key are sent one at a time, in file order. However, pipelines use no sessions. A request from a
 /// lost connection could take effect seconds later, and restore an older value of a repeated key.
+///
+/// A collection of several parts is acknowledged or refused as a whole.
 ///
 /// A record that a node refuses is reported and skipped. After `giveUpAfter` without any acknowledgement, the import
 /// stops and reports exactly which records are unacknowledged.

@@ -5,6 +5,8 @@ import Synchronization
 final class RecordFeed: Sendable {
     enum Event: Sendable {
         case records([Record], bytesRead: UInt64)
+        /// This line of a collection is dropped, because the unreadable input after it may have further parts.
+        case withheld(line: UInt64)
         /// The input has ended or failed; `explanation` may add detail to the error.
         case ended(ImportError?, explanation: String? = nil, bytesRead: UInt64)
     }
@@ -67,6 +69,22 @@ final class RecordFeed: Sendable {
             batchBytes = 0
         }
 
+        func add(_ record: Record) {
+            guard !isStopped.load(ordering: .acquiring) else { return }
+            batchBytes += record.key.count + record.stringBytes + (record.collection?.byteCount ?? 0)
+            batch.append(record)
+            if batch.count == Self.batchRecordsMax || batchBytes >= Self.batchBytesMax { flush() }
+        }
+
+        // Only the next record shows whether a part is the last of its collection.
+        var held: Record?
+
+        func fail(_ error: ImportError, explanation: String? = nil) {
+            flush()
+            if let held { deliver(.withheld(line: held.line)) }
+            deliver(.ended(error, explanation: explanation, bytesRead: bytesRead))
+        }
+
         do {
             var isAtEnd = false
             while !isAtEnd, !isStopped.load(ordering: .acquiring) {
@@ -75,23 +93,22 @@ final class RecordFeed: Sendable {
                 isAtEnd = piece.isEmpty
                 if isAtEnd { reader.finish() } else { reader.feed(piece) }
                 while let record = try reader.next() {
-                    batchBytes += record.key.count + record.stringBytes + (record.collection?.byteCount ?? 0)
-                    batch.append(record)
-                    if batch.count == Self.batchRecordsMax || batchBytes >= Self.batchBytesMax {
-                        flush()
-                        if isStopped.load(ordering: .acquiring) { return }
+                    if var previous = held.take() {
+                        previous.isContinued = record.collection?.number ?? 1 > 1
+                        add(previous)
                     }
+                    if record.collection == nil { add(record) } else { held = record }
+                    if isStopped.load(ordering: .acquiring) { return }
                 }
+                if isAtEnd, let last = held.take() { add(last) }
                 // Deliver a partial batch, so that records from a slow pipe are not delayed.
                 flush()
             }
             deliver(.ended(nil, bytesRead: bytesRead))
         } catch let error as RecordError {
-            flush()
-            deliver(.ended(.badRecord(error), explanation: reader.explanation, bytesRead: bytesRead))
+            fail(.badRecord(error), explanation: reader.explanation)
         } catch {
-            flush()
-            deliver(.ended(.cannotRead("\(error)"), bytesRead: bytesRead))
+            fail(.cannotRead("\(error)"))
         }
     }
 }

@@ -90,7 +90,6 @@ struct UndoWriter: Sendable {
 
     private func store(_ value: UndoValue, _ client: KVClient) async throws -> KeyWrite.Outcome {
         let (key, expiry) = (value.key, String(value.expiresAt))
-        // Some streams have no payload, and a payload can be over the limit. Such values are staged.
         if value.payload.type == .string {
             let expiry = KeyExpiry(copying: value.expiresAt)
             var load =
@@ -114,6 +113,7 @@ struct UndoWriter: Sendable {
                 guard KeyWriter.refusal(in: error) != nil else { throw error }
             }
         }
+        // Some streams have no payload, and a payload can be over the limit. Such values are staged.
         let staged = staged(value)
         do {
             try await staged.add(value.elements, isFirst: true, client)
@@ -126,16 +126,11 @@ struct UndoWriter: Sendable {
     }
 }
 
-/// A value that is built under a temporary key, and then renamed.
-///
-/// The temporary key has the slot of the real key, so the rename is atomic and takes constant time. Each transaction
-/// leaves that key with an expiry or removes it, so it never outlasts a killed undo for long.
+/// A value of an undo that is built under a `StagedKey`.
 struct StagedValue: Sendable {
     static let prefix = "kvctl-undo:"
-    private static let lifeMs = 3_600_000
 
-    /// The stored temporary key.
-    let name: [UInt8]
+    private let staged: StagedKey
     private let key: [UInt8]
     private let type: KeyType
     private let expiresAt: UInt64
@@ -143,38 +138,21 @@ struct StagedValue: Sendable {
 
     init(_ value: UndoValue, owner: String, replaces: Bool) {
         (key, type, expiresAt) = (value.key, KeyType(value.payload.type), value.expiresAt)
-        (name, self.replaces) = (Self.name(for: value.key, owner: owner), replaces)
+        (staged, self.replaces) = (Self.staged(value.key, owner: owner), replaces)
     }
 
-    /// Searches for a name in the key's slot, because a hash tag cannot hold a key that has a brace.
-    static func name(for key: [UInt8], owner: String) -> [UInt8] {
-        let start = Database(of: key).stored("\(prefix)\(owner):\(String(CRC32C.checksum(key), radix: 16)):".utf8)
-        var (name, number, slot) = (start + [0, 0, 0, 0, 0, 0], 0, Slot(key: key))
-        repeat {
-            // The letters from @ to O differ in four bits, so six of them reach every value of the linear CRC16.
-            for place in 0..<6 { name[start.count + place] = 0x40 | UInt8(number >> (4 * place) & 15) }
-            number += 1
-        } while Slot(key: name) != slot
-        return name
+    static func staged(_ key: [UInt8], owner: String) -> StagedKey {
+        let start = "\(prefix)\(owner):\(String(CRC32C.checksum(key), radix: 16)):"
+        return StagedKey(for: key, startingWith: Database(of: key).stored(start.utf8))
     }
 
-    /// The transaction that adds a part; after the first part, its first reply says whether the earlier parts exist.
+    var name: [UInt8] { staged.name }
+
     func adding(_ part: ArraySlice<ValueElement>, isFirst: Bool) -> [[[UInt8]]] {
-        [command(isFirst ? "DEL" : "EXISTS")] + LoadCommands(key: name, type: type).adding(part)
-            + [command("PEXPIRE", words(["\(Self.lifeMs)"]))]
+        staged.adding(LoadCommands(key: name, type: type).adding(part), isFirst: isFirst)
     }
 
-    /// The transaction that gives the value its own expiry and name; its second reply is 0 if the key is kept.
-    var publishing: [[[UInt8]]] {
-        [
-            expiresAt == 0 ? command("PERSIST") : command("PEXPIREAT", words(["\(expiresAt)"])),
-            command(replaces ? "RENAME" : "RENAMENX", [key]), command("DEL"),
-        ]
-    }
-
-    private func command(_ verb: String, _ arguments: [[UInt8]] = []) -> [[UInt8]] {
-        words([verb]) + [name] + arguments
-    }
+    var publishing: [[[UInt8]]] { staged.publishing(KeyExpiry(copying: expiresAt), replaces: replaces) }
 
     func add(_ elements: [ValueElement], isFirst: Bool, _ client: KVClient) async throws {
         var entries = LongStreamEntries()
@@ -190,7 +168,7 @@ struct StagedValue: Sendable {
             let replies = try await client.write(transaction: publishing, key: name)
             return replies.dropFirst().first == .integer(0) ? .kept : .written
         } catch {
-            guard error == .rejected(code: "ERR", message: "no such key") else { throw error }
+            guard error == StagedKey.absence else { throw error }
             guard expiresAt != 0, expiresAt <= clock.nowMs + 1_000 else { throw loss }
             return .uncounted
         }

@@ -150,6 +150,8 @@ final class ReplicaFeed: SourceFeed {
         }
         guard !hasMore else { return }
         self.snapshot = nil
+        // A new snapshot does not say which libraries were deleted.
+        if job.isFollowing { queue.hasStaleLibraries = true }
         queue.addKeysMissing(from: master, since: snapshot.generation)
         // Restart the silence timeout, because the server sends nothing until the snapshot is acknowledged.
         stream?.socket.expectReply()
@@ -191,7 +193,7 @@ final class ReplicaFeed: SourceFeed {
         switch ReplicatedCommand(words, database: database) {
         case .irrelevant: break
         case .select(let selected): position?.database = selected
-        case .leftOut(let reason): job.leaveOut("the command \(name)", because: reason)
+        case .changesLibraries: queue.hasStaleLibraries = true
         case .transfers(let removed, let written, let target):
             if let removed, job.scope.imports(database) { queue.add(removed, in: database) }
             queue.add(written, in: target)

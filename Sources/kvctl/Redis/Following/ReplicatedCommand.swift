@@ -18,8 +18,7 @@ enum ReplicatedCommand: Equatable {
     case dropsSlots([ClosedRange<Int>])
     /// The command changed keys that the stream does not name, in any database.
     case changesUnknownKeys
-    /// The command changed something that is not imported.
-    case leftOut(reason: String)
+    case changesLibraries
 
     /// - Precondition: `words` has at least the command's name.
     init(_ words: [[UInt8]], database: UInt64) {
@@ -35,7 +34,7 @@ enum ReplicatedCommand: Equatable {
         case "SELECT": self = number(1).map { .select(database: $0) } ?? .changesUnknownKeys
         // An atomic migration always sends the functions, even if the payload is only a footer.
         case "FUNCTION" where subcommand == "RESTORE" && words.count > 2 && words[2].count <= 10: self = .irrelevant
-        case "FUNCTION": self = .leftOut(reason: LeftOut.functions)
+        case "FUNCTION": self = .changesLibraries
         // Old versions of Redis replicate scripts instead of their effects, and a script can select any database.
         case "FLUSHALL", "EVAL", "EVALSHA": self = .changesUnknownKeys
         case "SFLUSH": self = .changesUnknownKeys

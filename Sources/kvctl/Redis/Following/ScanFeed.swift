@@ -82,6 +82,8 @@ final class ScanFeed: SourceFeed {
     }
 
     func prepareToFinish() throws {
+        // FUNCTION sends no notification.
+        queue.hasStaleLibraries = true
         let (calls, pattern) = try links.using(master.endpoint) { (try Self.silentCalls($0), try self.pattern($0)) }
         if let calls, let silentCalls, calls != silentCalls {
             scanAgain("\(master.endpoint) may have run FLUSHALL, FLUSHDB or SWAPDB; scanning it again")
@@ -101,11 +103,8 @@ final class ScanFeed: SourceFeed {
         if scan == nil {
             let link = try links.take(master.endpoint)
             silentCalls = try Self.silentCalls(link)
-            if try link.infoIfAllowed("memory")?.number("number_of_libraries") ?? 0 > 0 {
-                queue.job.leaveOut("the libraries of \(master.endpoint)", because: LeftOut.functions)
-            }
+            queue.hasStaleLibraries = true
             let omissions = try KvrocksOmissions(link)
-            for part in omissions.libraries { queue.job.leaveOut(part.name, because: part.reason) }
             queue.job.report(omissions.namespaces)
             for warning in omissions.warnings { queue.job.tellOnce("warning: \(warning)") }
             scan = try KeyScan(link, scope: queue.job.scope)

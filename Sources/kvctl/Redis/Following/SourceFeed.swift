@@ -31,6 +31,8 @@ final class CopyQueue {
     let job: RedisImport
     /// The names of the keys that must be read again, by database.
     private var names: [UInt64: Set<[UInt8]>] = [:]
+    /// Whether the function libraries must be read again.
+    var hasStaleLibraries = false
 
     init(_ source: RedisSource, job: RedisImport) { (self.source, self.job) = (source, job) }
 
@@ -64,6 +66,11 @@ final class CopyQueue {
         }
         try job.settle()
         names = [:]
+        guard hasStaleLibraries else { return }
+        let libraries = try SourceLibraries(source)
+        for part in libraries.hidden { job.leaveOut(part.name, because: part.reason) }
+        try job.copy(libraries: libraries.sources, areAll: libraries.hidden.isEmpty)
+        hasStaleLibraries = false
     }
 }
 

@@ -27,6 +27,7 @@ final class SourceCheck {
     func run(against room: ClusterRoom) throws -> CheckReport {
         try readValueLimit()
         try checkCommands(try readStatistics())
+        for part in try SourceLibraries(source).hidden { _ = leftOut.add(part.name, because: part.reason) }
         var (line, count) = (ProgressLine(unit: "keys"), 0)
         defer { line.end() }
         try source.forEachPage(in: scope) { database, names in
@@ -79,13 +80,10 @@ final class SourceCheck {
                     notifications: try link.ask("CONFIG GET \(setting)")[field: setting]?.text
                 )
                 let omissions = try KvrocksOmissions(link)
-                for part in omissions.libraries + omissions.namespaces {
+                for part in omissions.namespaces where source.isPartial != true {
                     _ = leftOut.add(part.name, because: part.reason)
                 }
                 for warning in omissions.warnings { report.note(warning) }
-                if memory?.number("number_of_libraries") ?? 0 > 0 {
-                    _ = leftOut.add("the libraries of \(master.endpoint)", because: LeftOut.functions)
-                }
             }
         }
         return calls

@@ -3,16 +3,11 @@ import KVRedisFormat
 
 /// The data of a Kvrocks server that copying its keys does not carry over; empty for any other server.
 struct KvrocksOmissions {
-    private(set) var libraries: [MissingPart] = []
     private(set) var namespaces: [MissingPart] = []
     private(set) var warnings: [String] = []
 
     init(_ link: RedisLink) throws {
         guard try link.isKvrocks() else { return }
-        if try !link.ask("FUNCTION LIST").elements.isEmpty {
-            let reason = "functions are not imported; load them again with FUNCTION LOAD"
-            libraries = [MissingPart(name: "the libraries of \(link.endpoint)", reason: reason)]
-        }
         // Only the default namespace gets an answer. Each name is followed by its token, which must not be shown.
         let words = try link.ask("NAMESPACE GET *").elements
         let names = stride(from: 0, to: words.count, by: 2).compactMap { words[$0].bytes }

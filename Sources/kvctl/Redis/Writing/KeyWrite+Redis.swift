@@ -2,17 +2,23 @@ import KVClient
 import KVRedisFormat
 
 extension KeyWrite {
-    init(_ part: RDBPart) {
+    init(_ part: RDBPart, of load: PartedLoad) {
         let key = part.key
-        self.init(key: key.name, byteCount: part.elements.reduce(key.name.count) { $0 + $1.byteCount + 64 }) { client in
-            try await client.load(
-                key.name,
-                KeyType(part.type),
+        self.init(key: key.name, byteCount: part.elements.reduce(key.name.count) { $0 + $1.byteCount + 64 }) { _ in
+            try await load.add(
                 part.valueElements,
-                isFirst: part.isFirst,
-                expiresAt: key.expiresAt
+                of: KeyType(part.type),
+                expiresAt: key.expiresAt,
+                isLast: part.isLast
             )
             return part.isLast ? .written : .uncounted
+        }
+    }
+
+    init(discarding load: PartedLoad, of key: [UInt8]) {
+        self.init(key: key) { _ in
+            try await load.discard()
+            return .uncounted
         }
     }
 

@@ -13,10 +13,9 @@ final class RedisImport {
     let signals: StopSignals
     private var line: ProgressLine
     private(set) var leftOut = LeftOut()
-    /// The key whose value is only partly written so far, if any.
-    private(set) var incompleteKey: [UInt8]?
-    /// The key whose remaining parts are skipped, because the cluster refused an earlier part.
-    private var refusedKey: [UInt8]?
+    /// The value that is only partly written so far; nil also after a refusal, so that its other parts are skipped.
+    private var incomplete: (key: [UInt8], load: PartedLoad)?
+    private let libraries: LibraryCopy
     /// The messages of `tellOnce` so far.
     private var told: Set<String> = []
 
@@ -41,8 +40,11 @@ final class RedisImport {
         self.writer = writer
         self.keyFormat = keyFormat
         self.signals = signals
+        libraries = LibraryCopy(to: writer.client)
         line = ProgressLine(unit: "keys", total: fileBytes)
     }
+
+    var incompleteKey: [UInt8]? { incomplete?.key }
 
     /// Shows progress, and throws if the import must stop.
     func tick() throws {
@@ -96,31 +98,48 @@ final class RedisImport {
         case .attachment(let key, _):
             guard let key = storedKey(key.name, in: key.database, reports: false) else { break }
             leaveOut("a detail of \(shown(key))", because: reason)
-        case .moduleData(let name), .functionLibrary(let name): leaveOut(shownText(Array(name.utf8)), because: reason)
+        case .functionLibrary(let name, let source): try copy(libraries: [name: source], areAll: false)
+        case .moduleData(let name): leaveOut(shownText(Array(name.utf8)), because: reason)
         }
         try tick()
     }
 
+    func copy(libraries sources: LibraryCopy.Sources, areAll: Bool) throws {
+        let refused = try BlockingTarget(client: writer.client).wait { [libraries] _ in
+            try await libraries.copy(sources, areAll: areAll)
+        }
+        for part in refused { leaveOut(part.name, because: part.reason) }
+    }
+
     private func store(_ part: RDBPart) throws {
         if part.isFirst {
+            // An outage of the source may have cut the previous value short.
+            try discardIncomplete()
             try ledger?.noteWrite(of: part.key.name)
             if part.type == .stream { try streams?.noteWrite(of: part.key.name) }
+            let load = PartedLoad(key: part.key.name, writer.client)
+            guard !part.isLast else { return try start(KeyWrite(part, of: load)) }
+            incomplete = (part.key.name, load)
         }
-        guard !(part.isFirst && part.isLast) else { return try start(KeyWrite(part)) }
-        if part.isFirst { (incompleteKey, refusedKey) = (part.key.name, nil) }
-        guard refusedKey == nil else { return }
-        try start(KeyWrite(part))
+        guard let load = incomplete?.load else { return }
+        try start(KeyWrite(part, of: load))
         try settle()
-        if refusedKey != nil { try delete(part.key.name) }
-        if part.isLast || refusedKey != nil { incompleteKey = nil }
+        if part.isLast { incomplete = nil }
+    }
+
+    private func discardIncomplete() throws {
+        guard let (key, load) = incomplete else { return }
+        try start(KeyWrite(discarding: load, of: key))
+        try settle()
+        incomplete = nil
     }
 
     /// Skips a key, and deletes any parts or earlier value that this import has stored for it.
     private func leaveOut(_ key: RedisKey, because reason: String) throws {
         guard let key = storedKey(key.name, in: key.database) else { return }
         leaveOut(shown(key), because: reason)
-        if isFollowing || incompleteKey == key { try delete(key) }
-        incompleteKey = nil
+        try discardIncomplete()
+        if isFollowing { try delete(key) }
     }
 
     func delete(_ key: [UInt8]) throws {
@@ -151,7 +170,7 @@ final class RedisImport {
 
     private func recordRefusals() {
         for refusal in writer.takeOmissions() {
-            if refusal.key == incompleteKey { refusedKey = refusal.key }
+            if refusal.key == incompleteKey { incomplete = nil }
             leaveOut(refusal.name(as: keyFormat), because: refusal.reason)
         }
     }

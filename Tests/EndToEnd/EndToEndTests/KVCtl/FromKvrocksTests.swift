@@ -56,6 +56,19 @@ extension EndToEnd {
             }
         }
 
+        @Test func `one namespace is checked and imported, with the function libraries`() throws {
+            try run { source, open, cluster in
+                try source.loadLibrary("a", returning: 7)
+                try source.run("CONFIG SET requirepass secret", "AUTH secret", "NAMESPACE ADD other token")
+                let address = open.replacing("//", with: "//:secret@")
+                let whole = try cluster.kvctl("import", "--from", address, "--check")
+                #expect(whole.code == 7 && whole.everything.contains("the namespace other"), "\(whole.everything)")
+                try cluster.kvctl("import", "--from", address, "--check", "--partial-source").successfulText()
+                try cluster.kvctl("import", "--from", address, "--partial-source").successfulText()
+                #expect(try cluster.connect(1).ask("FCALL", "a", "0") == .number(7))
+            }
+        }
+
         @Test func `a group gets only its own consumers`() throws {
             try run { source, address, cluster in
                 try source.run("XGROUP CREATE stream a 0 MKSTREAM", "XGROUP CREATE stream b 0")

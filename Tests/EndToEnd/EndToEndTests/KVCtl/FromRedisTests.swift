@@ -41,6 +41,28 @@ extension EndToEnd {
             }
         }
 
+        @Test(arguments: [false, true]) func `function libraries are imported and followed`(scans: Bool) throws {
+            try RedisServer.run { redis, cluster, target in
+                try redis.client.run("CONFIG SET notify-keyspace-events EA")
+                for name in ["changed", "deleted"] { try redis.client.loadLibrary(name, returning: 1) }
+                try target.loadLibrary("own", returning: 3)
+                let follower = try cluster.follow(redis.address, scans ? ["--scan"] : [])
+                defer { follower.kill() }
+                try #require(Poll.until(60) { follower.text.contains("following changes") })
+                #expect(try target.ask("FCALL", "deleted", "0") == .number(1))
+                try redis.client.loadLibrary("changed", returning: 2)
+                try redis.client.run("FUNCTION DELETE deleted")
+                follower.process.interrupt()
+                #expect(try follower.exitCode() == 0, "\(follower.text)")
+                #expect(try target.ask("FCALL", "changed", "0") == .number(2))
+                #expect(try target.ask("FCALL", "own", "0") == .number(3))
+                #expect(try target.ask("FCALL", "deleted", "0").description.contains("not found"))
+                try redis.client.run("ACL SETUSER default -function")
+                let hidden = try cluster.kvctl("import", "--from", redis.address, "--scan")
+                #expect(hidden.code == 7 && hidden.errors.contains("+function|list"), "\(hidden.everything)")
+            }
+        }
+
         @Test(.thorough) func `a damaged file stores nothing, and a partial one is reported`() throws {
             let file = Project.file("Tests/Fixtures/valkey-9.1-cluster.rdb")
             try TestCluster.run(nodes: 1) { cluster in

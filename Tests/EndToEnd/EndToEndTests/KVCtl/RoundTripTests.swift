@@ -74,6 +74,75 @@ extension EndToEnd {
             }
         }
 
+        @Test func `the longest binary keys come back`() throws {
+            try TestCluster.run(nodes: 1, settings: ["limits.key_bytes=64KiB"]) { cluster in
+                let (client, key) = (try cluster.connect(1), [UInt8](repeating: 0xfe, count: 64 << 10))
+                try #require(try client.ask([Array("SADD".utf8), key, [0x61]]) == .number(1))
+                let file = cluster.folder.file("all.jsonl").path
+                try cluster.kvctl("export", file).successfulText()
+                try client.run("FLUSHALL")
+                try cluster.kvctl("import", file).successfulText()
+                #expect(try client.ask([Array("SPOP".utf8), key]) == .text("a"))
+            }
+        }
+
+        @Test func `a string that BITFIELD has grown past 512 MiB comes back`() throws {
+            try TestCluster.run(nodes: 1) { cluster in
+                let client = try cluster.connect(1)
+                try client.run("SETBIT bits 9 1", "BITFIELD bits SET i64 4294967295 -123456789")
+                let (file, end) = (
+                    cluster.folder.file("all.jsonl").path, try client.ask("GETRANGE", "bits", "-12", "-1")
+                )
+                try cluster.kvctl("export", file).successfulText()
+                try client.run("SET bits old EX 1000")
+                try cluster.kvctl("import", file, "--timeout", "60s").successfulText()
+                #expect(try client.ask("GETRANGE", "bits", "536870908", "-1") == end)
+                #expect(try client.ask("BITPOS", "bits", "1") == .number(9))
+                #expect(try client.ask("TTL", "bits") == .number(-1))
+            }
+        }
+
+        @Test func `a TSV export that is not decoded causes a warning`() throws {
+            try TestCluster.run(nodes: 1) { cluster in
+                let lines = Array("a\ttext\nb\tbase64:/w==\nbase64:/w==\tc\n".utf8)
+                let plain = try cluster.kvctl("import", "-", input: lines)
+                #expect(plain.code == 0 && plain.errors.contains("warning: line 2 and 1 more"), "\(plain.everything)")
+                #expect(try cluster.connect(1).ask("GET", "b") == .text("base64:/w=="))
+                #expect(try !cluster.kvctl("import", "-", "--decode-base64", input: lines).errors.contains("warning"))
+            }
+        }
+
+        @Test func `function libraries come back`() throws {
+            try TestCluster.run(nodes: 1) { cluster in
+                let (client, file) = (try cluster.connect(1), cluster.folder.file("all.rdb").path)
+                try client.loadLibrary("a", returning: 7)
+                try cluster.kvctl("export", file).successfulText()
+                try client.loadLibrary("a", returning: 8)
+                try cluster.kvctl("import", file).successfulText()
+                try TestCluster.run(nodes: 1) { other in
+                    let target = try other.connect(1)
+                    try target.loadLibrary("own", returning: 1)
+                    try other.kvctl("import", "--from", "kv://127.0.0.1:\(cluster.node(1).http)").successfulText()
+                    #expect(try target.ask("FCALL", "a", "0") == .number(7))
+                    #expect(try target.ask("FCALL", "own", "0") == .number(1))
+                }
+            }
+        }
+
+        @Test(.thorough) func `dense strings of over 16 MiB are copied from another cluster`() throws {
+            try TestCluster.run(nodes: 1) { cluster in
+                let (client, word) = (try cluster.connect(1), String(repeating: "x", count: 17 << 20))
+                // A URL's path cannot hold the second key.
+                for key in ["text", ".."] { try #require(try client.ask("SET", key, word) == .ok) }
+                try TestCluster.run(nodes: 1) { other in
+                    try other.kvctl("import", "--from", "kv://127.0.0.1:\(cluster.node(1).http)").successfulText()
+                    for key in ["text", ".."] {
+                        #expect(try other.connect(1).ask("BITCOUNT", key) == .number(68 << 20))
+                    }
+                }
+            }
+        }
+
         @Test func `a bitmap costs its stored size in files and in the log`() throws {
             try TestCluster.run(nodes: 1) { cluster in
                 let client = try cluster.connect(1)
@@ -139,5 +208,14 @@ extension EndToEnd {
                 #expect(try client.ask("FCALL", "f1", "0") == .number(7))
             }
         }
+    }
+}
+
+extension RESPConnection {
+    /// Loads a library with one function of the same name.
+    func loadLibrary(_ name: String, returning number: Int) throws {
+        let code = "#!lua name=\(name)\nredis.register_function('\(name)', function() return \(number) end)"
+        let answer = try ask("FUNCTION", "LOAD", "REPLACE", code)
+        try #require(!answer.description.hasPrefix("-"), "\(answer)")
     }
 }

@@ -120,6 +120,9 @@ public struct Record: Sendable, Equatable {
     /// The commands that replace a write that a node has refused; see `StringLoad`.
     var alternative: [LoadCommands.Command]?
 
+    /// Whether the next record is a further part of the same collection; `RecordFeed` finds that out.
+    var isContinued = false
+
     /// About the bytes that are sent for the record's string.
     var stringBytes: Int { sparse?.transferBytes ?? value.count }
 
