@@ -149,6 +149,53 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         }
     }
 
+    @Test(arguments: ways) func `a write waits for an earlier read of its key`(way: Metadata) async throws {
+        try await GRPCHarness.run { grpc async throws in
+            _ = try await grpc.put("k", "old")
+            grpc.service.hold()
+            let get = Call.with { $0.get.key = Data("k".utf8) }
+            try await grpc.stream(.pipeline, way) { writer in
+                try await writer.write(Self.message([get, Self.put(1, "other"), Self.put(2, "k", "new")]))
+                while grpc.service.heldCount < 2 { await Task.yield() }
+                #expect(grpc.service.value("k") == Array("old".utf8))
+                grpc.service.release()
+            } receive: { (messages: Answers) in
+                var count = 0
+                for try await message in messages { count += message.answers.count }
+                #expect(count == 3)
+            }
+            #expect(grpc.service.value("k") == Array("new".utf8))
+        }
+    }
+
+    /// With room for one call, the write is admitted only after the read's error was sent.
+    @Test(arguments: [1, 16], ways)
+    func `a write behind a failed read is refused, and can be sent again`(room: Int, way: Metadata) async throws {
+        var settings = GRPCSettings()
+        settings.pipelineMax = room
+        try await GRPCHarness.run(settings: settings) { grpc async throws in
+            grpc.service.hold()
+            grpc.service.fail(with: ServiceError(.tooLarge, "too long"))
+            let get = Call.with { $0.get.key = Data("k".utf8) }
+            let reasons = Mutex<[String]>([])
+            try await grpc.stream(.pipeline, way) { writer in
+                try await writer.write(Self.message([get, Self.put(1, "k")]))
+                while grpc.service.heldCount < 1 { await Task.yield() }
+                grpc.service.fail(with: nil)
+                grpc.service.release()
+                while reasons.withLock({ $0.count }) < 2 { await Task.yield() }
+                #expect(grpc.service.value("k") == nil)
+                try await writer.write(Self.message([Self.put(2, "k")]))
+            } receive: { (messages: Answers) in
+                for try await message in messages {
+                    for answer in message.answers { reasons.withLock { $0.append(answer.error.reason) } }
+                }
+            }
+            let found = reasons.withLock { $0 }
+            #expect(found == ["TOO_LARGE", "CONFLICT", ""])
+        }
+    }
+
     @Test(arguments: ways) func `each kind of request has its answer`(way: Metadata) async throws {
         try await GRPCHarness.run { grpc async throws in
             let key = Data("k".utf8)

@@ -68,6 +68,7 @@ final class PlainPipeline: CallHandler, @unchecked Sendable {
                     case .message(let bytes):
                         let deserializer = ProtobufDeserializer<Kv_V1_PipelineRequest>()
                         waiting = try deserializer.deserialize([UInt8](buffer: bytes)).calls[...]
+                        sink.messageBegan()
                         continue
                     case .awaited: return
                     case .ended: return sink.endInput()

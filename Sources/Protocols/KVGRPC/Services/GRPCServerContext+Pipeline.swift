@@ -16,6 +16,7 @@ extension GRPCServerContext {
             countMax: settings.pipelineMax,
             bytesMax: Self.answerBytesMax,
             of: unread,
+            input: unfinished,
             metrics,
             slowCalls(of: session),
             wholeValues: wholeValues
@@ -55,6 +56,7 @@ extension GRPCServerContext {
         var input = input
         do {
             for try await message in messages {
+                sink.messageBegan()
                 var rest = message.calls[...]
                 while !rest.isEmpty {
                     let room = await sink.room()
@@ -112,21 +114,23 @@ struct PipelineInput {
         if batch.strings?.isActive != true {
             batch.strings = StringPolicy(reader.limits.strings, featureLevel: session.featureLevel)
         }
-        var noted: [(tag: UInt64, PipelineSink.InFlight)] = []
+        var noted: [(item: RequestBatch.Item, PipelineSink.InFlight)] = []
         noted.reserveCapacity(calls.count)
         for call in calls {
             do throws(GRPCFailure) {
                 let asked = try reader.add(call, of: session.name, to: &batch, tag: nextTag)
-                let key = batch.items.last.map { KeyStart(of: $0, in: batch) }
-                noted.append((nextTag, PipelineSink.InFlight(id: call.id, asked: asked, started: now, key: key)))
+                let item = batch.items[batch.items.count - 1]
+                let key = KeyStart(of: item, in: batch)
+                var request = PipelineSink.InFlight(id: call.id, asked: asked, started: now, key: key)
+                if asked.onlyReads { request.readSlot = item.slot }
+                noted.append((item, request))
                 nextTag &+= 1
             } catch {
                 sink.refuse(call.id, error)
             }
         }
         guard !noted.isEmpty else { return }
-        sink.note(noted)
-        session.submit(batch, to: sink)
+        sink.submit(noted, of: batch)
         batch.removeAll()
     }
 }

@@ -1,0 +1,58 @@
+import Foundation
+import KVAccess
+import KVFakeService
+import KVRequests
+import KVService
+import KVTelemetry
+import Logging
+import Testing
+
+@testable import KVGRPC
+
+@Suite(.timeLimit(.minutes(5))) struct PipelineSinkTests {
+    /// Returns a sink whose input has ended after `count` reads, which the test answers itself.
+    private func makeSink(reads count: Int) -> PipelineSink {
+        let service = FakeService()
+        service.hold()
+        let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        let server = GRPCServerContext(service, nil, GRPCSettings(), MetricRegistry(), logger)
+        let session = ClientSession(service, nil)
+        let sink = server.makePipelineSink(for: session)
+        var input = PipelineInput(server.reader, session, into: sink, redirects: false)
+        var call = Kv_V1_PipelineRequest.Call()
+        call.get.key = Data("a".utf8)
+        input.submit(ArraySlice(repeating: call, count: count))
+        sink.endInput()
+        return sink
+    }
+
+    @Test func `a long string is not fetched until the client has read the earlier answers`() async throws {
+        let sink = makeSink(reads: 2)
+        OwnedReply(.found, value: [UInt8](repeating: 1, count: 4 << 20)).lend { sink.complete(0, $0) }
+        // The fetch of so long a string fails as soon as it starts.
+        let opened = OpenedString(key: [97], range: 0..<16_777_217)
+        OwnedReply(.opened, value: opened.encoded).lend { sink.complete(1, $0) }
+        let first = try await sink.answers()
+        let second = try await sink.answers()
+        #expect(first?.count == 1)
+        #expect(second?.first?.error.reason == "TOO_LARGE")
+    }
+
+    @Test func `a pipeline does not end while another thread builds its last answer`() async {
+        let reply = OwnedReply(.found, value: [UInt8](repeating: 1, count: 4 << 20))
+        for _ in 0..<20 {
+            let sink = makeSink(reads: 1)
+            let answering = Task.detached { reply.lend { sink.complete(0, $0) } }
+            var (count, isOver) = (0, false)
+            while !isOver {
+                switch sink.ready(orWake: nil) {
+                case .answers(let answers): count += answers.count
+                case .none: await Task.yield()
+                case .over: isOver = true
+                }
+            }
+            await answering.value
+            #expect(count == 1)
+        }
+    }
+}
