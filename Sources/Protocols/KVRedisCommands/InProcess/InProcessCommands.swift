@@ -41,39 +41,29 @@ struct InProcessCommands: CommandRunner {
         }
         prepare(session, for: series)
         session.replies.charges?.collect()
-        let collector = ReplyCollector(session, outputBytesMax: Self.replyBytesMax)
+        let feed = SeriesFeed(series.commands, to: session)
         let deadline = eventLoop.scheduleTask(in: .seconds(Self.timeoutSeconds)) { session.closeNow() }
-        collector.onClose = {
+        feed.collector.onClose = {
             deadline.cancel()
             let watched = session.transaction.watch.keys.map {
                 CommandSeries.Watched(name: Array(Database.name(of: $0.key)), version: $0.version)
             }
             let charges = session.replies.charges?.close() ?? []
             completion(
-                Self.replies(of: collector, count: series.commands.count).map {
+                Self.replies(of: feed, count: series.commands.count).map {
                     .init(replies: $0, watched: watched, charges: charges)
                 }
             )
         }
-        session.open(on: collector)
-        var input = ByteBuffer()
-        for words in series.commands {
-            input.writeString("*\(words.count)\r\n")
-            for word in words { word.withUnsafeBytes { input.writeBulk($0) } }
-        }
-        session.receive(input)
-        session.endBurst()
-        // The session answers all commands that it has received, and then closes.
-        session.endInput()
+        feed.start()
     }
 
-    private static func replies(of collector: ReplyCollector, count: Int) -> Result<[CommandReply], ServiceError> {
-        guard !collector.hasOverflowed else {
+    private static func replies(of feed: SeriesFeed, count: Int) -> Result<[CommandReply], ServiceError> {
+        guard let output = feed.output else {
             let text = "the replies exceed \(replyBytesMax >> 20) MiB; ask for less, or use a Redis client"
             return .failure(ServiceError(.tooLarge, "\(text). Writes among the commands may have been applied"))
         }
-        guard let replies = ReplyReader.replies(in: Array(collector.output.readableBytesView)), replies.count == count
-        else {
+        guard let replies = ReplyReader.replies(in: output), replies.count == count else {
             let text =
                 "the commands took over \(timeoutSeconds) s, lost their connection, or nested a reply over"
                 + " \(ReplyReader.depthMax) levels deep. Writes among them may have been applied; check before you retry"

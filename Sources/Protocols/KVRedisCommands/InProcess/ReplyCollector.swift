@@ -7,9 +7,11 @@ final class ReplyCollector: SessionTransport {
     private(set) var hasOverflowed = false
     /// A callback that runs once when the transport closes, before the session's state is released.
     var onClose: (() -> Void)?
+    var onSend: (() -> Void)?
+    var outputBytesMax: Int
+    var pendingInputBytes = 0
 
     private let session: RedisSession
-    private let outputBytesMax: Int
 
     init(_ session: RedisSession, outputBytesMax: Int) {
         self.session = session
@@ -20,9 +22,11 @@ final class ReplyCollector: SessionTransport {
         guard !hasOverflowed else { return }
         hasOverflowed = output.readableBytes + bytes.readableBytes > outputBytesMax
         if hasOverflowed { session.closeSoon() } else { output.writeImmutableBuffer(bytes) }
+        onSend?()
     }
 
     func close() {
+        onSend = nil
         onClose.take()?()
         session.transportClosed()
     }

@@ -104,6 +104,21 @@ private struct NoHasher: PasswordHashing {
         #expect(error?.code == .tooLarge)
     }
 
+    @Test(arguments: [["GETDEL"], ["GET", "DEL"]])
+    func `a series at the limit of replies delivers every value that it removes`(names: [String]) async throws {
+        let (keys, value) = (["a", "b", "c", "d"], String(repeating: "x", count: 3 << 20))
+        for key in keys { try await run(["SET \(key) \(value)"]) }
+        var lines: [String] = []
+        for key in keys { lines += names.map { "\($0) \(key)" } }
+        let replies = try await run(lines).replies
+        let delivered = replies.filter { $0 == text(value) }.count
+        let removed = keys.filter { service.value($0) == nil }.count
+        // The third value crosses the limit, which only the reply to a write may do.
+        let expected = names.count == 1 ? 3 : 2
+        #expect(delivered == expected)
+        #expect(removed == expected)
+    }
+
     @Test func `a series counts against the limit of connections`() async {
         server.limitConnections(to: 0)
         let error = await #expect(throws: ServiceError.self) { try await run(["PING"]) }
