@@ -85,6 +85,7 @@ extension Node: PeerReceiver {
         case .openAnswers:
             core.host.answers.receive(try AnswerNotice(decoding: payload), from: node)
             core.turnEnd.ask()
+        case .keptReplies: control.reconciliation.delayRemoval(of: node)
         case .userChange: try control.ruleChanges.order(payload, from: node, reply: reply)
         case .usersApplied: try control.ruleChanges.awaitIndex(payload, reply: reply)
         case .survivingReplica: reply(.success(try control.groupRecoverer.describeSurvivor(payload)))

@@ -72,6 +72,8 @@ package enum PeerTopic: UInt32 {
     case standbyCut = 96
     /// An `AnswerNotice`, which renews or releases answers that the receiver keeps open for the sender.
     case openAnswers = 97
+    /// An empty notice: the sender keeps replies that peers have yet to fetch, so its removal should wait.
+    case keptReplies = 98
 }
 
 extension PeerTopic {

@@ -70,8 +70,13 @@ struct GroupReconciler {
 
     /// Returns the next step, or nil if the leader must wait.
     ///
-    /// `successor` must return the best next leader that is not in `excluded`.
-    func step(_ standing: Standing, successor: (_ excluded: Set<NodeID>) -> NodeID?) -> Step? {
+    /// `successor` must return the best next leader that is not in `excluded`. The `delayed` nodes stay in group 0,
+    /// and so stay connected.
+    func step(
+        _ standing: Standing,
+        delaying delayed: Set<NodeID> = [],
+        successor: (_ excluded: Set<NodeID>) -> NodeID?
+    ) -> Step? {
         if let id = replicas(where: { !$1.isLeaving && !configuration.contains($0) }).first, let new = placements[id] {
             return .addLearner(id, on: new.node)
         }
@@ -86,6 +91,9 @@ struct GroupReconciler {
             // knows, the local copy of group 0's state is outdated, so keep the replica.
             (placements[id]?.isLeaving ?? (id.rawValue < state.nextReplica)) && !isHeld(id, ready: ready)
                 && !isNeededInGroupZero(id)
+        }
+        if group == .controller {
+            for node in delayed { removed.removeAll { placements[$0]?.node == node } }
         }
         var demoted = replicas { !$1.isLeaving && !$1.isVoter && configuration.voters.contains($0) }
         // A node that is leaving the cluster must first stop leading group 0. The leader of group 0 has to record that

@@ -1,4 +1,4 @@
-import KVBase
+package import KVBase
 import KVController
 import KVEnvironment
 import KVNodeCore
@@ -21,6 +21,7 @@ package final class Reconciliation: @unchecked Sendable {
     private let handshakes: Handshakes
     private let leadership: Leadership
 
+    private var removalDelays = RemovalDelays()
     private var seals = Seals()
     private var catchUpMarks = CatchUpMarks()
     private var notedView: (index: LogIndex, until: UInt64) = (0, 0)
@@ -35,6 +36,7 @@ package final class Reconciliation: @unchecked Sendable {
     /// Takes the next membership step in each group that this node leads; `visited`, if given, limits the groups.
     package func pursueMembership(in visited: [GroupReplica]? = nil) {
         guard core.controller.state.cluster != nil, core.lifecycle.isFormed, !core.lifecycle.isStopping else { return }
+        if core.host.answers.hasMessages { askToDelayRemoval() }
         // Without a working replica of group 0, this node does not know the desired state.
         if let control = core.groups[.controller], control.stopReason != nil || control.quarantine != nil { return }
         if let group = core.groups[.controller], group.isLeader, !group.hasControlInFlight, !group.isTransferring {
@@ -47,6 +49,19 @@ package final class Reconciliation: @unchecked Sendable {
         for group in visited ?? core.groups.sorted where group.mayChangeConfiguration { reconcile(group) }
         seals.keep { core.groups[$0]?.isLeader == true }
         if core.cluster.isPlaced { relieveStaleLeaders() }
+    }
+
+    /// Tells all peers, because any of them may lead group 0 next.
+    private func askToDelayRemoval() {
+        // A node without data can be removed before it learns that it is leaving.
+        guard core.controller.state.nodes[core.settings.node]?.isLeaving == true || core.groups.data.isEmpty,
+            removalDelays.takeTurn(at: core.clock.monotonicNanoseconds)
+        else { return }
+        for peer in core.cluster.connected.keys.ordered() { core.calls.tell(peer, .keptReplies, []) }
+    }
+
+    package func delayRemoval(of node: NodeID) {
+        removalDelays.noticeArrived(from: node, at: core.clock.monotonicNanoseconds)
     }
 
     /// Asks other leaders to transfer leadership to this node if they have lost contact with group 0.
@@ -93,7 +108,8 @@ package final class Reconciliation: @unchecked Sendable {
         let isFenced = group.membershipStamp?.fences(core.controller.appliedIndex) == true
         guard !isFenced || core.settings.plantedBugs.contains(.pursuesOldAim) else { return }
         let standing = standing(ofLed: group)
-        let step = reconciler.step(standing) { excluded in
+        let delayed = removalDelays.delayedNodes(at: core.clock.monotonicNanoseconds)
+        let step = reconciler.step(standing, delaying: delayed) { excluded in
             group.successor { core.cluster.couldLead($0, group) && $0 != core.settings.node && !excluded.contains($0) }
         }
         switch step {

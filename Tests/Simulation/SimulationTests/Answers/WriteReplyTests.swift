@@ -1,4 +1,5 @@
 import KVBase
+import KVController
 import KVNode
 import KVNodeCore
 import KVReplication
@@ -83,6 +84,21 @@ struct WriteReplyTests {
         try stage.placed.run(for: .seconds(3))
         try expectValues(4, at: slow)
         try stage.expectNoneOpen()
+    }
+
+    @Test func `a leader that is removed stays a member until its replies are fetched`() throws {
+        let (placed, leader) = (stage.placed, stage.leader)
+        let slow = take(0..<4, isReading: false)
+        try placed.run(for: .seconds(1))
+        try placed.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try placed.order { $0.change(.remove(leader), completion: $1) }
+        try placed.wait("the replica has moved") {
+            placed.state.placements(of: AnswerStage.group).allSatisfy { $0.node != leader }
+        }
+        try placed.run(for: .seconds(6))
+        #expect(placed.state.nodes[leader] != nil)
+        try expectValues(4, at: slow)
+        try placed.wait("the node has left") { placed.state.nodes[leader] == nil }
     }
 
     @Test func `a leader that stops cleanly waits until its replies are fetched`() throws {
