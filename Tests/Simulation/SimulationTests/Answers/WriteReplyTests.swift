@@ -93,7 +93,7 @@ struct WriteReplyTests {
         try placed.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
         try placed.order { $0.change(.remove(leader), completion: $1) }
         try placed.wait("the replica has moved") {
-            placed.state.placements(of: AnswerStage.group).allSatisfy { $0.node != leader }
+            placed.state.groups[AnswerStage.group]?.values.contains { $0.node == leader } == false
         }
         try placed.run(for: .seconds(6))
         #expect(placed.state.nodes[leader] != nil)
