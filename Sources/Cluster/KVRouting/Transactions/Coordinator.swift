@@ -206,6 +206,7 @@ package final class Coordinator {
             queue.putBack(jobs)
         case .isolated(let count):
             finisher.abort(round)
+            if round.work.excess != nil { hints = PageHints() }
             // These jobs have spent their time on passes, so their wait for a round starts again.
             var jobs = round.jobs
             for position in 0..<count {

@@ -131,7 +131,10 @@ final class TransactionRound: @unchecked Sendable {
             participant.shortage = SpaceUse.Room(rawValue: reply.integer).map {
                 DiskShortage($0, problem: "the disks that hold shard \(participant.shard) are full")
             }
-            if let excess = work.excess { return end(isShared ? .isolated(count: jobs.count) : .failed(excess, nil)) }
+            if let excess = work.excess {
+                // A job is refused only for the rows that it has asked for itself.
+                return end(isShared || work.usesHints ? .isolated(count: jobs.count) : .failed(excess, nil))
+            }
             ask(participant)
             runPassIfReady()
         }

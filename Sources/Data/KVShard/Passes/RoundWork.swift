@@ -56,6 +56,8 @@ package final class RoundWork: @unchecked Sendable {
     private var byShard: [Participant?] = []
     /// The number of slots that the round has asked for.
     package private(set) var slotCount = 0
+    /// Whether the round has asked for pages only because earlier rounds used them.
+    package private(set) var usesHints = false
     private(set) var passCount = 0
     /// How many jobs have begun, counted over all passes.
     private(set) var jobCount = 0
@@ -94,7 +96,10 @@ package final class RoundWork: @unchecked Sendable {
     func want(_ slot: Slot, of participant: Participant) -> Bool {
         guard !participant.holds(slot), participant.want(slot) else { return false }
         slotCount += 1
-        for page in inputs.hints[slot] { participant.want(row: page.rowKey) }
+        for page in inputs.hints[slot] {
+            participant.want(row: page.rowKey)
+            usesHints = true
+        }
         return true
     }
 
