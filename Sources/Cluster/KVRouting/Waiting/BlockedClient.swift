@@ -274,7 +274,8 @@ final class BlockedClient: @unchecked Sendable {
         guard let failure else {
             atRisk = []
             if let error = lastingOverload { return finish(.failure(error)) }
-            return isStuckAcrossGroups ? finish(.failure(Self.stuck)) : sweep()
+            if isStuckAcrossGroups { return finish(.failure(Self.stuck)) }
+            return overload == nil ? sweep() : session.later { self.sweep() }
         }
         guard !atRisk.isEmpty else { return finish(.failure(failure)) }
         guard failure.isPassing, !isTooLate(since: began), waits.core.lifecycle.retirement == nil else {
