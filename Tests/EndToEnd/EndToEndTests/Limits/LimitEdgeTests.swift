@@ -41,6 +41,19 @@ extension EndToEnd {
             }
         }
 
+        @Test func `is not refused for the pages that an earlier transaction used`() throws {
+            func check(_ divided: DividedCluster) throws {
+                let elements = String(repeating: " " + String(repeating: "x", count: 3_000), count: 4)
+                try divided.expect("MULTI; RPUSH {a}list\(elements); INCR {c}n; EXEC", "[4 1]")
+                for index in 0..<4 {
+                    let words = ["LSET", "{a}list", "\(index)", String(repeating: "y", count: 400_000)]
+                    try #require(try divided.client.ask(words: words).errors == [])
+                }
+                try divided.expect("MULTI; INCR {a}n; INCR {c}n; EXEC", "[1 2]")
+            }
+            try DividedCluster.run(nodes: 1, settings: ["limits.atomic_read_bytes=1MiB"], isLoaded: false, [check])
+        }
+
         private func check(_ edges: [LimitEdge], _ client: RESPConnection) throws {
             for edge in edges {
                 for path in LimitPath.allCases where edge.paths.contains(path) {

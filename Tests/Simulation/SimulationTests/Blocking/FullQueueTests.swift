@@ -11,6 +11,26 @@ final class FullQueueTests: Sendable {
 
     private let served = Mutex<[Int]?>(nil)
 
+    @Test func `a pop that is always refused ends after its timeout, and takes nothing`() throws {
+        let (placed, queue) = (try ScriptedCluster(seed: 1, nodes: 3, spares: 0), JobQueue("{q}"))
+        let leader = try placed.leader(of: GroupID(1))
+        func pop(as client: UInt64) throws {
+            let claim = ClaimStamp(client: client, sequence: 0)
+            let request = BlockingRequest(claim: claim, sources: [queue.source()], timeoutMilliseconds: 5)
+            try placed.node(NodeID(leader == NodeID(1) ? 2 : 1)).block(request) { [self] result in
+                served.withLock { $0 = (try? result.get())?.elements ?? [] }
+            }
+            try placed.run(for: .seconds(5))
+        }
+        _ = try placed.submit(queue.push([5, 6]), at: leader)[0].get()
+        try placed.run(for: .seconds(1))
+
+        try LimitScope([.entryPageBytes: 1]).enter { try pop(as: 7) }
+        #expect(served.withLock { $0 } == [])
+        try pop(as: 8)
+        #expect(served.withLock { $0 } == [5])
+    }
+
     @Test(arguments: Message.allCases)
     func `a blocked client is delayed only while the queue is full`(_ message: Message) throws {
         let (placed, queue) = (try ScriptedCluster(seed: 1, nodes: 3, spares: 0), JobQueue("{q}"))

@@ -56,6 +56,14 @@ import Testing
         #expect(pageRowCount == 0)
     }
 
+    @Test func `a string with more pages than an entry can delete is removed as a range`() throws {
+        try put("k", pages: 200)
+        try bench.run { $0.delete("k") }
+        var collector = Collector()
+        _ = try LimitScope([.entryPageBytes: 3_000]).enter { try collect(with: &collector) }
+        #expect(pageRowCount == 0)
+    }
+
     @Test func `the pages of a sparse bitmap are found in all its maps`() throws {
         for bit in [1_000, 200_000, 4_000_000] { try write(bench) { $0.call(.setbit, ["k", "\(bit)", "1"]) } }
         try bench.run { $0.delete("k") }
