@@ -9,9 +9,8 @@ extension RESPConnection {
         let padding = [UInt8](repeating: UInt8(ascii: "x"), count: 100_000)
         for number in 1...170 {
             let digits = Array("\(number)".utf8)
-            try send(
-                line.split(separator: " ").map { $0 == "#" ? digits : $0 == "%" ? digits + padding : Array($0.utf8) }
-            )
+            let fillings: [Substring: [UInt8]] = ["#": digits, "%": digits + padding]
+            try send(line.split(separator: " ").map { fillings[$0] ?? Array($0.utf8) })
         }
         for _ in 1...170 { if case .error(let text) = try answer() { Issue.record("\(line): \(text)") } }
     }
@@ -42,7 +41,8 @@ extension EndToEnd {
             let (node, client) = (try cluster.node(id), try cluster.connect(id))
             let before = try #require(cluster.appliedIndex(node))
             try client.sendRestore("copy", payload)
-            try #require(Poll.until(60) { cluster.appliedIndex(node) ?? 0 > before + 2 })
+            let hasBegun = Poll.eagerly(60) { (cluster.appliedIndex(node) ?? 0) > before + 2 }
+            try #require(hasBegun)
             return client
         }
 
@@ -148,7 +148,8 @@ extension EndToEnd {
                 try withExtendedLifetime(orphan) { try cluster.signal(near, SIGKILL) }
                 try cluster.script("stop")
                 try cluster.script("start")
-                #expect(try [.number(1), .number(170)].contains(length()))
+                let count = try length()
+                #expect(count == .number(1) || count == .number(170))
                 #expect(try cluster.askUntilServed(far, ["KEYS", "*"]) == .list([.text("copy")]))
             }
         }
