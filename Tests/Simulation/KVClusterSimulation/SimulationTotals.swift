@@ -191,6 +191,11 @@ package struct SimulationTotals: Sendable {
             + (moves == 0 ? ["shard moved"] : []) + (splits == 0 ? ["shard split"] : [])
     }
 
+    /// The first seed from `first` on that aims at a limit that no run has met; nil if all limits were met.
+    package func seedForMissingLimit(from first: UInt64) -> UInt64? {
+        Limit.allCases.filter { limits[$0] == nil }.map { LimitFocus.seed(aimingAt: $0, from: first) }.min()
+    }
+
     /// The limits that no run met, and the things that no client did.
     package var missingOfLimits: [String] {
         Limit.allCases.filter { limits[$0] == nil }.map { "limit \($0)" }

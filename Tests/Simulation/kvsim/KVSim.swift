@@ -18,6 +18,11 @@ struct KVSim: ParsableCommand {
             """
     )
 
+    /// A batch of this size must meet every rare event.
+    private static let fullBatchSeeds: UInt64 = 240
+    /// How many further seeds may aim at the limits that such a batch has missed.
+    private static let extraSeedsMax = 30
+
     @Option(help: "Run this many seeds.")
     var seeds: UInt64 = 100
 
@@ -235,7 +240,16 @@ struct KVSim: ParsableCommand {
         let start = ContinuousClock.now
         var faults = options.faults
         var failed: [UInt64] = []
-        for seed in first..<(first + seeds) {
+        // A few limits are met so seldom that chance alone would often fail a batch.
+        var extraSeeds = limits && seeds >= Self.fullBatchSeeds ? Self.extraSeedsMax : 0
+        var candidate = first
+        func nextSeed() -> UInt64? {
+            guard candidate >= first + seeds else { return candidate }
+            extraSeeds -= 1
+            return extraSeeds >= 0 ? totals.seedForMissingLimit(from: candidate) : nil
+        }
+        while let seed = nextSeed() {
+            candidate = seed + 1
             let options = isVaried ? varied(options, by: seed) : options
             do {
                 let run = try Simulation.run(seed: seed, options)
@@ -288,7 +302,9 @@ struct KVSim: ParsableCommand {
             print("the model could not judge \(totals.undecided) of \(totals.runs) histories")
             throw ExitCode(1)
         }
-        if !missing.isEmpty, seeds >= (isVaried || placement || sites || limits ? 240 : usesSessions ? 100 : 20) {
+        if !missing.isEmpty,
+            seeds >= (isVaried || placement || sites || limits ? Self.fullBatchSeeds : usesSessions ? 100 : 20)
+        {
             print("these events never happened, so they were not tested: \(missing.joined(separator: ", "))")
             throw ExitCode(1)
         }

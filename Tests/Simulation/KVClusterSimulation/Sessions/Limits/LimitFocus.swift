@@ -18,6 +18,13 @@ struct LimitFocus {
     private(set) var keyKind: SessionKeys.Kind?
     private(set) var favourite: RequestMaker.Kind?
 
+    /// The first seed from `first` on that aims at the limit.
+    static func seed(aimingAt limit: Limit, from first: UInt64) -> UInt64 {
+        var seed = first
+        while LimitFocus(seed: seed).limit != limit { seed += 1 }
+        return seed
+    }
+
     init(seed: UInt64) {
         limit = Self.turns[Int(seed % UInt64(Self.turns.count))]
         switch limit {

@@ -22,6 +22,14 @@ struct LimitPlan: CustomStringConvertible {
         let commandLimits: [Limit] = [.commandReadBytes, .commandHeldBytes, .collectionReplyBytes]
         if commandLimits.contains(focus) { values[.listingPartBytes] = nil }
         for limit in commandLimits where hasLongStrings || values[.listingPartBytes] != nil { values[limit] = nil }
+        // Likewise, an entry must hold one part of an upload, which has up to 64 pages.
+        if hasLongStrings { values[.entryPageBytes] = values[.entryPageBytes].map { max($0, 6_000) } }
+        // These limits would keep a round from reaching its size.
+        if focus == .coordinatorRoundBytes {
+            for limit in [Limit.coordinatorJobs, .coordinatorBytes, .coordinatorRoundJobs, .coordinatorRoundSlots] {
+                values[limit] = nil
+            }
+        }
         // Stored strings may always grow to the length of an element.
         if let bytes = values[.stringBytes] { values[.elementBytes] = min(bytes, values[.elementBytes] ?? bytes) }
         if values[.wholeForwardedReplyBytes] != nil, values[.pushedReplyBytes] == nil {

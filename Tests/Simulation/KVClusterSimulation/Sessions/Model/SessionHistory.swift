@@ -53,6 +53,8 @@ final class Exchange {
 final class SessionHistory {
     /// How much earlier and later than its time a key may expire, in nanoseconds.
     private static let expirySlack: (early: UInt64, late: UInt64) = (2_000_000, 50_000_000)
+    /// How long DBSIZE may count a key that has expired, according to the manual.
+    private static let countedNanoseconds: UInt64 = 100_000_000
 
     /// All requests, including those that never arrived whole.
     private(set) var sent: [Exchange] = []
@@ -153,7 +155,14 @@ final class SessionHistory {
         // An expiry belongs to no connection.
         (placed.connection, placed.scopes) = (-1, [])
         placed.arrived = times.lastIndex { $0 < earliest } ?? 0
-        placed.answered = times.firstIndex { $0 > latest } ?? times.count
+        let due = times.firstIndex { $0 > latest } ?? times.count
+        // Only DBSIZE may still see the key after that.
+        let nextUse = exchanges.first { other in
+            other.arrived >= due && other.reply?.isRefusal != true
+                && other.request.commands.contains { $0.verb != .dbsize && $0.keys.contains(command.keys[0]) }
+        }
+        let uncounted = times.firstIndex { $0 > latest + Self.countedNanoseconds } ?? times.count
+        placed.answered = min(uncounted, nextUse?.arrived ?? .max)
         return placed
     }
 
