@@ -119,6 +119,7 @@ package final class RESPShared: Sendable {
     let oversight: Oversight
     let scripts = ScriptCache()
     let scriptGate = ScriptGate()
+    let dumpTurns = DumpTurns()
     let spanningScripts = SpanningScripts()
     let scriptSenders = AnswerRoom.Senders()
     let loadedScripts = Mutex(LoadedScripts())

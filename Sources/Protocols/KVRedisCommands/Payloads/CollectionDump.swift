@@ -20,6 +20,9 @@ final class CollectionDump: SessionPart, @unchecked Sendable {
     private let key: [UInt8]
     private let readConsistency: Consistency
     private let memory: PayloadMemory
+    /// Takes the place of `memory` once a payload of ordinary size is complete.
+    private var replyCharge: ReplyCharge?
+    private var turn: DumpTurns.Turn?
     private var firstPage: OwnedReply?
     private var builder: PayloadBuilder?
     /// What all pages must agree on; a field's expiry changes the count, but not the version.
@@ -39,9 +42,12 @@ final class CollectionDump: SessionPart, @unchecked Sendable {
 
     /// Delivers the reply's next bytes in a later turn; only the first call can fail.
     func next(_ completion: @escaping Completion) {
-        loop.execute { [self] in
-            guard !hasBegun else { return completion(.success(takePiece())) }
-            if let page = firstPage.take() { add(page, completion) } else { read(from: 0, in: nil, completion) }
+        guard !hasBegun else { return loop.execute { [self] in completion(.success(takePiece())) } }
+        shared.dumpTurns.take { [self, eventLoop = session.eventLoop] granted in
+            eventLoop.execute { [self] in
+                turn = granted
+                if let page = firstPage.take() { add(page, completion) } else { read(from: 0, in: nil, completion) }
+            }
         }
     }
 
@@ -98,16 +104,26 @@ final class CollectionDump: SessionPart, @unchecked Sendable {
         let isComplete = builder?.finishStep() == true
         do throws(ServiceError) { try chargeMemory() } catch { return completion(.failure(error)) }
         guard isComplete else { return loop.execute { self.finish(completion) } }
-        hasBegun = true
+        (hasBegun, turn) = (true, nil)
+        chargeUnsentBytes()
         completion(.success(ByteBuffer(string: "$\(builder?.byteCount ?? 0)\r\n")))
     }
 
     private func takePiece() -> ByteBuffer {
         var output = ByteBuffer(bytes: builder?.takePiece() ?? [])
         if isFinished { output.writeStaticString("\r\n") }
-        // A smaller charge is never refused.
-        try? chargeMemory()
+        chargeUnsentBytes()
         return output
+    }
+
+    /// The reply budget disconnects a client that has stopped reading, but a huge payload would exhaust that budget.
+    private func chargeUnsentBytes() {
+        var bytes = builder?.memoryBytes ?? 0
+        if let budget = shared.settings.replies, builder?.byteCount ?? 0 <= shared.settings.argumentBytesMax {
+            replyCharge = ReplyCharge(exchange(&bytes, with: 0), to: budget)
+        }
+        // A smaller charge is never refused.
+        try? memory.resize(to: bytes)
     }
 
     private func chargeMemory() throws(ServiceError) {

@@ -1,6 +1,7 @@
 import Foundation
 import KVHistoryClient
 import KVTestSupport
+import Synchronization
 import Testing
 
 extension RESPConnection {
@@ -44,6 +45,27 @@ extension EndToEnd {
             let hasBegun = Poll.eagerly(60) { (cluster.appliedIndex(node) ?? 0) > before + 2 }
             try #require(hasBegun)
             return client
+        }
+
+        @Test func `wait for each other if memory is short`() throws {
+            try TestCluster.run(nodes: 1, settings: ["memory.limit=256MiB"]) { cluster in
+                try cluster.connect(1).grow("RPUSH l %")
+                try cluster.connect(1).run("LTRIM l 0 119")
+                let (port, readers) = (try cluster.node(1).resp, DispatchGroup())
+                let lengths = Mutex<[Int]>([])
+                for _ in 0..<8 {
+                    readers.enter()
+                    Thread.detachNewThread {
+                        defer { readers.leave() }
+                        guard case .bulk(let bytes) = try? RESPConnection(port: port, within: 150).ask("DUMP", "l")
+                        else { return }
+                        lengths.withLock { $0.append(bytes.count) }
+                    }
+                }
+                readers.wait()
+                let seen = lengths.withLock { $0 }
+                #expect(seen.count == 8 && seen.allSatisfy { $0 > 12_000_000 }, "\(seen)")
+            }
         }
 
         @Test(.needs("redis-server")) func `pass between Redis and kv`() throws {
