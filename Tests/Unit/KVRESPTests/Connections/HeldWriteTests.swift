@@ -121,6 +121,14 @@ struct HeldWriteTests {
         #expect(try harness.send("DEL k\r\n") == ":1\r\n")
     }
 
+    @Test func `the refusals end within one read of the socket`() throws {
+        try harness.channel.fakeStream().pendingInputBytes = 7
+        _ = try send("GET k\r\n", failingWith: .tooLarge)
+        try harness.channel.fakeStream().pendingInputBytes = 0
+        let replies = try harness.send("DEL k\r\nDEL k\r\n")
+        #expect(replies.hasPrefix("-ERR the write was not run") && replies.hasSuffix("\r\n:1\r\n"))
+    }
+
     @Test func `an MGET over the limit keeps its values`() throws {
         let small = try RESPHarness(sharing: harness) { $0.outputBytesMax = 15_000 }
         #expect(try small.pipeline("MGET k k", "DEL k").contains("-ERR the write was not run"))

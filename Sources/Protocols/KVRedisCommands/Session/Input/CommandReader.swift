@@ -158,6 +158,9 @@ struct CommandReader: SessionPart {
             }
             guard consumed < all.count else { break }
             let bytes = UnsafeRawBufferPointer(rebasing: all[consumed...])
+            if session.readGuard.isActive {
+                session.readGuard.noteCommand(at: receivedBytes - session.readAhead.byteCount - bytes.count)
+            }
             let end = parser.parse(bytes)
             let isTaken: Bool
             let size: Int

@@ -153,6 +153,15 @@ struct ReadGuard: SessionPart {
         session.readGuardState.isActive = logged != nil || failed != nil
     }
 
+    /// Ends the refusals at the first command that may be the client's reaction to the errors.
+    ///
+    /// `offset` counts from the start of the connection's input.
+    @inline(never)
+    func noteCommand(at offset: Int) {
+        guard let failed, offset >= failed.inputEnd, !session.transaction.isOpen else { return }
+        session.readGuardState.failed = nil
+    }
+
     // MARK: Writes
 
     /// Decides about a command that the order of the connection would let run now.
