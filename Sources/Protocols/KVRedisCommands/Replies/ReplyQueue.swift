@@ -230,6 +230,7 @@ struct ReplyQueue: SessionPart {
         }
         shared.reject(error)
         if let error, state.pending.changesNothing(sequence) { session.readGuard.noteFailure(of: sequence, error) }
+        if error?.code == .unknownOutcome { DepartedClient.stopAtUnknownOutcome(session) }
         if error?.code == .overloaded, session.pipeline.sendsMuch { session.reader.rest() }
         if session.subscriber.isListening { session.tracking.distrustOwnWrites() }
         if error?.code == .permissionDenied {
@@ -293,12 +294,14 @@ struct ReplyQueue: SessionPart {
             let start = state.output.writerIndex
             write(&state.output)
             shared.errors.count(state.output, from: start, capture)
+            if session.hasClientLeft { DepartedClient.check(state.output, from: start, of: session) }
             if slot.isSilent { state.output.moveWriterIndex(to: start) }
             state.pending.advance(&state.output)
         } else {
             let offset = state.pending.stash.writerIndex
             write(&state.pending.stash)
             shared.errors.count(state.pending.stash, from: offset, capture)
+            if session.hasClientLeft { DepartedClient.check(state.pending.stash, from: offset, of: session) }
             if slot.isSilent { state.pending.stash.moveWriterIndex(to: offset) }
             state.pending.stashed(sequence, from: offset)
             state.pending.compactStash()

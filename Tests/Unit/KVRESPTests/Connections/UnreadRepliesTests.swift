@@ -124,6 +124,20 @@ struct UnreadRepliesTests {
         #expect(try harness.pipeline("LLEN jobs", on: harness.connect()) == ":1")
     }
 
+    @Test(arguments: ["SET a 1", "MULTI\r\nSET a 1\r\nEXEC"])
+    func `an unknown outcome ends the writes of a client that has left`(write: String) throws {
+        let harness = try RESPHarness()
+        harness.service.hold()
+        harness.service.fail(with: ServiceError(.unknownOutcome, "lost"))
+        _ = try harness.send("\(write)\r\nDBSIZE\r\nSET b 1\r\n")
+        harness.service.fail(with: nil)
+        try harness.channel.fakeStream().close()
+        harness.service.release()
+        _ = try harness.received()
+        #expect(harness.server.connectionCount == 0)
+        #expect(harness.text("b") == nil)
+    }
+
     @Test func `the session of a client that has left ends if it makes no progress`() throws {
         let harness = try RESPHarness()
         harness.service.hold()
