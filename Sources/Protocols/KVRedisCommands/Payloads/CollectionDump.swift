@@ -25,7 +25,7 @@ final class CollectionDump: SessionPart, @unchecked Sendable {
     private var turn: DumpTurns.Turn?
     private var firstPage: OwnedReply?
     private var builder: PayloadBuilder?
-    /// What all pages must agree on; a field's expiry changes the count, but not the version.
+    /// All pages must agree on these; a field's expiry changes the count, but not the version.
     private var identity: (version: UInt64, count: UInt64)?
     private var hasBegun = false
 

@@ -94,7 +94,7 @@ final class Aggregate {
     var capture: Capture?
     /// Converts a successful reply to RESP and writes it to `output`.
     var convert: ((_ reply: OwnedReply, _ output: inout ByteBuffer, _ isRESP3: Bool) -> Void)?
-    /// What a lone DUMP reads, in case its collection comes in pages.
+    /// The key of a lone DUMP, kept in case its collection comes in pages.
     var dumped: (key: [UInt8], consistency: Consistency)?
 
     init(parts: Int, keepsValues: Bool) {
