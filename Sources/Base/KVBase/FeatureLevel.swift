@@ -27,4 +27,6 @@ package enum FeatureLevel {
     package static let zoneRoles: UInt8 = 13
     /// The feature level that introduces strings in pages, and their uploads.
     package static let longStrings: UInt8 = 13
+    /// A node that supports this feature level accepts sequences; the cluster need not have activated the level.
+    package static let sequences: UInt8 = 14
 }

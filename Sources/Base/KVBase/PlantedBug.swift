@@ -120,6 +120,12 @@ package enum PlantedBug: UInt8, CaseIterable, Sendable {
     case readOvertakesWatch = 103
     /// If a read runs late, the later reads of its connection keep their older results.
     case repeatsReadOutOfOrder = 104
+    /// A sequence skips a job that must run alone, and runs the later ones.
+    case runsPastStoppedJob = 124
+    /// The commands of a sequence are sent again although its outcome is unknown.
+    case resendsUnknownSequence = 125
+    /// A message in a sequence is published when the sequence is sent.
+    case publishesBeforeCommit = 126
 
     // MARK: Direct reads
 

@@ -54,6 +54,18 @@ extension Metric {
         labels: [.transport, .reason],
         help: "Rejected connections and requests."
     )
+    package static let sequencesTotal = Metric(
+        "kv_sequences_total",
+        .counter,
+        labels: [.transport, .outcome],
+        help: "Parts of pipelines that were sent to a leader as one request: complete, stopped early or failed."
+    )
+    package static let sequencedCommandsTotal = Metric(
+        "kv_sequenced_commands_total",
+        .counter,
+        labels: [.transport],
+        help: "Commands, scripts and transactions that ran in sequences."
+    )
     package static let receivedBytesTotal = Metric(
         "kv_received_bytes_total",
         .counter,

@@ -93,6 +93,7 @@ package final class RESPShared: Sendable {
     /// Connections that were closed in the middle of a long reply.
     let brokenReplies: Counter
     let writesBehindFailedReads: Counter
+    let sequences: (complete: Counter, stopped: Counter, failed: Counter, commands: Counter)
     /// Connections that were closed so that their clients ask a sentinel for another node.
     package let dismissals: Counter
     /// The budget for buffered commands that have not run yet.
@@ -181,6 +182,12 @@ package final class RESPShared: Sendable {
         inputOverflows = registry.counter(.rejectedTotal, transport, "input_bound")
         brokenReplies = registry.counter(.rejectedTotal, transport, "broken_reply")
         writesBehindFailedReads = registry.counter(.rejectedTotal, transport, "failed_read")
+        sequences = (
+            registry.counter(.sequencesTotal, transport, "complete"),
+            registry.counter(.sequencesTotal, transport, "stopped"),
+            registry.counter(.sequencesTotal, transport, "failed"),
+            registry.counter(.sequencedCommandsTotal, transport)
+        )
         dismissals = registry.counter(.rejectedTotal, transport, "sent_to_sentinel")
         timeouts = Dictionary(
             uniqueKeysWithValues: ["idle", "slow_command", "slow_reader"].map {

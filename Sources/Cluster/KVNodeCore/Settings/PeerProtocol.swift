@@ -1,7 +1,7 @@
 package enum PeerProtocol {
     package static let supported: ClosedRange<UInt32> = 1...1
     /// The highest feature level that this version supports.
-    package static let featureLevel: UInt32 = 13
+    package static let featureLevel: UInt32 = 14
     /// The feature level that a cluster enables automatically.
     ///
     /// At this level, nodes can still be downgraded to the previous release.

@@ -233,6 +233,7 @@ package final class ClusterView: @unchecked Sendable {
         }
         layout.isDivided = controller.hasFurtherGroups
         layout.hasLeaderExecutor = connected.values.allSatisfy { $0.featureLevel >= FeatureLevel.applications }
+        layout.hasSequences = supports(FeatureLevel.sequences)
         layout.hasCoordinator = hasCoordinator
         layout.plantedBugs = settings.plantedBugs
         sharedLayout.withLock { $0 = layout }

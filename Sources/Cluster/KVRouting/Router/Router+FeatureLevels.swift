@@ -18,6 +18,10 @@ extension Router {
             : "keys of several slots, scripts at the leader, blocking commands, streams and databases"
     }
 
+    func acceptsSequences(_ node: NodeID) -> Bool {
+        core.cluster.connected[node]?.featureLevel ?? 0 >= FeatureLevel.sequences
+    }
+
     package func requestLargeWrites() throws(ServiceError) -> Bool {
         guard !core.cluster.hasLargeWrites else { return true }
         let level = FeatureLevel.largeWrites

@@ -29,7 +29,7 @@ package struct SlotLoad {
     @inline(__always) @discardableResult
     mutating func count(_ item: RequestBatch.Item) -> Int {
         guard !item.isCounted else { return 0 }
-        let cost = Self.cost(of: item.operation)
+        let cost = Self.cost(of: item)
         total &+= cost
         // The slot of these operations only selects a shard, so it says nothing about hot keys.
         switch item.operation {
@@ -44,11 +44,12 @@ package struct SlotLoad {
 
     /// A rough estimate of a request's processor time, relative to one read of a string.
     @inline(__always)
-    private static func cost(of operation: Operation) -> Int {
-        switch operation {
+    private static func cost(of item: RequestBatch.Item) -> Int {
+        switch item.operation {
         case .get, .head: 1
         case .collectionRead, .collectionWrite, .transaction, .claim, .etcdRead, .etcdWrite: 5
         case .program, .across, .coordinated: 10
+        case .sequence: 10 + Int(item.length) / 16
         default: 3
         }
     }

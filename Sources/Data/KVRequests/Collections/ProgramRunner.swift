@@ -47,6 +47,13 @@ package struct ProgramOutcome: Sendable {
     package var afterCommit: [@Sendable () -> Void]
     /// Set if the program has met an error that is not its own, which also undoes a transaction around it.
     package private(set) var refusal: ServiceError?
+    /// Whether the program has had no effect, and its answer tells the caller how to send it again.
+    package private(set) var mustRepeat = false
+
+    package init(askingToRepeat answer: [UInt8]) {
+        self.init(answer: answer, isCommitted: false)
+        mustRepeat = true
+    }
 
     package init(refusal: ServiceError) {
         self.init(answer: [], isCommitted: false)

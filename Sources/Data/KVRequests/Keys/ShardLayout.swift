@@ -9,6 +9,8 @@ package struct ShardLayout: Sendable {
     package var isDivided = false
     /// Whether every connected node runs a release that has the leader executor.
     package var hasLeaderExecutor = true
+    /// Whether every connected node accepts sequences.
+    package var hasSequences = false
     /// Whether requests may span groups.
     ///
     /// They may if the cluster has the feature level for transactions, or if every connected node supports that level.

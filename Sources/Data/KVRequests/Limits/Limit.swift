@@ -120,8 +120,12 @@ package enum Limit: UInt8, CaseIterable, Sendable {
     case longReplyCommands
     /// The values of an MGET that are gathered before its reply begins.
     case wholeValuesBytes
-    /// The reads that follow a write through the log; further ones wait, because every replica runs a logged read.
-    case loggedReads
+    /// The commands that are dispatched and wait for their turn.
+    case waitingCommandBytes
+    /// Successive reads or successive writes in a sequence; a longer run is cheaper as a batch of its own.
+    case sequencedRun
+    /// A sequence stops once its replies have this size; a single reply may have a quarter of it.
+    case sequenceReplyBytes
     /// The keys of pending reads that later writes are compared with; more than this count as all keys.
     case guardedKeys
 
@@ -195,7 +199,9 @@ package enum Limit: UInt8, CaseIterable, Sendable {
         case .readAheadBytes: 1 << 30
         case .longReplyCommands: 16
         case .wholeValuesBytes: 2 << 20
-        case .loggedReads: 16
+        case .waitingCommandBytes: 256 << 10
+        case .sequencedRun: 64
+        case .sequenceReplyBytes: 256 << 10
         case .guardedKeys: 2_048
         }
     }

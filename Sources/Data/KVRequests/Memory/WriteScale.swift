@@ -42,8 +42,8 @@ package struct WriteScale {
         case .put, .delete: RequestFlags(rawValue: bytes[1]).contains(.returnPrevious)
         case .expire, .append, .setRange, .rename, .transaction, .inSession, .once, .across, .claim: true
         // The inner request follows a header of five bytes. A script outside a transaction is not counted here, because
-        // it reserves the memory for its reply itself.
-        case .coordinated: bytes[5] != Operation.program.rawValue
+        // it reserves the memory for its reply itself. A sequence has only short replies.
+        case .coordinated: bytes[5] != Operation.program.rawValue && bytes[5] != Operation.sequence.rawValue
         case .collectionWrite: mayWeigh(collectionWrite: bytes) ?? hasLongElements()
         default: false
         }

@@ -66,7 +66,7 @@ package struct Decision {
         case .get, .head, .expire, .increment, .append, .sweep, .evict, .setRange, .addDecimal: true
         case .advanceTime, .rename, .check, .clear, .transaction, .inSession, .once, .openSession, .keepSession,
             .endSession, .sweepRecord, .shardOrder, .collection, .readOn, .program, .collect, .across, .claim, .settle,
-            .clearDatabases, .rows, .history, .runParts, .allowance, .coordinated, .round, .etcd:
+            .clearDatabases, .rows, .history, .runParts, .allowance, .coordinated, .round, .etcd, .sequence:
             false
         case .put(_, let condition, let expiry):
             condition != .none || expiry == .keep || !request.flags.isDisjoint(with: [.returnPrevious, .paged])
@@ -127,7 +127,7 @@ package struct Decision {
             self.init(addingDecimal: amount, live)
         case .rename, .check, .clear, .transaction, .inSession, .once, .openSession, .keepSession, .endSession,
             .sweepRecord, .shardOrder, .collection, .readOn, .program, .collect, .across, .claim, .settle,
-            .clearDatabases, .rows, .history, .runParts, .allowance, .coordinated, .round, .etcd:
+            .clearDatabases, .rows, .history, .runParts, .allowance, .coordinated, .round, .etcd, .sequence:
             self.init(failing: .isCompound)
         case .sweep(let version):
             let goes = row.map { $0.version == version && $0.isExpired(at: time) } ?? false

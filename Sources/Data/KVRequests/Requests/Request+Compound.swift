@@ -49,6 +49,7 @@ extension Request {
         case .program: return .program(try reader.readBytes(reader.remaining))
         case .collect: return .collect(try reader.readBytes(reader.remaining))
         case .across: return try readAcross(&reader, slot, origin)
+        case .sequence: return try readSequence(&reader, origin)
         case .claim: return try readClaim(&reader, slot, origin)
         case .settle: return try readSettle(&reader)
         case .clearDatabases: return .clearDatabases(DatabaseSet(rawValue: try reader.readLittleEndian()))

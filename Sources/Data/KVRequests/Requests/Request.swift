@@ -22,6 +22,8 @@ package struct Request {
         case program(UnsafeRawBufferPointer)
         /// A transaction; the buffer holds its requests, each prefixed with its length.
         case transaction(UnsafeRawBufferPointer)
+        /// A sequence; the buffer holds its jobs in the same form.
+        case sequence(UnsafeRawBufferPointer)
         case inSession(SessionStamp, UnsafeRawBufferPointer)
         case once(token: UnsafeRawBufferPointer, keepMilliseconds: UInt64, UnsafeRawBufferPointer)
         case openSession(UInt64, lifeMilliseconds: UInt64)

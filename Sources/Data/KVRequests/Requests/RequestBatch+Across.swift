@@ -141,7 +141,9 @@ extension Request {
 
     /// Whether an encoded request must run in the leader executor.
     package static func isForExecutor(_ bytes: UnsafeRawBufferPointer, _ operation: Operation) -> Bool {
-        guard operation == .claim else { return operation == .program || operation == .across }
+        guard operation == .claim else {
+            return operation == .program || operation == .across || operation == .sequence
+        }
         guard case .claim(_, let inner) = try? Request(bytes, from: .logged).body else { return false }
         return inner.first == Operation.across.rawValue
     }

@@ -190,7 +190,7 @@ package struct RequestBatch: Sendable {
     }
 
     /// Copies all requests of another batch.
-    mutating func append(contentsOf other: borrowing RequestBatch) {
+    package mutating func append(contentsOf other: borrowing RequestBatch) {
         let start = UInt32(bytes.count)
         other.withContents { otherItems, otherBytes in
             bytes.append(byteCount: otherBytes.count) { $0.copyMemory(from: otherBytes) }

@@ -31,9 +31,10 @@ package import KVBase
 //   claim        u64 client · varint sequence · request (a collection write, or across)
 //   settle       u64 client · varint sequence · reply
 //   clear databases   u16 one bit for each database
-//   coordinated  request               a program, across or a claim with keys of several groups; slot 0; never logged
+//   coordinated  request               a program, across, claim or sequence over several groups; slot 0; never logged
 //   round        see RoundCommand      a step of a round of transactions across groups; only nodes send it
 //   etcd read, etcd write   u8 needs no room · EtcdCommand
+//   sequence     repeated: varint length · request     jobs that run in order, but not atomically; never logged
 //   advance time –                     internal: only a group's leader may issue this and the following operations
 //   sweep        varint version
 //   sweep record –                     the key is the record's row key without its first byte
@@ -130,6 +131,8 @@ package enum Operation: UInt8, Sendable, CaseIterable {
     case round = 43
     /// Runs a command that changes the etcd keyspace of the slot.
     case etcdWrite = 44
+    /// Runs the requests of a pipeline in order on the leader, which logs their writes as one entry.
+    case sequence = 45
     /// Internal: only logs the leader's time, so that reads can treat keys as expired up to that time.
     case advanceTime = 64
     /// Internal: removes a key that has the given version and is expired at the entry's time.

@@ -49,7 +49,7 @@ package struct KeyStart: Sendable {
         switch request.body {
         case .inSession(_, let inner), .once(_, _, let inner), .across(let inner), .coordinated(let inner):
             self = KeyStart(request: inner)
-        case .transaction(let requests):
+        case .transaction(let requests), .sequence(let requests):
             var reader = ByteReader(requests)
             if let first = try? reader.readLengthPrefixed() { self = KeyStart(request: first) }
         default: self = KeyStart(request.key)

@@ -136,7 +136,7 @@ extension Request {
         case .rename(let destination, let options):
             let source: Permissions = options.contains(.keepsSource) ? .read : .all
             return principal.mayDo(source, with: key) && principal.mayDo(.write, with: destination)
-        case .transaction(let inner):
+        case .transaction(let inner), .sequence(let inner):
             // The shard would refuse a malformed transaction too.
             guard let requests = try? Request.requests(ofTransaction: inner) else { return false }
             return requests.allSatisfy { $0.isAllowed(to: principal) }

@@ -162,7 +162,7 @@ extension Request {
         case .inSession(_, let inner), .once(_, _, let inner), .across(let inner), .claim(_, let inner),
             .coordinated(let inner):
             forEachAccess(in: inner, programs, body)
-        case .transaction(let requests):
+        case .transaction(let requests), .sequence(let requests):
             var reader = ByteReader(requests)
             while let inner = try? reader.readLengthPrefixed() { forEachAccess(in: inner, programs, body) }
         case .program(let program):

@@ -69,7 +69,8 @@ extension ShardStateMachine {
         case .settle(let stamp, let reply): return try settle(stamp, as: reply)
         case .round(let fields): return try performRoundCommand(fields)
         case .etcd(_, let command): return try performEtcd(command, in: request.slot)
-        case .program, .across, .coordinated, .allowance: return entry.failed(Decision.Failure.isCompound.error)
+        case .program, .across, .coordinated, .sequence, .allowance:
+            return entry.failed(Decision.Failure.isCompound.error)
         default:
             guard try hasRows(for: request) else { return nil }
             return try performOnKeys(request)

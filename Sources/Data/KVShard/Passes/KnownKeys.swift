@@ -17,7 +17,8 @@ package struct KnownKeys: Sendable {
         case .claim(let stamp, let inner):
             all.append((request.slot, RecordRows.claim(of: stamp.client)))
             try add(Request(inner, from: .logged), runner)
-        case .transaction(let inner): for part in try Request.requests(ofTransaction: inner) { try add(part, runner) }
+        case .transaction(let inner), .sequence(let inner):
+            for part in try Request.requests(ofTransaction: inner) { try add(part, runner) }
         case .program(let code): for key in runner?.declaredKeys(of: code) ?? [] { key.withUnsafeBytes { add($0) } }
         case .collection(let collection): collection.forEachKey(first: request.key) { add($0) }
         case .rename(let destination, _):

@@ -15,6 +15,8 @@ final class Pass {
 
     let work: RoundWork
     private(set) var isDry = false
+    /// The seed of the running job, which identifies it in all passes.
+    private var jobSeed: UInt64 = 0
     /// How often the jobs had used a slot when the pass first missed; nil unless that miss was of a slot or a key.
     private(set) var usesBeforeMiss: Int?
     private var useCount = 0
@@ -43,11 +45,30 @@ final class Pass {
     }
 
     func beginJob(seed: UInt64) {
-        (programSeed, jobSpansGroups, jobGroup) = (seed, false, nil)
-        futileCount = 0
+        (jobSeed, programSeed) = (seed, seed)
+        jobShards.removeAll(keepingCapacity: true)
+        beginRequest()
+    }
+
+    /// Begins the next request of a sequence, or returns false if the sequence must stop before it.
+    ///
+    /// Each request could need passes of its own. After the plain passes, a sequence therefore ends with the request
+    /// that missed first.
+    func beginSequenced(at position: Int) -> Bool {
+        if work.passCount > Self.plainPassesMax {
+            guard position <= work.sequenceEnds[jobSeed] ?? 0 else { return false }
+        } else if !isDry {
+            work.sequenceEnds[jobSeed] = position
+        }
+        beginRequest()
+        return true
+    }
+
+    private func beginRequest() {
+        work.jobCount += 1
+        (jobSpansGroups, jobGroup, futileCount) = (false, nil, 0)
         // Guess only in every other pass, because some scripts get further if unfetched keys appear absent.
         if work.passCount > Self.plainPassesMax, !work.passCount.isMultiple(of: 2) { guesses = ReplyGuesses() }
-        jobShards.removeAll(keepingCapacity: true)
     }
 
     func beginProgram() { programSeed &+= 0xd6e8_feb8_6659_fd93 }

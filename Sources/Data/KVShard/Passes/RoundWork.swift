@@ -60,7 +60,9 @@ package final class RoundWork: @unchecked Sendable {
     package private(set) var usesHints = false
     private(set) var passCount = 0
     /// How many jobs have begun, counted over all passes.
-    private(set) var jobCount = 0
+    var jobCount = 0
+    /// For each sequence, by its seed: the position of the last request that began before a miss.
+    var sequenceEnds: [UInt64: Int] = [:]
     /// The time that the jobs see in all shards, in milliseconds since 1970.
     private(set) var time: UInt64
     /// Whether the time stays the same although further slots are locked, because a job's keys depend on the time.
@@ -165,11 +167,10 @@ package final class RoundWork: @unchecked Sendable {
         var (result, completeWrites, elapsed) = (PassResult(), 0, UInt64(0))
         for (request, seed) in jobs
         where elapsed < Self.nanosecondsMax && Limit.coordinatorRoundBytes.admits(trial.writtenBytes + 1) {
-            jobCount += 1
             pass.beginJob(seed: seed)
             let job = ExecutorJob(trial, runner, millisecondsAhead: 0, shortage: inputs.shortage)
             let writeCount = trial.writes.count
-            let answer = request.withUnsafeBytes(job.run)
+            let answer = request.withUnsafeBytes { job.run(submitted: $0, now: now) }
             let began = exchange(&elapsed, with: now() - start)
             result.outcomes.append(
                 Outcome(

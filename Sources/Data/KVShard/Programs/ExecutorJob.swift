@@ -10,6 +10,11 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     package private(set) var afterCommit: [@Sendable () -> Void] = []
     /// The callbacks to run if the coordinator keeps this pass, even if the job has failed.
     private(set) var unlessDiscarded: [@Sendable () -> Void] = []
+    /// How many jobs of a sequence have run; nil if the request was not a sequence.
+    package private(set) var sequencedCount: Int?
+    package var plantedBugs: PlantedBugs = []
+    /// Whether a program has asked its caller to send it again.
+    private(set) var mustRepeat = false
     private let trial: GroupTrial<Store>
     private let runner: (any ProgramRunner)?
     private let millisecondsAhead: UInt64
@@ -31,12 +36,37 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         (self.trial, self.runner, self.millisecondsAhead) = (trial, runner, millisecondsAhead)
     }
 
+    var hasFullDisk: Bool { shortage != nil || trial.pass?.work.hasFullParticipant == true }
+
+    /// Runs a request that may be a sequence; `now` returns the monotonic time in nanoseconds.
+    package func run(submitted bytes: UnsafeRawBufferPointer, now: () -> UInt64) -> Result<OwnedReply, ServiceError> {
+        sequencedCount = nil
+        guard bytes.first == Operation.sequence.rawValue,
+            case .sequence(let jobs) = try? Request(bytes, from: .logged).body
+        else { return run(bytes) }
+        var sequence = SequenceRun(self, trial)
+        let reply = sequence.run(jobs, now: now)
+        (afterCommit, unlessDiscarded) = (sequence.afterCommit, sequence.unlessDiscarded)
+        sequencedCount = sequence.count
+        return .success(reply)
+    }
+
     /// Runs the request; after a failure, none of its writes remain.
     package func run(_ bytes: UnsafeRawBufferPointer) -> Result<OwnedReply, ServiceError> {
-        trial.beginJob()
+        attempt(bytes, readBytesMax: .max) { _ in true }
+    }
+
+    /// Like `run`, but also undoes the writes if `isKept` rejects the reply.
+    func attempt(
+        _ bytes: UnsafeRawBufferPointer,
+        readBytesMax: Int,
+        isKept: (OwnedReply) -> Bool
+    ) -> Result<OwnedReply, ServiceError> {
+        trial.beginJob(readBytesMax: readBytesMax)
         if !afterCommit.isEmpty { afterCommit = [] }
         if !unlessDiscarded.isEmpty { unlessDiscarded = [] }
-        if shortage != nil || trial.pass?.work.hasFullParticipant == true { space = SpaceUse() } else { space = nil }
+        mustRepeat = false
+        if hasFullDisk { space = SpaceUse() } else { space = nil }
         var answer = Result<OwnedReply, ServiceError>.failure(Self.undecodable)
         let writeCount = trial.writes.count
         trial.attempt {
@@ -47,7 +77,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
                 if request.operation == .inSession { trial.allowCommands(count: 1, bytes: bytes.count) }
                 perform(request, bytes) { answer = $0.owned }
             }
-            guard case .success = answer else { return false }
+            guard case .success(let reply) = answer, isKept(reply) else { return false }
             if let space { requireRoom(for: space, trial.writes[writeCount...]) }
             return true
         }
@@ -193,6 +223,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         trial.attempt {
             let spaceBefore = space
             let outcome = runner.run(code, on: self)
+            if outcome.mustRepeat { mustRepeat = true }
             if !outcome.isCommitted { space = spaceBefore }
             (answer, refusal) = (outcome.answer, outcome.refusal)
             if outcome.isCommitted, !outcome.afterCommit.isEmpty { afterCommit += outcome.afterCommit }

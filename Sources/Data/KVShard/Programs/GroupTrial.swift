@@ -162,8 +162,8 @@ package final class GroupTrial<Store: RowStore> {
     // MARK: Jobs
 
     /// Resets the per-job limits and state for the next client request.
-    func beginJob() {
-        (workBytesLeft, jobStart, heldBytes) = (limits.readBytesMax, writtenBytes, 0)
+    func beginJob(readBytesMax: Int = .max) {
+        (workBytesLeft, jobStart, heldBytes) = (min(readBytesMax, limits.readBytesMax), writtenBytes, 0)
         (failure, obstacle, spansSlots, firstSlot) = (nil, nil, false, nil)
         jobBytesMax = limits.writtenBytesMax
         firstKey.removeAll(keepingCapacity: true)

@@ -70,17 +70,18 @@ struct CollectionCommands: CommandHandlers {
             seed: command.needsSeed ? session.destination.nextSeed() : 0,
             packedElementsMax: shared.packing.elementsMax(for: command)
         ) { arguments[$0 + 1] }
-        if command.changesNothing(count: arguments.count - 1, { arguments[$0 + 1] }) {
-            session.destination.markLoggedRead(tag)
-            if command.isWrite, !session.destination.isCapturing {
-                session.readGuard.noteLoggedRead(tag >> 20, ofStoredKey: arguments[1])
-            }
-        }
+        let changesNothing = command.changesNothing(count: arguments.count - 1) { arguments[$0 + 1] }
+        if changesNothing { session.destination.markLoggedRead(tag) }
         if let spannedSlots {
             session.destination.spanSlots(spannedSlots)
         } else if command == .spop, mayEmptyDamagedSet(arguments) {
             session.destination.spanSlots([Slot(key: arguments[1])])
-        } else if !session.destination.sendLastIfLong(), !command.isWrite, !command.isQuick {
+        } else if session.destination.sendLastIfLong() {
+            return
+        } else if command.isWrite {
+            // Later writes must not run before this read has succeeded.
+            if changesNothing, !session.destination.isCapturing { session.pipeline.sendLastAlone() }
+        } else if !command.isQuick {
             session.destination.allowLongReply(tag)
         }
     }

@@ -25,6 +25,8 @@ struct Command: Sendable {
         static let allowedInScripts = Flags(rawValue: 1 << 13)
         /// A read whose reply can be too long for a transaction.
         static let mayBeLong = Flags(rawValue: 1 << 14)
+        /// The command may have to send several requests, one after another.
+        static let inSteps = Flags(rawValue: 1 << 15)
         /// The command may block until an element is available.
         static let blocking = Flags(rawValue: 1 << 24)
     }

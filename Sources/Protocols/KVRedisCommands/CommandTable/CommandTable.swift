@@ -40,6 +40,12 @@ final class CommandTable: Sendable {
             (firstKey, lastKey) = (Int8(command.keys.first), Int8(command.keys.last))
         }
 
+        /// Whether the command's effects can wait in the `Sequencer`, so that its handler may run before its turn.
+        var mayBeDispatchedEarly: Bool {
+            flags.isDisjoint(with: [.alone, .blocking, .inSteps, .transaction])
+                && (order == .read || order == .write || !flags.isDisjoint(with: [.script, .publishes]))
+        }
+
         func accepts(argumentCount: Int) -> Bool {
             arity >= 0 ? argumentCount == Int(arity) : argumentCount >= -Int(arity)
         }

@@ -27,7 +27,7 @@ private let entries: [Command] = [
 ]
 
 private func restoreCommand(_ name: String, _ summary: String) -> Command {
-    Command(name, -4, [.write], keys: .first(.overwrite), categories: [.keyspace, .dangerous], summary) {
+    Command(name, -4, [.write, .inSteps], keys: .first(.overwrite), categories: [.keyspace, .dangerous], summary) {
         (session, arguments) throws(RESPError) in
         try DumpCommands(session: session).restore(arguments)
     }

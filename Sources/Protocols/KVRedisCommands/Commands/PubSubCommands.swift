@@ -98,10 +98,24 @@ struct PubSubCommands: CommandHandlers {
 
     fileprivate func publish(_ kind: Subscription.Kind, _ arguments: Arguments) throws(RESPError) {
         try checkMessage(arguments)
+        guard !session.pipeline.isBusy else { return publishInTurn(Array(arguments[2]), on: Array(arguments[1]), kind) }
         let hub = shared.messages.hub
         let (count, isCongested) = hub.publish(arguments[2], on: arguments[1], kind)
         guard isCongested else { return reply { output, _ in output.writeNumber(Int64(count)) } }
         session.subscriber.replyWhenSettled { output, _ in output.writeNumber(Int64(count)) }
+    }
+
+    private func publishInTurn(_ payload: [UInt8], on channel: [UInt8], _ kind: Subscription.Kind) {
+        session.pipeline.enqueue(byteCount: channel.count + payload.count) { number in
+            .message {
+                let hub = shared.messages.hub
+                let (count, isCongested) = channel.withUnsafeBytes { name in
+                    payload.withUnsafeBytes { hub.publish($0, on: name, kind) }
+                }
+                let answer: @Sendable () -> Void = { session.replies.answer(number) { $0.writeNumber(Int64(count)) } }
+                if isCongested { hub.whenSettled { loop.eventLoop.execute(answer) } } else { answer() }
+            }
+        }
     }
 
     /// Handles PUBSUB; users see only the channels to which they may subscribe.

@@ -176,13 +176,11 @@ struct ScriptingCommands: CommandHandlers {
         if let script = scriptStore.leased(digest) {
             return session.scripts.start(try session.scripts.order(script, input))
         }
-        let sequence = session.pipeline.expectCustom()
+        let command = session.scripts.startUnresolved(input)
         scriptStore.fetch([digest]) { failure in
-            do throws(RESPError) {
+            session.scripts.resolve(command) { () throws(RESPError) in
                 guard let script = shared.script(digest) else { throw failure ?? unknownScript }
-                ScriptCall(try session.scripts.order(script, input), session, sequence).begin()
-            } catch {
-                session.replies.answer(sequence, .failed) { $0.writeError(error.text) }
+                return try session.scripts.order(script, input)
             }
         }
     }

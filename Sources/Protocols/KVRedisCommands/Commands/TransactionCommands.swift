@@ -6,7 +6,7 @@ import NIOCore
 // one log entry. The entry applies atomically, or not at all if a watched key has changed.
 //
 // If commands on different slots depend on each other or could fail separately, the leader executor runs them first. A
-// transaction that only reads one slot needs no log entry, unless the client has earlier writes in flight.
+// transaction that only reads one slot needs no log entry.
 
 extension CommandGroup {
     static let transactions = CommandGroup(

@@ -55,6 +55,8 @@ struct ReplyQueue: SessionPart {
 
     func contains(_ sequence: UInt64) -> Bool { state.pending.contains(sequence) }
 
+    func changesNothing(_ sequence: UInt64) -> Bool { state.pending.changesNothing(sequence) }
+
     func expectParts(of sequence: UInt64, from slot: Slot) {
         state.longReplies.commandCount += 1
         state.pending[sequence].source = (slot, consistency)
@@ -268,12 +270,10 @@ struct ReplyQueue: SessionPart {
         _ reply: borrowing Reply
     ) {
         let now = shared.settings.now
-        var outcome = reply.operationOutcome
+        let outcome = reply.operationOutcome
         if outcome == .ok, let capture = aggregate.capture, capture.changesNothing {
             try? ReplyFormat.decode(reply.value ?? .empty) { _, read in
                 if let error = read.error { session.readGuard.noteFailure(of: sequence, error) }
-                // A read that went through the log is a hit or a miss like any other.
-                if capture.isSingle { outcome = read.operationOutcome }
             }
         }
         emit(sequence, slot, outcome) { output in

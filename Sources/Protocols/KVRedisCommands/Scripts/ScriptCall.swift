@@ -23,7 +23,7 @@ import Synchronization
 ///
 /// SENDABLE: after `begin`, used only on its session's event loop, except for the methods of `ReplySink`.
 final class ScriptCall: ReplySink, @unchecked Sendable {
-    private let order: ScriptOrder
+    let order: ScriptOrder
     private let session: RedisSession
     /// The random seed, which all retries share so that a script generates the same random key names each time.
     private lazy var seed = session.shared.settings.random()
@@ -34,6 +34,7 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
     private var placement: ScriptPlacement
     private var room: AnswerRoom
     private var isInGate = false
+    private var hasStoppedSequence = false
     /// How the script was last sent to a leader; only one attempt is in flight at a time.
     private var attempt: (key: [UInt8]?, slot: Slot, hasSource: Bool) = (nil, Slot(rawValue: 0), false)
     /// The memory that is reserved for that attempt until it is answered.
@@ -59,14 +60,39 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
         order.function == nil ? session.shared.scripts.engine : session.shared.scripts.functionEngine
     }
 
+    private var prefersHere: Bool { busy.threshold != nil || session.tracking.tracker?.options.skipsOwnWrites == true }
+
+    /// Whether the connection's later commands must wait undispatched, because they could be refused as BUSY.
+    var holdsCommands: Bool { busy.threshold != nil }
+
+    /// The script as a job of a sequence; nil if it must run on its own.
+    private(set) lazy var sequencedRequest: RequestBatch? = makeSequencedRequest()
+
+    private func makeSequencedRequest() -> RequestBatch? {
+        guard order.words.keyCount > 0, isUpgraded, !prefersHere, room.shortfall(of: AnswerRoom.freeBytes) == nil else {
+            return nil
+        }
+        var batch = RequestBatch()
+        // A refused script gets its error on the ordinary path.
+        do { try encode(for: nil, withSource: false, answerBytesMax: AnswerRoom.freeBytes, into: &batch) } catch {
+            return nil
+        }
+        return batch
+    }
+
+    /// Makes `begin` send the source to the leader, which may have lacked it, unless the request would be too long.
+    func noteStopInSequence() {
+        let bytes = order.script.source.count + (sequencedRequest?.bytes.count ?? 0)
+        hasStoppedSequence = bytes < session.shared.settings.argumentBytesMax
+    }
+
     func begin() {
         let history = ScriptPlacement.History(
-            neededLeader: order.script.needsLeader.load(ordering: .relaxed),
+            neededLeader: hasStoppedSequence || order.script.needsLeader.load(ordering: .relaxed),
             preferredLeader: order.script.prefersLeader.load(ordering: .relaxed)
         )
-        let prefersHere = busy.threshold != nil || session.tracking.tracker?.options.skipsOwnWrites == true
         let place = placement.start(history, isUpgraded: isUpgraded, prefersHere: prefersHere, slot: order.commonSlot)
-        if place == .leader { return sendToLeader(of: nil) }
+        if place == .leader { return sendToLeader(of: nil, withSource: hasStoppedSequence) }
         // A run at this node uses the session, so the current command must end first.
         session.loop.eventLoop.execute { self.start(at: place) }
     }
@@ -341,27 +367,37 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
             swap(&batch, &session.loop.scriptBatch)
         }
         do throws(RESPError) {
-            // DBSIZE and `KEYS *` name no key. For a user with ACL selectors, the selectors authorize these commands,
-            // so no key is checked here. The script then keeps the lower limits of `ScriptSettings.brief`.
-            let checked = key.flatMap { session.service.permit == nil || !Database.name(of: $0).isEmpty ? $0 : nil }
-            let program = try session.scripts.program(order, undeclaredKey: checked, answerBytesMax: offer)
-            var start = 0
-            func add(routedBy key: UnsafeRawBufferPointer) {
-                batch.program(key: key, tag: 0) { bytes in
-                    start = bytes.count
-                    program.append(to: &bytes, withSource: hasSource)
-                }
-            }
-            if let key { key.withUnsafeBytes(add) } else { order.visitStoredKeys(first: 1, add) }
-            try session.scripts.requireRoom(forProgramOf: batch.bytes.count - start)
+            try encode(for: key, withSource: hasSource, answerBytesMax: offer, into: &batch)
         } catch {
             return fail(error.text)
         }
-        batch.requireForLast(placement.featureLevel)
-        attempt = (key, batch.items[0].slot, hasSource)
         if session.scripts.needsCoordinator(order, routedBy: attempt.slot) { batch.coordinateLast() }
         if watch == nil { _ = beginWatch() }
         session.service.submit(batch, to: self)
+    }
+
+    /// Adds the next attempt to an empty batch.
+    private func encode(
+        for key: [UInt8]?,
+        withSource hasSource: Bool,
+        answerBytesMax: Int?,
+        into batch: inout RequestBatch
+    ) throws(RESPError) {
+        // DBSIZE and `KEYS *` name no key. For a user with ACL selectors, the selectors authorize these commands, so no
+        // key is checked here. The script then keeps the lower limits of `ScriptSettings.brief`.
+        let checked = key.flatMap { session.service.permit == nil || !Database.name(of: $0).isEmpty ? $0 : nil }
+        let program = try session.scripts.program(order, undeclaredKey: checked, answerBytesMax: answerBytesMax)
+        var start = 0
+        func add(routedBy key: UnsafeRawBufferPointer) {
+            batch.program(key: key, tag: 0) { bytes in
+                start = bytes.count
+                program.append(to: &bytes, withSource: hasSource)
+            }
+        }
+        if let key { key.withUnsafeBytes(add) } else { order.visitStoredKeys(first: 1, add) }
+        try session.scripts.requireRoom(forProgramOf: batch.bytes.count - start)
+        batch.requireForLast(placement.featureLevel)
+        attempt = (key, batch.items[0].slot, hasSource)
     }
 
     func demand(for tag: UInt64, bytes: Int) -> ReplyDemand { charges.withLock { $0.isEmpty ? .ready : .blocked } }

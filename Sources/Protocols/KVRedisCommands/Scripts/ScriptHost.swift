@@ -77,7 +77,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     func run(_ engine: ScriptEngine, seed: UInt64) -> ScriptOutcome {
         var job = ScriptJob(order.script.code, order.function.map { .call($0) } ?? .evaluate, order.words)
         (job.isRESP3, job.seed, job.limits) = (order.isRESP3, seed, limits)
-        // A script runs alone, so it can borrow its session's batch.
+        // Later commands wait in the `Sequencer`, so the script can borrow its session's batch.
         assert(session.pipeline.batch.items.isEmpty)
         let before = (session.isRESP3, session.database)
         defer {

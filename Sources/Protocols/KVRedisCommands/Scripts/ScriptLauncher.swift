@@ -10,6 +10,8 @@ struct ScriptInput: Sendable {
     let words: ScriptWords
     /// Whether the script was called with a read-only command, such as EVAL_RO or FCALL_RO.
     let isReadOnly: Bool
+
+    var slots: [Slot] { words.keys.map { Slot(key: $0) } }
 }
 
 /// The steps that EVAL and FCALL share.
@@ -62,9 +64,31 @@ struct ScriptLauncher: CommandHandlers {
         )
     }
 
-    /// Starts a script; later commands wait until it has ended.
+    /// Starts a script once the earlier commands are answered, or in a sequence with them.
     func start(_ order: ScriptOrder) {
-        ScriptCall(order, session, session.pipeline.expectCustom()).begin()
+        session.pipeline.enqueue(byteCount: order.words.encoded.count) { work(for: order, $0) }
+    }
+
+    /// Queues a script whose code must be looked up; later commands wait undispatched until `resolve` is called.
+    func startUnresolved(_ input: ScriptInput) -> WaitingCommand {
+        let command = session.pipeline.enqueue(byteCount: input.words.encoded.count) { _ in .unresolvedScript(input) }
+        session.pipeline.holdCommands(until: command.number)
+        return command
+    }
+
+    func resolve(_ command: WaitingCommand, _ order: () throws(RESPError) -> ScriptOrder) {
+        guard !session.isClosed else { return }
+        session.pipeline.releaseLaterCommands()
+        do throws(RESPError) { command.work = work(for: try order(), command.number) } catch {
+            command.work = .error(error.text)
+        }
+        session.markDirty()
+    }
+
+    private func work(for order: ScriptOrder, _ number: UInt64) -> WaitingCommand.Work {
+        let call = ScriptCall(order, session, number)
+        if call.holdsCommands { session.pipeline.holdCommands(until: number) }
+        return .script(call)
     }
 
     /// Adds a script to the transaction that EXEC is building; it will run at the leader.

@@ -45,11 +45,11 @@ final class ScriptRunner: ProgramRunner {
     func run(_ bytes: UnsafeRawBufferPointer, on keys: any ProgramKeys) -> ProgramOutcome {
         do {
             guard let program = try ScriptProgram(bytes, scripts) else {
-                return ProgramOutcome(answer: [], isCommitted: false)
+                return ProgramOutcome(askingToRepeat: [])
             }
             switch run(program, on: keys) {
             case .answer(let answer, _) where answer.count > program.answerBytesMax ?? .max:
-                return ProgramOutcome(answer: AnswerRoom.refusal(bytes: answer.count), isCommitted: false)
+                return ProgramOutcome(askingToRepeat: AnswerRoom.refusal(bytes: answer.count))
             case .answer(let answer, let actions):
                 return ProgramOutcome(answer: answer, isCommitted: true, afterCommit: actions)
             case .failure(let line): return Self.failure(line)

@@ -73,6 +73,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     let pipelineState: Pipeline.State
     let repliesState: ReplyQueue.State
     var readAheadState = ReadAhead.State()
+    var sequencerState = Sequencer.State()
     var readGuardState = ReadGuard.State()
     var dispatcherState = Dispatcher.State()
     var uploadsState = Uploads.State()
@@ -191,7 +192,9 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     package func reportBacklog() { statistics.noteLoad() }
 
     /// Continues the work that waited for the transport to become writable.
-    package func resumeOutput() { if reader.isPaused || replies.hasWaitingParts || readGuard.isActive { markDirty() } }
+    package func resumeOutput() {
+        if reader.isPaused || replies.hasWaitingParts || readGuard.isActive || sequencer.isActive { markDirty() }
+    }
 
     /// Schedules `turnEnded` for the end of the event loop's turn.
     package func markDirty() {
@@ -216,6 +219,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
             if pipeline.mayResume { reader.resume() }
             if reader.isPaused { readAheadIfWanted() }
         }
+        if sequencer.isActive { sequencer.advance() }
         if isClosed { return }
         pipeline.shrinkIfIdle()
         guard isClosing || (reader.inputHasEnded && !reader.isPaused) else { return }
@@ -338,6 +342,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         login.stopTimeout()
         reader.discardInput()
         pipeline.discardRequests()
+        sequencer.discard()
         blocking.interrupt(nil)
         replies.discardReplies()
         transaction.reset()

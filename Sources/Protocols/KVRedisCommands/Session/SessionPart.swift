@@ -29,6 +29,7 @@ extension RedisSession {
     var dispatcher: Dispatcher { Dispatcher(session: self) }
     var uploads: Uploads { Uploads(session: self) }
     var pipeline: Pipeline { Pipeline(session: self) }
+    var sequencer: Sequencer { Sequencer(session: self) }
     var readGuard: ReadGuard { ReadGuard(session: self) }
     var destination: Destination { Destination(session: self) }
     var replies: ReplyQueue { ReplyQueue(session: self) }

@@ -136,8 +136,14 @@ struct Transaction: CommandHandlers {
             (batch.redirects, capture.checks) = (false, 1)
             home.key.withUnsafeBytes { batch.head($0, tag: 0) }
         }
-        let mayBeView = queue.onlyReads && stamp == nil && !session.pipeline.hasWritesInFlight
+        let mayBeView = queue.onlyReads && stamp == nil
         try session.destination.submitCapture(capture, from: first, in: stamp, mayBeView: mayBeView)
+        // A command such as SUBSCRIBE takes effect with the reply, and changes how later commands are dispatched.
+        if !capture.actions.isEmpty, !session.pipeline.holdsCommands,
+            queue.commands.contains(where: { !session.table.entries[$0.index].mayBeDispatchedEarly })
+        {
+            session.pipeline.holdCommands(until: session.replies.tail - 1)
+        }
     }
 
     /// Keeps a command for EXEC.

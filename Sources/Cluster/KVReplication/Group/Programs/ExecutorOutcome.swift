@@ -17,11 +17,12 @@ struct ExecutorOutcome {
         answer: Result<OwnedReply, ServiceError>,
         afterCommit: [@Sendable () -> Void],
         obstacle: GroupTrial<Tablet>.Obstacle?,
-        changesNothing: Bool
+        changesNothing: Bool,
+        isEmptySequence: Bool
     ) {
         (self.origin, self.answer, self.afterCommit) = (origin, answer, afterCommit)
         (self.obstacle, self.changesNothing) = (obstacle, changesNothing)
-        isLogged = obstacle == nil && !isMoving && lackOfRoom == nil
+        isLogged = obstacle == nil && !isMoving && lackOfRoom == nil && !isEmptySequence
     }
 
     /// Whether the request needs a shard that is moving; if so, it had no effect and must be routed again.

@@ -91,15 +91,17 @@ final class ExecutorRound: @unchecked Sendable {
     /// Runs requests in order until the round reaches a limit; call on a worker.
     ///
     /// At least one request runs, unless the first request must wait until the previous round's entry is applied.
-    func run(_ runner: (any ProgramRunner)?, _ clock: some Clock) {
+    func run(_ runner: (any ProgramRunner)?, _ clock: some Clock, plantedBugs: PlantedBugs = []) {
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
         defer { endRun() }
         outcomes.reserveCapacity(programs.count)
         let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead, shortage: shortage)
+        job.plantedBugs = plantedBugs
         for program in programs {
             let writeCount = trial.writes.count
-            let answer = program.bytes.withUnsafeBytes { job.run($0) }
-            if trial.needsAppliedState { return }
+            let answer = program.bytes.withUnsafeBytes { job.run(submitted: $0) { clock.monotonicNanoseconds } }
+            // The jobs of a sequence that came before the undone one stay in this round.
+            if trial.needsAppliedState, job.sequencedCount ?? 0 == 0 { return }
             // Never report a request that can be a retry as having no effect, because an earlier attempt may have had one.
             let mayBeRetry = program.item.operation == .claim || program.item.operation == .inSession
             outcomes.append(
@@ -108,13 +110,14 @@ final class ExecutorRound: @unchecked Sendable {
                     answer: answer,
                     afterCommit: job.afterCommit,
                     obstacle: trial.obstacle,
-                    changesNothing: trial.writes.count == writeCount && !mayBeRetry
+                    changesNothing: trial.writes.count == writeCount && !mayBeRetry,
+                    isEmptySequence: job.sequencedCount == 0
                 )
             )
             if case .failure(let error) = answer, let bytes = error.refusedStringBytes { refusedStringBytes = bytes }
             if trial.spansSlots { spanningCount += 1 }
             if trial.needsParts { parted = trial.takeParts() }
-            if trial.needsParts || !Limit.executorRoundBytes.admits(trial.writtenBytes + 1)
+            if trial.needsParts || trial.needsAppliedState || !Limit.executorRoundBytes.admits(trial.writtenBytes + 1)
                 || clock.monotonicNanoseconds >= end
             {
                 return

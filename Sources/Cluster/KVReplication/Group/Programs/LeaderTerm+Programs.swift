@@ -60,10 +60,10 @@ extension LeaderTerm {
         )
         group.executorWorker.round = round
         round.trial.recordEvents(group.eventDemand)
-        let host = group.host
+        let (host, bugs) = (group.host, group.settings.plantedBugs)
         round.began = host.clock.monotonicNanoseconds
         host.readers.submit { [weak group, home = host.home, clock = host.clock, runner = host.programRunner] in
-            round.run(runner, clock)
+            round.run(runner, clock, plantedBugs: bugs)
             home.execute { [weak group] in
                 guard let group else { return round.failAll(ServiceError(.unavailable, "the leader has stopped")) }
                 group.roundReturned(round)
@@ -171,6 +171,8 @@ extension LeaderTerm {
     /// If a program was blocked by a lock, queues it; if it needs another group, passes it to the coordinator.
     private func passOn(_ program: HeldRequest, after outcome: ExecutorOutcome, in group: GroupReplica) {
         if let error = outcome.lackOfRoom { return program.origin.fail(error) }
+        // A sequence that stopped before its first job reports nothing about the keys.
+        if case .success(let reply) = outcome.answer { return reply.lend { program.origin.complete($0) } }
         guard let obstacle = outcome.obstacle, case .failure(let error) = outcome.answer else { return }
         switch obstacle {
         case .lock(let shard, let slot):

@@ -8,34 +8,34 @@ import Synchronization
 struct FunctionCommands: CommandHandlers {
     let session: RedisSession
 
-    /// Parses FCALL, and returns a closure that looks the function up in a catalog.
-    private func parseCall(
-        _ arguments: Arguments,
-        isReadOnly: Bool
-    ) throws(RESPError) -> @Sendable (KnownCatalog) throws(RESPError) -> ScriptOrder {
+    private func parseCall(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) -> (String, ScriptInput) {
         guard (try? arguments.integer(2)) != nil else { throw .own("ERR Bad number of keys provided") }
-        let (name, input) = (arguments.text(1), try session.scripts.scriptInput(arguments, isReadOnly: isReadOnly))
-        return { known throws(RESPError) in
-            let (script, function) = try known.intact().find(name)
-            return try session.scripts.order(script, function: function, input)
-        }
+        return (arguments.text(1), try session.scripts.scriptInput(arguments, isReadOnly: isReadOnly))
+    }
+
+    private func order(_ name: String, _ input: ScriptInput, in known: KnownCatalog) throws(RESPError) -> ScriptOrder {
+        let (script, function) = try known.intact().find(name)
+        return try session.scripts.order(script, function: function, input)
     }
 
     /// Runs a queued FCALL during EXEC; the function catalog was already refreshed when the command was queued.
     func callInTransaction(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
-        let find = try parseCall(arguments, isReadOnly: isReadOnly)
-        try session.scripts.addToTransaction(try find(shared.functions.withLock { $0 }))
+        let (name, input) = try parseCall(arguments, isReadOnly: isReadOnly)
+        try session.scripts.addToTransaction(try order(name, input, in: shared.functions.withLock { $0 }))
     }
 
     /// Handles `FCALL function numkeys [key ...] [arg ...]`.
     func callFunction(_ arguments: Arguments, isReadOnly: Bool) throws(RESPError) {
-        let find = try parseCall(arguments, isReadOnly: isReadOnly)
-        let sequence = session.pipeline.expectCustom()
+        let (name, input) = try parseCall(arguments, isReadOnly: isReadOnly)
+        if let known = session.sequencer.currentCatalog {
+            return session.scripts.start(try order(name, input, in: known))
+        }
+        let (command, receivedBytes) = (session.scripts.startUnresolved(input), session.reader.receivedBytes)
         session.catalog.readCatalog { result in
-            do throws(RESPError) {
-                ScriptCall(try find(try result.get()), session, sequence).begin()
-            } catch {
-                session.replies.answer(sequence, .failed) { $0.writeError(error.text) }
+            session.scripts.resolve(command) { () throws(RESPError) in
+                let known = try result.get()
+                session.sequencer.keep(known, readAfter: receivedBytes)
+                return try order(name, input, in: known)
             }
         }
     }

@@ -47,9 +47,8 @@ struct Dispatcher: SessionPart {
     private func dispatch(_ arguments: Arguments) -> Bool {
         guard let index = session.table.find(arguments[0]) else { return refuseUnknown(arguments) }
         let entry = session.table.entries[index]
-        let turn = session.pipeline.turn(of: index, entry, arguments)
-        switch turn {
-        case .now, .behindWrite: break
+        switch session.pipeline.turn(of: index, entry, arguments) {
+        case .now: break
         case .later: return false
         case .refused:
             session.readGuard.refuse(index)
@@ -83,11 +82,7 @@ struct Dispatcher: SessionPart {
         if shared.oversight.monitors.count > 0 { session.monitoring.showToMonitors(index, arguments) }
         if session.subscriber.isListening { session.tracking.trackReads(index, arguments) }
         do throws(RESPError) {
-            if turn == .behindWrite {
-                try session.destination.readBehindWrite(index, arguments)
-            } else {
-                try session.databases.invoke(index, arguments)
-            }
+            try session.databases.invoke(index, arguments)
             if session.subscriber.isListening { session.tracking.trackWrites(index, arguments) }
         } catch {
             if !error.isCommandsOwn { session.readGuard.noteRefusal(of: index, arguments) }

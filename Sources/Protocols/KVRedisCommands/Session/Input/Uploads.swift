@@ -75,7 +75,7 @@ struct Uploads: CommandHandlers {
     func begin(_ announced: AnnouncedValue) -> Beginning {
         guard !session.pipeline.holdsCommands, session.databases.settleSelection() else { return .waits }
         // A stored value could expire while its command waits for a long reply, so it stays in the input if possible.
-        let mayWaitLong = session.pipeline.hasReadsInFlight || session.readGuard.hasLoggedReads
+        let mayWaitLong = session.pipeline.hasReadsInFlight || session.sequencer.isActive
         if mayWaitLong, session.readAhead.hasRoom { return .waits }
         var (announced, beginning) = (announced, Beginning.waits)
         if shared.table.commands[announced.place.command].name == "msetex" { announced.correctPairCount() }

@@ -26,8 +26,6 @@ final class Capture {
     var checks = 0
     /// Whether there is one command, whose reply is not wrapped in an array.
     var isSingle = false
-    /// Whether the one command is a read that follows a write through the log; its reply may come in parts.
-    var isReadBehindWrite = false
     /// Whether all requests only read, even if they go through the log.
     var changesNothing = false
     /// Whether the commands only read, so that they were not tried for size limits before they ran.

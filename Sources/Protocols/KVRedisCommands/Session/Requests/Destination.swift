@@ -120,7 +120,7 @@ struct Destination: SessionPart {
     func beginPass(_ inputs: PassInputs) { state.pass = inputs }
 
     /// Whether the reply to the current command may be a long string in parts.
-    var takesStringInParts: Bool { state.capture?.isReadBehindWrite ?? true }
+    var takesStringInParts: Bool { state.capture == nil }
 
     /// Notes that a request goes through the log although it only reads.
     func markLoggedRead(_ tag: UInt64) { if state.capture == nil { session.replies[tag >> 20].isLoggedRead = true } }
@@ -159,18 +159,6 @@ struct Destination: SessionPart {
     }
 
     // MARK: Capturing
-
-    /// Runs a read as a transaction, so that the log orders it after the connection's earlier writes.
-    ///
-    /// A read must not raise the feature level. If logging it would, it waits for the writes instead.
-    func readBehindWrite(_ index: Int, _ arguments: Arguments) throws(RESPError) {
-        let first = batch.items.count
-        let capture = Capture()
-        (capture.isSingle, capture.isReadBehindWrite) = (true, true)
-        run(index, arguments, capture)
-        let isTooNew = batch.items[first...].contains { $0.featureLevel > 0 && $0.featureLevel > service.featureLevel }
-        try submitCapture(capture, from: first, in: nil, mayBeView: isTooNew)
-    }
 
     /// Runs a command's handler, and records its reply or error in `capture`.
     func run(_ command: CommandQueue.Queued, _ capture: Capture) {

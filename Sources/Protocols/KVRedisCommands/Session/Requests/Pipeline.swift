@@ -16,8 +16,9 @@ struct LoneCommand {
 
 /// Batches a client's requests, counts those in flight, and keeps them in order.
 ///
-/// At any time, a connection has only one of these in flight: one batch of reads, any number of writes, or one
-/// `LoneCommand`. The node keeps the first two in order. A read is in flight until the last part of its reply is written.
+/// At any time, a connection has only one of these in flight: one batch of reads, any number of writes, one step of the
+/// `Sequencer`, or one `LoneCommand`. The node keeps the first two in order. A read is in flight until the last part of
+/// its reply is written.
 struct Pipeline: SessionPart {
     final class State {
         fileprivate var batch = RequestBatch()
@@ -28,8 +29,6 @@ struct Pipeline: SessionPart {
         fileprivate var submitted = (reads: 0, writes: 0)
         fileprivate var batched = (reads: 0, writes: 0)
         fileprivate var sendsMuch = false
-        /// The number of reads that have followed the connection's last write through the log.
-        fileprivate var loggedReadCount = 0
         /// Whether the current command has made requests that must not be in flight together with the earlier ones.
         fileprivate var isOutOfTurn = false
         fileprivate var loneCommand: LoneCommand?
@@ -56,10 +55,12 @@ struct Pipeline: SessionPart {
     var sendsMuch: Bool { state.sendsMuch }
     var hasWritesInFlight: Bool { state.submitted.writes + state.batched.writes > 0 }
     var hasReadsInFlight: Bool { state.submitted.reads + state.batched.reads > 0 }
+    /// Whether any earlier command has yet to take effect.
+    var isBusy: Bool { hasReadsInFlight || hasWritesInFlight || session.sequencer.isActive }
 
     /// Whether an unanswered command may still need the session to take effect.
     var hasUnfinishedEffects: Bool {
-        if hasWritesInFlight { return true }
+        if hasWritesInFlight || session.sequencer.isActive { return true }
         guard holdsCommands, let lone = state.loneCommand, session.blocking.blockedSequence == nil else { return false }
         let (command, entries) = (Int(session.replies[lone.sequence].command), shared.table.entries)
         return command < entries.count && !entries[command].flags.contains(.readOnly) && !lone.isSubscription
@@ -105,20 +106,18 @@ struct Pipeline: SessionPart {
     func countBatched(_ count: Int, _ access: PendingReply.Access) {
         state.requestsInFlight += count
         if access == .write {
-            state.isOutOfTurn = hasReadsInFlight
+            state.isOutOfTurn = hasReadsInFlight || session.sequencer.isActive
             state.batched.writes += count
         } else {
-            state.isOutOfTurn = hasWritesInFlight || state.submitted.reads > 0
+            state.isOutOfTurn = hasWritesInFlight || state.submitted.reads > 0 || session.sequencer.isActive
             state.batched.reads += count
         }
     }
 
-    /// Sends the requests of the command that has just run alone, if they are not of the kind that its order implied.
-    ///
-    /// For example, GETEX is a write, but only reads if it has no options.
+    /// Hands the requests of the command that has just run to the `Sequencer`, if they must wait for earlier ones.
     @inline(__always)
     func endCommand() {
-        if state.isOutOfTurn { sendLastAlone() }
+        if state.isOutOfTurn { deferLast(isAlone: false) }
     }
 
     /// Frees the memory of a long pipeline if the client is idle and memory is scarce.
@@ -137,7 +136,7 @@ struct Pipeline: SessionPart {
     ///
     /// Replies may arrive before this returns.
     func submitBatch() {
-        guard !state.batch.items.isEmpty else { return }
+        guard !state.batch.items.isEmpty else { return session.sequencer.isActive ? session.sequencer.advance() : () }
         if state.batched.reads > 0 { session.readGuard.noteSubmitted(reads: state.batch.items) }
         state.submitted.reads += state.batched.reads
         state.submitted.writes += state.batched.writes
@@ -155,8 +154,7 @@ struct Pipeline: SessionPart {
 
     // MARK: Lone commands
 
-    // Every command that does not travel in the batch runs alone: blocking commands, commands for the leader executor or
-    // the coordinator, and all that answer through `expectCustom`.
+    // Blocking commands run alone, and so do all that answer through `expectCustom`.
 
     /// Whether new commands must wait for an unanswered `LoneCommand`.
     @inline(__always)
@@ -172,7 +170,6 @@ struct Pipeline: SessionPart {
         state.loneCommand = LoneCommand(sequence: sequence, isSubscription: isSubscription)
     }
 
-    /// For a planted bug.
     func releaseLaterCommands() { state.loneCommand = nil }
 
     /// Calls `start` once all commands before `sequence` have been answered.
@@ -191,31 +188,93 @@ struct Pipeline: SessionPart {
         start()
     }
 
-    /// Takes the last command's requests out of the batch, and submits them once all earlier commands are answered.
-    func sendLastAlone() {
+    // MARK: Waiting commands
+
+    /// Takes the last command's requests out of the batch, because the node would not keep them in order with others.
+    func sendLastAlone() { deferLast(isAlone: true) }
+
+    @inline(never)
+    private func deferLast(isAlone: Bool) {
         state.isOutOfTurn = false
-        let sequence = session.replies.tail - 1
-        let count = state.batch.items.reversed().prefix { $0.tag >> 20 == sequence }.count
-        let lone = state.batch.takeLast(count)
-        if session.replies[sequence].access == .write {
-            state.batched.writes -= count
-            state.submitted.writes += count
-        } else {
-            state.batched.reads -= count
-            state.submitted.reads += count
+        if !state.batch.items.isEmpty { enqueue(takeLastCommand(isAlone: isAlone)) }
+    }
+
+    /// Reserves the reply slot of a command that makes no request in the batch, and hands it to the `Sequencer`.
+    @discardableResult
+    func enqueue(byteCount: Int, _ work: (_ number: UInt64) -> WaitingCommand.Work) -> WaitingCommand {
+        state.requestsInFlight += 1
+        let number = session.replies.takeSlot(.custom, .none)
+        let command = WaitingCommand(number, work(number), byteCount: byteCount)
+        enqueue(command)
+        return command
+    }
+
+    /// A short batch moves to the `Sequencer` too, so that it can share a commit with the command behind it.
+    private func enqueue(_ command: WaitingCommand) {
+        if !state.batch.items.isEmpty {
+            if state.submitted.reads + state.submitted.writes == 0, Limit.sequencedRun.admits(state.batch.items.count),
+                hasRoom(forWaitingBytes: state.batch.bytes.count)
+            {
+                var earlier: [WaitingCommand] = []
+                while !state.batch.items.isEmpty { earlier.append(takeLastCommand(isAlone: false)) }
+                for command in earlier.reversed() { session.sequencer.add(command) }
+            } else {
+                submitBatch()
+            }
         }
-        runAlone(sequence) { service.submit(lone, to: session) }
+        state.batch.removeAll(keepingAtMost: RedisSession.keptBytesMax)
+        session.sequencer.add(command)
+    }
+
+    private func takeLastCommand(isAlone: Bool) -> WaitingCommand {
+        let last = state.batch.items.count - 1
+        let number = state.batch.items[last].tag >> 20
+        let count = last - (state.batch.items.lastIndex { $0.tag >> 20 != number } ?? -1)
+        let (requests, isWrite) = (state.batch.takeLast(count), session.replies[number].access == .write)
+        if isWrite { state.batched.writes -= count } else { state.batched.reads -= count }
+        let kind: SequencePlan.Kind = isAlone ? .alone : isWrite ? .write : .read
+        let command = WaitingCommand(number, .requests(requests, kind), byteCount: requests.bytes.count)
+        if session.uploads.areHeld { command.mayJoin = false }
+        return command
+    }
+
+    /// The pipeline window has reserved the memory for waiting commands.
+    private func hasRoom(forWaitingBytes count: Int) -> Bool {
+        let bytes = session.sequencer.byteCount + count
+        return Limit.waitingCommandBytes.admits(bytes) && bytes / ReplyBudget.chargedBytesMin < state.window.count
+    }
+
+    /// Submits the reads, or the writes, of commands whose turn has come.
+    func submit(_ commands: ArraySlice<WaitingCommand>) {
+        for command in commands {
+            guard case .requests(let requests, let kind) = command.work else { preconditionFailure("no requests") }
+            let count = requests.items.count
+            if kind == .write { state.batched.writes += count } else { state.batched.reads += count }
+            state.batch.append(contentsOf: requests)
+        }
+        submitBatch()
+    }
+
+    /// Counts the requests of a waiting command as submitted, so that their replies can arrive.
+    func countSubmitted(_ requests: RequestBatch, of number: UInt64) {
+        let (count, isWrite) = (requests.items.count, session.replies[number].access == .write)
+        if isWrite { state.submitted.writes += count } else { state.submitted.reads += count }
+    }
+
+    /// Prepares a waiting command for a single reply instead of those to its requests.
+    func withdraw(_ command: WaitingCommand) {
+        if case .requests(let requests, _) = command.work { state.requestsInFlight -= requests.items.count - 1 }
+        session.replies[command.number].access = .none
     }
 
     // MARK: Order
 
-    /// When a command may run.
+    /// When a command's handler may run.
     enum Turn {
+        /// If the command's effects would overtake earlier ones, they wait in the `Sequencer`.
         case now
         /// The command must wait until earlier commands are answered.
         case later
-        /// The read can run now, but must go through the log so that it is ordered after an earlier write.
-        case behindWrite
         /// The write must not run, because it could remove a value that an earlier read has failed to deliver.
         case refused
     }
@@ -227,31 +286,22 @@ struct Pipeline: SessionPart {
         if holdsCommands, order != .subscription || state.loneCommand?.isSubscription == false { return .later }
         switch order {
         case .local: return .now
-        // Inside MULTI, such a command waits before it is queued. Its EXEC then has nothing to overtake.
+        // Inside MULTI, a command that cannot be dispatched early waits before it is queued.
         case .alone, .subscription, .byArguments:
-            return hasReadsInFlight || hasWritesInFlight ? .later : guardedTurn(of: index, entry, arguments)
+            return isBusy && !mayDispatchEarly(entry, arguments) ? .later : guardedTurn(of: index, entry, arguments)
         case .read, .write: break
         }
         if session.transaction.isOpen {
             guard entry.flags.contains(.transaction) else { return .now }
-            // A read-only EXEC joins the reads of this batch, or else follows the writes through the log.
-            if session.transaction.onlyReads {
-                guard state.submitted.reads == 0 else { return .later }
-                if hasWritesInFlight { session.readGuard.noteLoggedRead(index, arguments) }
-                return .now
-            }
+            if session.transaction.onlyReads { order = .read }
         }
         guard order == .read else {
-            state.loggedReadCount = 0
-            return hasReadsInFlight ? .later : guardedTurn(of: index, entry, arguments)
+            let isEarly = hasReadsInFlight || session.sequencer.isActive
+            return isEarly && !mayDispatchEarly(entry, arguments) ? .later : guardedTurn(of: index, entry, arguments)
         }
-        if state.submitted.reads + state.submitted.writes > 0 { return .later }
-        if entry.flags.contains(.mayBeLong), !session.replies.hasRoomForLongReply { return .later }
-        guard state.batched.writes > 0 else { return .now }
-        guard mayFollowThroughLog(entry, arguments) else { return .later }
-        state.loggedReadCount += 1
-        session.readGuard.noteLoggedRead(index, arguments)
-        return .behindWrite
+        if hasWritesInFlight || session.sequencer.isActive { return mayDispatchEarly(entry, arguments) ? .now : .later }
+        if state.submitted.reads > 0 { return .later }
+        return entry.flags.contains(.mayBeLong) && !session.replies.hasRoomForLongReply ? .later : .now
     }
 
     @inline(__always)
@@ -259,13 +309,18 @@ struct Pipeline: SessionPart {
         session.readGuard.isActive ? session.readGuard.turn(of: index, entry, arguments) : .now
     }
 
-    /// Whether a read can join the batch's writes, which saves waiting for their commit.
-    private func mayFollowThroughLog(_ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
-        Limit.loggedReads.admits(state.loggedReadCount + 1) && !state.batch.joins && consistency != .stale
-            && entry.flags.isDisjoint(with: [.transaction, .mayBeLong, .blocking]) && entry.firstKey == 1
-            && (entry.lastKey == 1 || arguments.count == 2) && entry.accepts(argumentCount: arguments.count)
-            // A transaction's reply must have room for a usual value, plus framing.
-            && shared.limits.usualValueBytesMax <= SessionLimits.transactionReplyBytesMax / 2
+    @inline(never)
+    private func mayDispatchEarly(_ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
+        let isExec = entry.flags.isSuperset(of: [.transaction, .write]) && arguments.count == 1
+        guard entry.mayBeDispatchedEarly || isExec, !session.uploads.areHeld else { return false }
+        // A client's own messages precede later replies, and NOLOOP expects a write's events once it is dispatched.
+        if session.subscriber.isListening,
+            entry.flags.contains(.publishes) || session.tracking.tracker?.options.skipsOwnWrites == true
+        {
+            return false
+        }
+        let bytes = isExec ? session.transaction.byteCount : arguments.ranges.reduce(0) { $0 + $1.count }
+        return hasRoom(forWaitingBytes: bytes)
     }
 
     // MARK: Requests outside the batch
@@ -310,11 +365,4 @@ struct Pipeline: SessionPart {
         }
         service.submit(batch, to: sink)
     }
-}
-
-extension RequestLimits {
-    /// The longest value for which the quick routes leave room: `limits.value_bytes` if it is set, and otherwise 4 MiB.
-    ///
-    /// A longer value on such a route relies on the leader's allowance, which `limits.atomic_bytes` sets.
-    var usualValueBytesMax: Int { messageBytesMax }
 }

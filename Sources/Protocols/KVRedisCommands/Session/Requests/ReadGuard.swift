@@ -4,24 +4,14 @@ import KVTelemetry
 
 /// Keeps a pipelined write from removing a value that an earlier read has not delivered.
 ///
-/// The `Pipeline` makes writes wait for ordinary reads. This part covers the two remaining cases: a read that travels
-/// among the writes, and a read that has failed.
+/// The `Pipeline` makes writes wait for earlier reads. This part covers the remaining case: a read that has failed.
 struct ReadGuard: SessionPart {
     struct State {
-        /// Whether there are logged or failed reads; ordinary commands check nothing else.
+        /// Whether there are failed reads; ordinary commands check nothing else.
         fileprivate var isActive = false
         /// The last batch of reads, which tells the slots of a read that fails.
         fileprivate var submitted: [RequestBatch.Item] = []
-        fileprivate var logged: LoggedReads?
         fileprivate var failed: FailedReads?
-    }
-
-    /// The reads that go through the log, until the last of them is answered.
-    fileprivate final class LoggedReads {
-        var last: UInt64 = 0
-        /// Nil stands for all keys.
-        var keyHashes: Set<Int>? = []
-        var slots: [(sequence: UInt64, slot: Slot)] = []
     }
 
     /// The failed reads, until all commands that the client sent without knowing of them have been handled.
@@ -38,17 +28,10 @@ struct ReadGuard: SessionPart {
     }
 
     let session: RedisSession
-    private var logged: LoggedReads? { session.readGuardState.logged }
     private var failed: FailedReads? { session.readGuardState.failed }
-
-    /// These writes return only a value that stays stored.
-    private static let counters: Set = [
-        "incr", "decr", "incrby", "decrby", "incrbyfloat", "hincrby", "hincrbyfloat", "zincrby",
-    ]
 
     @inline(__always)
     var isActive: Bool { session.readGuardState.isActive }
-    var hasLoggedReads: Bool { logged.map { $0.last >= session.replies.head && !session.replies.isEmpty } ?? false }
 
     // MARK: Reads
 
@@ -64,34 +47,6 @@ struct ReadGuard: SessionPart {
 
     func freeBuffers() { session.readGuardState.submitted = [] }
 
-    /// Notes that the next command only reads, but goes through the log.
-    @inline(never)
-    func noteLoggedRead(_ index: Int, _ arguments: Arguments) {
-        guard !onlyInspects(index) else { return }
-        let sequence = session.replies.tail
-        let reads = loggedReads(through: sequence)
-        if !visitKeys(index, arguments, { add($0, of: sequence, to: reads) }) { reads.keyHashes = nil }
-    }
-
-    /// Notes a write that has turned out only to read, such as SORT without STORE.
-    func noteLoggedRead(_ sequence: UInt64, ofStoredKey key: UnsafeRawBufferPointer) {
-        let name = UnsafeRawBufferPointer(rebasing: key.dropFirst(database.prefix.count))
-        add(name, of: sequence, to: loggedReads(through: sequence))
-    }
-
-    private func loggedReads(through sequence: UInt64) -> LoggedReads {
-        let reads = (hasLoggedReads ? logged : nil) ?? LoggedReads()
-        reads.last = sequence
-        (session.readGuardState.logged, session.readGuardState.isActive) = (reads, true)
-        return reads
-    }
-
-    private func add(_ key: UnsafeRawBufferPointer, of sequence: UInt64, to reads: LoggedReads) {
-        if !Limit.guardedKeys.admits(reads.slots.count + 1) { (reads.keyHashes, reads.slots) = (nil, []) }
-        guard reads.keyHashes?.insert(Self.hash(key)) != nil else { return }
-        reads.slots.append((sequence, Slot(key: key)))
-    }
-
     /// Notes the error of a command that only reads.
     ///
     /// An error that Redis would also give stops no write.
@@ -104,10 +59,15 @@ struct ReadGuard: SessionPart {
         let reads = failedReads(before: sequence + 1, isRetryable: error.isRetryable)
         let isKnown = reads.last == sequence
         reads.last = sequence
-        guard !isKnown, reads.slots != nil else { return }
-        var slots = session.readGuardState.submitted.filter { $0.tag >> 20 == sequence }.map { $0.slot }
-        for read in logged?.slots ?? [] where read.sequence == sequence { slots.append(read.slot) }
-        if slots.isEmpty { reads.slots = nil } else { reads.slots?.formUnion(slots) }
+        guard !isKnown else { return }
+        if reads.slots != nil {
+            let slots = session.readGuardState.submitted.filter { $0.tag >> 20 == sequence }.map { $0.slot }
+            if slots.isEmpty { reads.slots = nil } else { reads.slots?.formUnion(slots) }
+        }
+        for command in session.sequencer.waiting where command.number > sequence && !command.isAnswered {
+            guard command.refusal == nil, command.mayWrite(in: session), refuses(command.reach) else { continue }
+            command.refuse(with: refusalLine)
+        }
     }
 
     /// Notes a command that has met a limit before it made any request.
@@ -143,14 +103,13 @@ struct ReadGuard: SessionPart {
     /// Call it before replies are sent, so that a write with which the client reacts to an error is not refused.
     @inline(never)
     func review() {
-        if !hasLoggedReads { session.readGuardState.logged = nil }
         if let failed, failed.end <= session.replies.head, session.backlog.isWritable {
             // TLS makes the pending bytes an overestimate, which a later review corrects.
             let arrived = session.reader.receivedBytes + (session.transport?.pendingInputBytes ?? 0)
             failed.inputEnd = min(failed.inputEnd, arrived)
             if session.reader.hasHandled(bytes: failed.inputEnd) { session.readGuardState.failed = nil }
         }
-        session.readGuardState.isActive = logged != nil || failed != nil
+        session.readGuardState.isActive = failed != nil
     }
 
     /// Ends the refusals at the first command that may be the client's reaction to the errors.
@@ -171,51 +130,48 @@ struct ReadGuard: SessionPart {
             !session.transaction.isOpen || entry.flags.contains(.transaction),
             entry.collectionCommand?.changesNothing(count: arguments.count - 1, { arguments[$0 + 1] }) != true
         else { return .now }
-        if hasLoggedReads {
-            // If a long reply is cut off, the replies behind it are lost too.
-            guard let hashes = logged?.keyHashes, !mayReturnRemovedValue(index, entry, arguments) else { return .later }
-            var overlaps = false
-            let namesAll = visitKeys(index, arguments) { if hashes.contains(Self.hash($0)) { overlaps = true } }
-            if overlaps || !namesAll { return .later }
-        }
-        guard let failed else { return .now }
         var slots: [Slot] = []
         let namesAll = visitKeys(index, arguments) { slots.append(Slot(key: $0)) }
-        guard !namesAll || slots.contains(where: { failed.slots?.contains($0) ?? true }) else { return .now }
+        return refuses(CommandReach(slots: slots, namesAll: namesAll)) ? .refused : .now
+    }
+
+    private func refuses(_ write: CommandReach) -> Bool {
+        guard let failed, !write.namesAll || write.slots.contains(where: { failed.slots?.contains($0) ?? true }) else {
+            return false
+        }
         // Later writes may rely on this one, as a DEL relies on the COPY before it.
-        failed.slots?.formUnion(slots)
-        return .refused
+        failed.slots?.formUnion(write.slots)
+        return true
+    }
+
+    private var refusalLine: String {
+        "\(failed?.areRetryable == true ? "TRYAGAIN" : "ERR") the write was not run, because an earlier read of"
+            + " this pipeline failed; handle that error, and then send the write again"
+    }
+
+    /// Answers a write that was refused while it waited in the `Sequencer`.
+    func refuse(_ command: WaitingCommand, with line: String) {
+        shared.writesBehindFailedReads.add()
+        let index = Int(session.replies[command.number].command)
+        let shown = shared.table.commands[index].name == "exec" ? RESPError.discarding(becauseOf: line).text : line
+        shared.oversight.extraCalls.noteRejection(of: index)
+        session.pipeline.withdraw(command)
+        session.replies.finishHere(command.number, .failed) { output, _ in output.writeError(shown) }
     }
 
     /// Answers a write whose turn is `refused`.
     @inline(never)
     func refuse(_ index: Int) {
         shared.writesBehindFailedReads.add()
-        let line =
-            "\(failed?.areRetryable == true ? "TRYAGAIN" : "ERR") the write was not run, because an earlier read of"
-            + " this pipeline failed; handle that error, and then send the write again"
-        session.dispatcher.rejectOrAbort(index, line)
+        session.dispatcher.rejectOrAbort(index, refusalLine)
         // KV.SESSION DO … EXEC also ends its transaction.
         if session.transaction.isOpen { session.transaction.reset() }
     }
 
     // MARK: Keys
 
-    private static func hash(_ key: UnsafeRawBufferPointer) -> Int {
-        var hasher = Hasher()
-        hasher.combine(bytes: key)
-        return hasher.finalize()
-    }
-
     /// Whether the command returns nothing of a value, as EXISTS does.
     private func onlyInspects(_ index: Int) -> Bool { shared.table.commands[index].keys.uses.first == .inspect }
-
-    private func mayReturnRemovedValue(_ index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
-        guard !entry.flags.contains(.transaction) else { return true }
-        let use = shared.table.commands[index].keys.uses(in: arguments).first
-        return use == .readAndDelete
-            || (use == .readAndUpdate && !Self.counters.contains(shared.table.commands[index].name))
-    }
 
     /// Visits the keys that a command names, and returns false if it may also use others.
     private func visitKeys(_ index: Int, _ arguments: Arguments, _ visit: (UnsafeRawBufferPointer) -> Void) -> Bool {
