@@ -106,6 +106,7 @@ extension NodeConfiguration {
         group.appendBytesInFlightMax = raft.inflightBytes
         group.leases = raft.leases
         group.followerReads = raft.followerReads
+        group.forwardsLeaseReads = !respLimits.leaseReads
         group.requestTimeoutNanoseconds = request.timeout.wholeNanoseconds
         group.retainedLogBytes = UInt64(log.retainBytes)
         group.retainedLogEntries = UInt64(log.retainEntries)
@@ -157,6 +158,7 @@ extension NodeConfiguration {
         settings.connectionsMax = limits.connections
         settings.requestsInFlightMax = limits.pipeline
         settings.watchedKeysMax = limits.watchedKeys
+        settings.consistency = respLimits.leaseReads ? .lease : .linearizable
         return settings
     }
 

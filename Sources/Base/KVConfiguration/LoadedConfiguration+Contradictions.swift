@@ -4,7 +4,7 @@ extension LoadedConfiguration {
     /// Finds values that are valid individually but contradict each other.
     func contradictions() -> [ConfigurationProblem] {
         memberContradictions() + listenerContradictions() + securityContradictions() + sizeContradictions()
-            + keyspaceContradictions() + sentinelContradictions() + etcdContradictions()
+            + keyspaceContradictions() + sentinelContradictions() + etcdContradictions() + leaseContradictions()
     }
 
     /// Creates a problem that points to where `path` was set.
@@ -14,6 +14,11 @@ extension LoadedConfiguration {
         let origins = [path, other].compactMap { $0 }.compactMap { settings[$0]?.origin }
         let origin = origins.first { $0 != .byDefault } ?? .byDefault
         return ConfigurationProblem(origin: origin, message: "\(path): \(message)")
+    }
+
+    private func leaseContradictions() -> [ConfigurationProblem] {
+        guard configuration.respLimits.leaseReads, !configuration.raft.leases else { return [] }
+        return [problem("resp.lease_reads", "leases are off; expected raft.leases to be true too")]
     }
 
     private func keyspaceContradictions() -> [ConfigurationProblem] {

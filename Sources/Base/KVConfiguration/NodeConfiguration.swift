@@ -108,6 +108,7 @@ package struct NodeConfiguration: Sendable, Equatable {
         package var writeTimeout: Duration = .seconds(60)
         /// The value of `resp.notify_keyspace_events`.
         package var keyspaceEvents: String?
+        package var leaseReads = false
     }
     /// The settings under `http`, other than its addresses.
     package struct HTTPLimits: Sendable, Equatable {

@@ -46,6 +46,14 @@ extension Schema {
             bytesMax: 32,
             "The keyspace notifications to publish, in Redis's letters, such as Ex. Use the same value on all nodes."
         ),
+        .flag(
+            "resp.lease_reads",
+            \.respLimits.leaseReads,
+            "false",
+            "Lets a leader answer the reads of this node's Redis clients under its lease, without contacting a "
+                + "majority. Needs raft.leases, and makes these reads rely on the nodes' clock rates. As a follower, "
+                + "the node still serves the reads itself, and also stops forwarding the lease reads of HTTP and gRPC."
+        ),
         .optionalAddress("resp_cluster.listen", \.respCluster.listen, "The listener is off.", listen),
         .advertise("resp_cluster.advertise", \.respCluster.advertise, insteadOf: "resp_cluster.listen"),
         .optionalAddress("resp_sentinel.listen", \.respSentinel.listen, "The listener is off.", listen),

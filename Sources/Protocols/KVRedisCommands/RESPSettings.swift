@@ -30,6 +30,8 @@ package struct RESPSettings: Sendable {
     package var softwareVersion: String
     /// Whether clients are redirected to the leader of a key's shard, as in Redis Cluster, instead of being proxied.
     package var isRedirecting = false
+    /// The consistency of a connection's reads, unless it has sent READONLY.
+    package var consistency = Consistency.linearizable
     /// If set, the listener is a sentinel, and serves no data.
     package var sentinel: Sentinel?
     /// How many bytes of commands a client may queue.

@@ -26,6 +26,10 @@ struct ConfigurationErrorTests {
                 + "resp_cluster, resp_sentinel, http, grpc, etcd, peer, tls, auth, raft, log, memory, storage, limits, request, threads, logging, metrics, alarms; nearest: raft.election_timeout"
         ),
         Case(
+            least + "resp:\n  lease_reads: true",
+            "f.yaml:3:16: resp.lease_reads: leases are off; expected raft.leases to be true too"
+        ),
+        Case(
             least + "resp_sentinel:\n  master_name: my master",
             "f.yaml:3:16: resp_sentinel.master_name: clients cannot parse this name; expected one word without commas"
         ),

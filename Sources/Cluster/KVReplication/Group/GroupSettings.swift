@@ -17,6 +17,8 @@ package struct GroupSettings: Sendable {
     package var asksQuickestForReads = true
     /// Whether a follower serves its own clients' linearizable reads, instead of forwarding them.
     package var followerReads = true
+    /// Whether a follower leaves lease reads to its leader, instead of serving them like linearizable reads.
+    package var forwardsLeaseReads = true
     /// Whether a follower collects committed entries for up to one tick, and then applies them back to back.
     package var followersApplyInRuns = true
     /// The size at which the leader stops adding requests to an entry; a single request may be larger.

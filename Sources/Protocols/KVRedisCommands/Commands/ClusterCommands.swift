@@ -145,7 +145,7 @@ struct ClusterCommands: CommandHandlers {
     }
 
     fileprivate func setStaleReads(_ isStale: Bool) {
-        session.consistency = isStale ? .stale : .linearizable
+        session.consistency = isStale ? .stale : shared.settings.consistency
         info.names.withLock { $0.isReadOnly = isStale }
         replyOK()
     }

@@ -153,7 +153,7 @@ struct ConnectionCommands: CommandHandlers {
     fileprivate func resetConnection(_ arguments: Arguments) throws(RESPError) {
         session.subscriber.stopListening()
         session.isRESP3 = false
-        session.consistency = .linearizable
+        session.consistency = shared.settings.consistency
         session.database = .first
         session.dispatcher.resumeReplies()
         session.monitoring.stopMonitoring()

@@ -43,7 +43,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     let usage: ClientUsage
 
     var isRESP3 = false
-    var consistency = Consistency.linearizable
+    var consistency: Consistency
     var database = Database.first
 
     /// The session's transport, which `open` sets and `transportClosed` clears.
@@ -94,6 +94,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         self.shared = shared
         self.loop = loop
         self.info = info
+        consistency = shared.settings.consistency
         (table, control, usage) = (shared.table, shared.authenticator?.control, info.usage)
         // A sentinel's commands are not checked against ACL selectors, so having selectors must not count as permission
         // for an administrative command.

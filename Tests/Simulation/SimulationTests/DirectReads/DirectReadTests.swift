@@ -97,6 +97,27 @@ import Testing
         #expect(replica.readsAtFollower - count == (atFollower ? 3 : 0))
     }
 
+    @Test(arguments: [false, true], [false, true])
+    func `if lease reads are not forwarded, only the leader uses the lease`(atFollower: Bool, isDirect: Bool) throws {
+        let stage = try Stage(atFollower: atFollower) { ($0.group.leases, $0.group.forwardsLeaseReads) = (true, false) }
+        try stage.put("k", "v")
+        try stage.placed.run(for: .milliseconds(200))
+        let (reader, node) = (TurnClients.Connection(), stage.clients.node)
+        let countBefore = node.readsAtFollowers
+        var batch = RequestBatch()
+        KeyCommand.get("k").append(to: &batch, consistency: .lease)
+        var turn = TurnBatch()
+        turn.add(batch, from: reader)
+        if !atFollower { stage.silenceGroup() }
+        if isDirect { node.submit(turn, from: stage.clients) } else { node.submit(batch, to: reader) }
+        try stage.clients.run(milliseconds: 20)
+        let values: [String?] = try reader.replies.values.map { try $0.get() }
+        let leader = try stage.placed.node(stage.leader)
+        let counts: [Int] = [leader.leaseReads, node.readsAtFollowers - countBefore]
+        #expect(values == ["v"])
+        #expect(counts == (atFollower ? [0, 1] : [1, 0]))
+    }
+
     /// A linearizable read meets such a barrier if its shard moves to a group that had only lease reads in its turn.
     @Test(arguments: [Consistency.lease, .linearizable])
     func `a barrier that a lease has confirmed serves only lease reads`(consistency: Consistency) throws {

@@ -37,7 +37,7 @@ package struct FollowerReads {
         default: return false
         }
         return !item.isWrite && group.settings.followerReads && !group.followerReadPause.lasts
-            && !(group.settings.leases && item.consistency == .lease) && isFit
+            && !(group.settings.leases && item.consistency == .lease && group.settings.forwardsLeaseReads) && isFit
     }
 
     private var isFit: Bool {

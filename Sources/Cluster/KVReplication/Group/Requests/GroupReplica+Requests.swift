@@ -32,7 +32,8 @@ extension GroupReplica {
                 return origin.fail(.locked(request.shard))
             }
             if core.role != .leader, !request.item.isCounted { counters.readsAtFollower += 1 }
-            reads.add(request, origin: origin, isLeased: settings.leases && request.item.consistency == .lease)
+            let isLeased = settings.leases && request.item.consistency == .lease && core.role == .leader
+            reads.add(request, origin: origin, isLeased: isLeased)
         }
     }
 

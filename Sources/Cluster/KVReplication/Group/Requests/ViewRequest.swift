@@ -72,7 +72,8 @@ extension GroupReplica {
         askForTurn()
         if core.role != .leader { counters.readsAtFollower += UInt64(request.readCount) }
         if settings.plantedBugs.contains(.viewJoinsRunningRound), reads.addToRunningRound(request) { return true }
-        reads.add(request, isLeased: settings.leases && mayUseLease)
+        let isLeased = settings.leases && mayUseLease && core.role == .leader
+        reads.add(request, isLeased: isLeased)
         return true
     }
 
