@@ -2,6 +2,8 @@
 package struct ForwardedConnections {
     /// The connection of each request, up to the last change; 0 means none.
     private var numbers: [UInt32] = []
+    /// For each request up to the last such read, whether it is a read that carries its own number.
+    private var namedReads: [Bool] = []
 
     package init() {}
 
@@ -9,6 +11,14 @@ package struct ForwardedConnections {
     package subscript(tag: UInt64) -> UInt32? {
         let number = tag < numbers.count ? numbers[Int(tag)] : numbers.last
         return number == 0 ? nil : number
+    }
+
+    /// Whether the read with this tag carries its own number; an inherited number belongs to another request.
+    package func isNamed(by tag: UInt64) -> Bool { tag < namedReads.count && namedReads[Int(tag)] }
+
+    mutating func noteNamedRead(_ tag: UInt64) {
+        while namedReads.count < tag { namedReads.append(false) }
+        namedReads.append(true)
     }
 
     /// Notes that the requests from `tag` on come from another connection.

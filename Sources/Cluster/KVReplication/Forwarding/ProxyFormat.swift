@@ -72,6 +72,7 @@ package enum ProxyFormat {
                 consistency: consistency,
                 joinsPrevious: flags & joinsPrevious != 0
             )
+            if flags & hasConnection != 0, batch.items.last?.isWrite == false { connections.noteNamedRead(tag) }
             tag += 1
         }
         return connections

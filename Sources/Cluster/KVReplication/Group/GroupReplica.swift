@@ -51,6 +51,7 @@ package final class GroupReplica: @unchecked Sendable {
     var loggedWrites = LoggedWrites()
     var reads = PendingReads()
     var followerReadPause = FollowerReadPause()
+    var lockedPipelinesState = LockedPipelines.State()
     let workerReads = WorkerReads()
     var expiryReads = ExpiryReads()
     var barriers = Barriers()

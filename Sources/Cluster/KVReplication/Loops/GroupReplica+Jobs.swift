@@ -43,7 +43,8 @@ extension GroupReplica {
     }
 
     func beginReadJob() -> LoopJob? {
-        guard let shards = workingShards else { return nil }
+        // While there are locks, `serveReads` takes the reads, because it keeps their pipelines together.
+        guard let shards = workingShards, !shards.hasLocks, !lockedPipelinesState.isActive else { return nil }
         var lookups = ReadLookups()
         while var batch = reads.takeServable(applied: core.log.applied) {
             passViewRequests(of: &batch)

@@ -108,6 +108,8 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
         Self.send(request.items[0], of: request, to: self, deadline: router.newDeadline, at: router)
     }
 
+    func pipelineNumber(of tag: UInt64) -> UInt32? { sink.pipelineNumber(of: reads[reads.startIndex].tag) }
+
     private func divideAgain() {
         let moved = ServiceError(.moving, "a shard has moved to another group during the read; try again")
         guard let router, router.core.clock.monotonicNanoseconds < deadline, unanswered.count == reads.count else {

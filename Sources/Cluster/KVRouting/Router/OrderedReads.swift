@@ -20,6 +20,8 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
     /// The reads that this attempt has sent, and those that a later attempt will send.
     private let sent: Reads
     private let unsent: Reads
+    /// Identifies this attempt in lock queues; nil with one group, which has no locks.
+    private let number: UInt32?
     /// The index in `sent` of the first read whose reply has not been passed on.
     private var next: Int
     /// The replies that came before their turn, by tag.
@@ -66,6 +68,8 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
 
     private init(_ sent: Reads, _ unsent: Reads, _ batch: RequestBatch, _ sink: any ReplySink, _ router: Router) {
         (self.sent, self.unsent, self.batch, self.sink, next) = (sent, unsent, batch, sink, sent.startIndex)
+        number =
+            router.core.controller.hasFurtherGroups ? max(1, UInt32(truncatingIfNeeded: router.takeArrivals(1))) : nil
         self.router = router
     }
 
@@ -82,6 +86,8 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
         if !early.isEmpty { passEarlyReplies() }
         if next == sent.endIndex, !unsent.isEmpty { handOver(countMax: 2 * sent.count) }
     }
+
+    func pipelineNumber(of tag: UInt64) -> UInt32? { number }
 
     func demand(for tag: UInt64, bytes: Int) -> ReplyDemand { isOver ? .gone : sink.demand(for: tag, bytes: bytes) }
 

@@ -112,6 +112,11 @@ package protocol ReplySink: AnyObject, Sendable {
     /// If two connections get the same number, one may wait for the other needlessly.
     func connection(of tag: UInt64) -> UInt32?
 
+    /// A number, not 0, for the pipeline of a read; nil if the read may overtake those that wait for a lock.
+    ///
+    /// It only saves repeated reads. If two pipelines get the same number, one may wait for the other needlessly.
+    func pipelineNumber(of tag: UInt64) -> UInt32?
+
     /// Whether the sink can accept a reply of this size now.
     ///
     /// The home scheduler polls this until the sink is ready.
@@ -129,6 +134,7 @@ extension ReplySink {
     }
     package var keepsReadsInOrder: Bool { false }
     package func connection(of tag: UInt64) -> UInt32? { nil }
+    package func pipelineNumber(of tag: UInt64) -> UInt32? { nil }
     package func demand(for tag: UInt64, bytes: Int) -> ReplyDemand { .ready }
     package func keep(_ charge: ReplyCharge, for tag: UInt64) {}
 }

@@ -301,6 +301,49 @@ import Testing
         #expect(try clients.get(stage.b) == ["new"])
     }
 
+    /// Node 2 leads the group of the keys, and node 3 follows.
+    @Test(arguments: [2, 3])
+    func `a pipeline waits for a lock together, and repeats no read`(nodeNumber: Int) throws {
+        let clients = try TurnClients(stage.placed, at: NodeID(UInt64(nodeNumber)))
+        try stage.commitLeavingALocked()
+        let keys: [String] = (0..<100).map { $0 % 4 == 0 ? stage.a : stage.nearA }
+        let reader = clients.send(keys.map(KeyCommand.get), joining: 2)
+        try clients.run(milliseconds: 20)
+        #expect(reader.replies.isEmpty)
+        stage.placed.release()
+        let found: [Bool] = try clients.values(of: reader).map { $0 != nil }
+        let expected: [Bool] = keys.map { $0 == stage.a }
+        #expect(found == expected)
+        #expect(clients.node.requests.router.repeatedReads == 0)
+    }
+
+    @Test(arguments: [2, 3])
+    func `a pipeline waits for few rounds of busy transactions`(nodeNumber: Int) throws {
+        let clients = try TurnClients(stage.placed, at: NodeID(UInt64(nodeNumber)))
+        let keys: [String] = (0..<200).map { $0 % 4 == 0 ? stage.a : stage.nearA }
+        let transfer = { [stage] in stage.clients.appending(to: stage.a, stage.b) }
+        try stage.clients.keepSending([transfer, transfer, transfer, transfer]) {
+            for _ in 0..<8 {
+                try clients.run(milliseconds: 7)
+                let values = try clients.values(of: clients.send(keys.map(KeyCommand.get)))
+                // Each round makes the value of `a` longer.
+                let lengths: [Int] = values.compactMap { $0?.utf8.count }
+                #expect(lengths == lengths.sorted())
+                #expect(Set(lengths).count <= 3)
+            }
+        }
+    }
+
+    @Test func `a read of an unlocked key succeeds if the read before it times out at a lock`() throws {
+        let clients = try TurnClients(stage.placed, at: NodeID(2))
+        try stage.commitLeavingALocked()
+        let reader = clients.send([.get(stage.a), .get(stage.nearA)])
+        let error = #expect(throws: ServiceError.self) { try clients.values(of: reader) }
+        #expect(error?.code == .overloaded)
+        let second = try #require(reader.replies[1])
+        #expect(try second.get() == nil)
+    }
+
     @Test func `a lock holds back a whole MGET, but no other read of its shard`() throws {
         let clients = try TurnClients(stage.placed, at: NodeID(2))
         try stage.commitLeavingALocked()

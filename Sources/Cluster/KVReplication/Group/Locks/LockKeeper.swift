@@ -112,7 +112,8 @@ struct LockKeeper {
         var (late, reads) = ([HeldRequest](), [HeldRequest]())
         let now = now
         for waiter in term.locks.queue.takeWaiters() {
-            let isBlocked = mustWait(waiter.kind, at: waiter.places) || followsOwnWrite(waiter)
+            let isBlocked =
+                mustWait(waiter.kind, at: waiter.places) || followsOwnWrite(waiter) || followsOwnRead(waiter)
             if isBlocked, now - waiter.since < waitNanosecondsMax {
                 term.locks.queue.add(waiter)
                 continue
@@ -134,6 +135,12 @@ struct LockKeeper {
 
     private func followsOwnWrite(_ waiter: LockQueue.Waiter) -> Bool {
         waiter.kind == .write && waiter.requests.first.map { term.locks.queue.followsWrite(of: $0.origin) } == true
+    }
+
+    /// This never makes a read time out, because the earlier read times out first, and then leaves the queue.
+    private func followsOwnRead(_ waiter: LockQueue.Waiter) -> Bool {
+        guard waiter.kind == .read, let pipeline = waiter.requests.first?.origin.pipeline else { return false }
+        return term.locks.queue.holdsRead(of: pipeline)
     }
 
     private func release(_ waiter: LockQueue.Waiter) {

@@ -59,6 +59,8 @@ struct LockQueue {
     private var writtenShards: Set<ShardID> = []
     /// The connections of the waiting writes, whose later writes must wait too.
     private var writingConnections: Set<UInt32> = []
+    /// The pipelines of the waiting reads, whose later reads wait too.
+    private var readingPipelines: Set<UInt32> = []
     // These two summarize `waiters`, so that it need not be searched.
     private var upkeeps: [Upkeep] = []
     private var hasFirstLocks = false
@@ -72,6 +74,8 @@ struct LockQueue {
 
     var isIdle: Bool { waiters.isEmpty && unapplied.isEmpty }
     var isFull: Bool { count >= Self.countMax || bytes >= Self.bytesMax }
+    var isHalfFull: Bool { count >= Self.countMax / 2 || bytes >= Self.bytesMax / 2 }
+    var hasPipelines: Bool { !readingPipelines.isEmpty }
 
     // MARK: Locks
 
@@ -112,6 +116,9 @@ struct LockQueue {
         !writingConnections.isEmpty && origin.connection.map(writingConnections.contains) == true
     }
 
+    /// Whether an earlier read of this pipeline is waiting.
+    func holdsRead(of pipeline: UInt32) -> Bool { readingPipelines.contains(pipeline) }
+
     private func followsWrite(at place: Place) -> Bool {
         guard place.slot != nil else { return writtenShards.contains(place.shard) }
         return writtenPlaces.contains(place) || writtenPlaces.contains(Place(shard: place.shard, slot: nil))
@@ -127,6 +134,9 @@ struct LockQueue {
         waiters.append(waiter)
         count += waiter.requests.count
         bytes += waiter.requests.reduce(0) { $0 + $1.item.queuedBytes }
+        if waiter.kind == .read, let pipeline = waiter.requests.first?.origin.pipeline {
+            readingPipelines.insert(pipeline)
+        }
         guard waiter.kind == .write else { return }
         if let connection = waiter.requests.first?.origin.connection {
             writingConnections.insert(connection)
@@ -157,7 +167,7 @@ struct LockQueue {
     /// The caller must add back, in order, the waiters that are still blocked.
     mutating func takeWaiters() -> [Waiter] {
         (count, bytes, writtenPlaces, writingConnections) = (0, 0, [], [])
-        (writtenShards, upkeeps, hasFirstLocks) = ([], [], false)
+        (writtenShards, readingPipelines, upkeeps, hasFirstLocks) = ([], [], [], false)
         return exchange(&waiters, with: [])
     }
 

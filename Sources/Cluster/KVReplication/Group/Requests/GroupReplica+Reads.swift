@@ -45,6 +45,7 @@ extension GroupReplica {
             guard !batch.items.isEmpty else { continue }
             let now = batch.leaderTime ?? logTime
             let rest = batch.serve(prefetchingIn: shards) { request, origin in
+                if lockedPipelinesState.isActive, lockedPipelines.takes(request, origin: origin) { return true }
                 bytes += serve(request, origin: origin, now: now)
                 return bytes < settings.readBytesMax
             }
@@ -52,6 +53,7 @@ extension GroupReplica {
             if let rest { reads.putBack(rest) }
         }
         if bytes >= settings.readBytesMax { askForTurn() }
+        if lockedPipelinesState.isActive, bytes < settings.readBytesMax { lockedPipelines.review() }
         barriers.pass(applied: core.log.applied)
         if !expiryReads.isEmpty { retryExpiryReads() }
     }
@@ -111,6 +113,7 @@ extension GroupReplica {
 
     /// Queues a read behind the locks that it has met; only the leader has such a queue.
     func awaitLocks(at places: [LockQueue.Place], _ request: RoutedRequest, _ origin: Origin) {
+        lockedPipelines.noteLock(metBy: origin)
         guard core.role == .leader else { return passToLeader(request, origin) }
         lockKeeper?.hold([HeldRequest(request, origin)], as: .read, at: places)
     }

@@ -107,6 +107,8 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
         connections[tag].map { max(1, $0 &+ UInt32(truncatingIfNeeded: from.rawValue) &* 0x9e37_79b1) }
     }
 
+    func pipelineNumber(of tag: UInt64) -> UInt32? { connections.isNamed(by: tag) ? connection(of: tag) : nil }
+
     /// Tells the sender that a request is still being worked on, so that it keeps waiting for the reply.
     func sendSignOfLife() {
         outbox.add(.replies(ProxiedReplies(id: id, payload: [])), to: from)

@@ -21,6 +21,12 @@ struct OutgoingProxies {
             var (payload, last) = ([UInt8](), UInt32(0))
             payload.reserveCapacity(requests.bytes.count + origins.count * ProxyFormat.overheadBytesMax)
             for (position, item) in requests.items.enumerated() {
+                if namingConnections, !item.isWrite, let pipeline = origins[position]?.pipeline {
+                    // A read inherits no number, so each one names its own.
+                    ProxyFormat.append(item, of: requests, connection: pipeline, to: &payload)
+                    last = pipeline
+                    continue
+                }
                 let connection = namingConnections && item.isWrite ? origins[position]?.connection ?? 0 : last
                 ProxyFormat.append(item, of: requests, connection: connection == last ? nil : connection, to: &payload)
                 last = connection
