@@ -20,6 +20,8 @@ struct Job {
     var shards: Set<ShardID>
     /// Whether the job needs a round of its own, so that it does not keep other jobs' slots locked for long.
     var runsAlone = false
+    /// Set once a round of this job alone has speculated and fetched too much.
+    var forbidsSpeculation = false
     /// How often a round with this job was given up because a group did not answer.
     var setbacks = 0
 

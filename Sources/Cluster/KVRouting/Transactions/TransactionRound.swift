@@ -66,6 +66,7 @@ final class TransactionRound: @unchecked Sendable {
         (self.id, self.jobs, self.work, isShared) = (id, jobs, work, jobs.count > 1)
         self.ranges = ranges
         (self.host, self.calls, self.canRun, self.completion) = (host, calls, canRun, completion)
+        if jobs.contains(where: { $0.forbidsSpeculation }) { work.speculation = .forbidden }
     }
 
     /// Abandons the round if no shard has answered for too long, or if the disk keeps all workers from the pass.
@@ -133,7 +134,10 @@ final class TransactionRound: @unchecked Sendable {
             }
             if let excess = work.excess {
                 // A job is refused only for the rows that it has asked for itself.
-                return end(isShared || work.usesHints ? .isolated(count: jobs.count) : .failed(excess, nil))
+                let hasSpeculated = work.speculation == .used
+                if hasSpeculated, !isShared { jobs[0].forbidsSpeculation = true }
+                let runsAgain = isShared || work.usesHints || hasSpeculated
+                return end(runsAgain ? .isolated(count: jobs.count) : .failed(excess, nil))
             }
             ask(participant)
             runPassIfReady()

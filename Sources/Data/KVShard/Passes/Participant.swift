@@ -106,16 +106,34 @@ package final class Participant {
         let bytes = min(bytesMax, Self.readAhead(misses - exactMisses))
         want(from: page.rowKey, in: bounds, bytes: bytes)
         // Also fill the first gap, in case the job walks backwards or at random.
-        var gap = bounds.lower
-        while let stretch = ranges[bounds.lower]?.fetched.first(where: { $0.covers(gap) }) { gap = stretch.end }
+        let gap = firstGap(in: bounds.lower)
         if misses > exactMisses + 1, gap != page.rowKey {
             want(from: gap, in: (bounds.lower, page.rowKey), bytes: bytes)
         }
     }
 
+    /// Requests the first unfetched pages of a value, without counting a miss.
+    func want(nextPagesOf head: PageKey, bytes: Int, onlyAtStart: Bool) {
+        let bounds = head.pageBounds
+        let gap = firstGap(in: bounds.lower)
+        guard gap != bounds.upper, !onlyAtStart || gap == bounds.lower else { return }
+        guard !wanted.stretches.contains(where: { $0.lower == gap }) else { return }
+        if ranges[bounds.lower] == nil { ranges[bounds.lower] = (fetched: [], misses: 0) }
+        want(from: gap, in: bounds, bytes: bytes)
+    }
+
+    /// How many passes have missed a page of a value.
+    func missCount(in head: PageKey) -> Int { ranges[head.pageBounds.lower]?.misses ?? 0 }
+
+    private func firstGap(in range: [UInt8]) -> [UInt8] {
+        var gap = range
+        while let stretch = ranges[range]?.fetched.first(where: { $0.covers(gap) }) { gap = stretch.end }
+        return gap
+    }
+
     /// The read-ahead in bytes, which starts at 16 KiB and grows sixteenfold, so that a large collection takes few
     /// passes.
-    private static func readAhead(_ step: Int) -> Int { 1 << (10 + 4 * min(step, 4)) }
+    static func readAhead(_ step: Int) -> Int { 1 << (10 + 4 * min(step, 4)) }
 
     /// Returns how many passes have missed in a range, including the current pass.
     private func countMiss(in range: [UInt8]) -> Int {

@@ -146,6 +146,11 @@ final class Pass {
     ) -> Bool {
         guard let (page, participant) = missedPage.take() else { return false }
         participant.want(pagesAround: page, readBy: command, bytesMax: work.readAheadBytesMax)
+        PagedValues(of: request, in: work).readAhead(after: page)
+        if let guessed = guesses?.guess(for: request), work.speculation.begin() {
+            guessed.lend(body)
+            return true
+        }
         // Prefer a made-up reply to an error. Scripts ignore the result of most writes, so they continue and reveal
         // further misses.
         switch request.body {

@@ -58,6 +58,7 @@ package final class RoundWork: @unchecked Sendable {
     package private(set) var slotCount = 0
     /// Whether the round has asked for pages only because earlier rounds used them.
     package private(set) var usesHints = false
+    package var speculation = Speculation.allowed
     private(set) var passCount = 0
     /// How many jobs have begun, counted over all passes.
     var jobCount = 0
@@ -121,8 +122,9 @@ package final class RoundWork: @unchecked Sendable {
 
     /// The limit on one read-ahead, in bytes.
     ///
-    /// It shrinks as the round nears `fetchedBytesMax`, so that pages fetched on speculation cannot exhaust that limit.
-    var readAheadBytesMax: Int { (fetchedBytesMax / 8 * 7 - fetchedBytes) / 4 }
+    /// It shrinks as the round nears `fetchedBytesMax`, so that pages that were read ahead cannot exhaust that limit.
+    /// After `Speculation` it stays large, because an excess then only repeats the round.
+    var readAheadBytesMax: Int { (fetchedBytesMax / 8 * 7 - (speculation == .used ? 0 : fetchedBytes)) / 4 }
 
     // MARK: Time
 

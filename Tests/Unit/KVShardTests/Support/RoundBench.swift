@@ -14,6 +14,7 @@ final class RoundBench {
     private(set) var bench: ApplyBench<MemoryRowStore>
     /// Runs before each logged step, like the traffic of other clients.
     var beforeStep: (RoundBench) throws -> Void = { _ in }
+    var speculation = Speculation.allowed
     private(set) var passCount = 0
     private(set) var fetchedBytes = 0
     private var round = RoundID(generation: 1)
@@ -52,6 +53,7 @@ final class RoundBench {
         var inputs = RoundWork.Inputs(locate: Self.locate, limits: AtomicLimits(), time: bench.time, secret: 7)
         inputs.hints = hints
         let work = RoundWork(inputs)
+        work.speculation = speculation
         var result = RoundWork.PassResult()
         (round.counter, passCount) = (round.counter + 1, 0)
         for job in jobs { work.want(job.bytes.withUnsafeBytes { KnownKeys($0, runner) }) }
