@@ -32,7 +32,7 @@ struct ClusterCommand: Benchmark {
     var requests: UInt64?
     @Option(help: "Run the load for this many seconds before measuring.")
     var warmup = 1.0
-    @Option(help: "Mix operations with these weights: put=N,get=N,delete=N.")
+    @Option(help: "Mix operations with these weights: put=N,get=N,delete=N,script=N.")
     var mix = Self.defaults.mix
     @Option(help: "Run this YCSB core workload, a to f, on --keys records of 1,000 bytes. Load them with --fill.")
     var workload: String?

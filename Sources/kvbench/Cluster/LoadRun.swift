@@ -5,7 +5,7 @@ import KVPosix
 enum LoadRun {
     typealias Outcome = (tally: LoadTally, cpuSeconds: Double, wallSeconds: Double)
 
-    /// Runs the mix of puts, gets and deletes.
+    /// Runs the mix of puts, gets, deletes and scripts.
     static func run(_ settings: LoadSettings) throws -> Outcome {
         try run(settings) { LoadSource(settings, thread: $0, begin: $1) }
     }

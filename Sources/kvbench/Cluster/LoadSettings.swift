@@ -35,6 +35,7 @@ struct OperationMix: Sendable, Equatable {
         case put
         case get
         case delete
+        case script
 
         var name: String { "\(self)" }
     }
@@ -42,24 +43,27 @@ struct OperationMix: Sendable, Equatable {
     var put: UInt64
     var get: UInt64
     var delete: UInt64
+    var script: UInt64
 
     /// Parses `put=50,get=45,delete=5`.
     /// - Throws: if the text is malformed.
     init(_ text: String) throws {
-        (put, get, delete) = (0, 0, 0)
+        (put, get, delete, script) = (0, 0, 0, 0)
         for part in text.split(separator: ",") {
             let sides = part.split(separator: "=", maxSplits: 1)
             guard sides.count == 2, let share = UInt64(sides[1]), share <= 1_000_000 else {
-                throw BenchmarkError("invalid part '\(part)' in --mix; expected put=N, get=N or delete=N")
+                throw BenchmarkError("invalid part '\(part)' in --mix; expected put=N, get=N, delete=N or script=N")
             }
             switch sides[0] {
             case "put": put = share
             case "get": get = share
             case "delete": delete = share
-            default: throw BenchmarkError("unknown operation '\(sides[0])' in --mix; expected put, get or delete")
+            case "script": script = share
+            default:
+                throw BenchmarkError("unknown operation '\(sides[0])' in --mix; expected put, get, delete or script")
             }
         }
-        guard put + get + delete > 0 else {
+        guard put + get + delete + script > 0 else {
             throw BenchmarkError("the mix '\(text)' needs at least one weight above 0")
         }
     }
@@ -67,8 +71,9 @@ struct OperationMix: Sendable, Equatable {
     /// Picks a kind by weight from a random number.
     @inline(__always)
     func kind(_ random: UInt64) -> Kind {
-        let drawn = random % (put + get + delete)
+        let drawn = random % (put + get + delete + script)
         if drawn < put { return .put }
-        return drawn < put + get ? .get : .delete
+        if drawn < put + get { return .get }
+        return drawn < put + get + delete ? .delete : .script
     }
 }

@@ -1,4 +1,4 @@
-/// Generates the puts, gets and deletes for one load thread.
+/// Generates the puts, gets, deletes and scripts for one load thread.
 final class LoadSource: MeteredSource {
     private(set) var meter: LoadMeter
     private let settings: LoadSettings
@@ -23,8 +23,8 @@ final class LoadSource: MeteredSource {
         let kind = settings.mix.kind(random.next())
         let number = keys.draw(random.next())
         switch kind {
-        case .put:
-            queue.append("*3\r\n$3\r\nSET\r\n")
+        case .put, .script:
+            if kind == .put { queue.append("*3\r\n$3\r\nSET\r\n") } else { queue.appendScriptStart() }
             keys.append(number, to: queue)
             let range = settings.valueBytes
             let drawn = random.next()

@@ -9,6 +9,15 @@ extension ByteQueue {
         append("\r\n")
     }
 
+    /// Starts a script that replaces a value and returns the old one; the key and the new value must follow.
+    ///
+    /// It uses EVAL, because EVALSHA would fail at a server that has lost its scripts, and requests are never retried.
+    func appendScriptStart() {
+        append("*5\r\n$4\r\nEVAL\r\n$76\r\n")
+        append("local v=redis.call('GET',KEYS[1]) redis.call('SET',KEYS[1],ARGV[1]) return v")
+        append("\r\n$1\r\n1\r\n")
+    }
+
     func appendGet(_ key: UnsafeRawBufferPointer) {
         append("*2\r\n$3\r\nGET\r\n")
         append(word: key)

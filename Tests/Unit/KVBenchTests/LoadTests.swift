@@ -97,6 +97,11 @@ import Testing
         #expect(ranks.allSatisfy { $0 < 1_000 })
     }
 
+    @Test func `scripts get their share of a mix`() throws {
+        let mix = try OperationMix("script=2,get=1,delete=1")
+        #expect((0..<4).map { mix.kind($0) } == [.get, .delete, .script, .script])
+    }
+
     @Test func `a mix is drawn in its proportions and a bad one is refused`() throws {
         let mix = try OperationMix("put=1,get=2,delete=1")
         #expect((0..<4).map { mix.kind($0) } == [.put, .get, .get, .delete])

@@ -8,7 +8,8 @@ extension EndToEnd {
             try TestCluster.run { cluster in
                 let endpoints = cluster.nodes.map { "127.0.0.1:\($0.resp)" }.joined(separator: ",")
                 let load = ["cluster", "--endpoints", endpoints, "--keys", "500", "--requests", "2000", "--json"]
-                for more in [["--fill", "--connections", "8"], ["--rate", "500", "--mix", "put=4,get=5,delete=1"]] {
+                let mixed = ["--fill", "--connections", "8", "--pipeline", "8", "--mix", "script=1,get=5,put=4"]
+                for more in [mixed, ["--rate", "500", "--mix", "put=4,get=5,delete=1"]] {
                     let run = try Command.run(Programs.kvbench, load + more)
                     try #require(run.code == 0, "\(run.everything)")
                     let report = try #require(
