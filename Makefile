@@ -21,7 +21,7 @@ help:
 	@echo 'make docs           Build the manual as a website with search, in build/site, and check its links.'
 	@echo 'make reference      Generate docs/reference and config/kvnode.yaml from the code.'
 	@echo 'make demo           Import a real data set while the leader is killed, and verify every record.'
-	@echo 'make bench          Compare with Redis and etcd for 12 minutes, and write build/bench.html. ARGS=--quick is shorter.'
+	@echo 'make bench          Compare with Redis and etcd for 13 minutes, and write build/bench.html. ARGS=--quick is shorter.'
 	@echo 'make build          Build all five programs, optimized, in .build/release.'
 	@echo 'make build M=KVLog  Compile one module, in the debug build.'
 	@echo 'make dist           Build a tarball, a Debian package and a Helm chart, for machines without Swift.'

@@ -23,7 +23,7 @@ from benchmark.report.page import html_report
 from benchmark.report.plots import linear_axis, logarithmic_axis
 from benchmark.report.table import text_report
 from benchmark.results import Results
-from benchmark.sections import OVERVIEW, SECTIONS, collection_types, engine, failures
+from benchmark.sections import OVERVIEW, SECTIONS, collection_types, engine, failures, shared_connection
 from benchmark.testbed import Testbed
 from local_cluster import ROOT, ClusterError
 
@@ -110,6 +110,18 @@ class LoadTest(Case):
                         "kinds": [{"kind": "put", "latencyMicroseconds": dict.fromkeys(LATENCY, 500)}]})
         self.assertEqual((found.timeline, found.latencies["put"]["p99"]), ([9, 11], 0.5))
 
+    def test_a_shared_connection_has_as_many_requests_in_flight_as_separate_ones(self):
+        with mock.patch.object(shared_connection, "kvbench_load", lambda _, **flags: flags):
+            loads = [shared_connection.load_of(name, Plan()) for name in ("shared-mix", "unshared-mix")]
+        self.assertEqual([(load["connections"], load["pipeline"]) for load in loads], [(1, 64), (64, 1)])
+
+    def test_each_direction_between_two_nodes_gets_half_of_the_delay(self):
+        links, cluster = mock.Mock(), mock.Mock(nodes=[mock.Mock(id=name) for name in "abc"])
+        with mock.patch.object(shared_connection, "detour"):
+            shared_connection.separate(None, links, cluster)
+        expected = [mock.call(*pair, 0.0005) for pair in ("ab", "ac", "ba", "bc", "ca", "cb")]
+        self.assertEqual(links.delay.mock_calls, expected)
+
     def test_a_shell_command_reports_the_outcome_of_its_action(self):
         with Testbed(self.folder) as bed:
             line = failures.as_shell_command(bed, mock.Mock(side_effect=[None, ClusterError("no leader"), None]))
@@ -122,7 +134,8 @@ class CommandTest(Case):
         return {one.name: plan for one in measurements if (plan := one.plan(given))}
 
     def test_without_a_section_the_overview_runs(self):
-        self.assertEqual(list(self.plans("")), ["redis", "equal", "etcd", "spread", "large", "ycsb"])
+        self.assertEqual(list(self.plans("")),
+                         ["redis", "equal", "shared", "delayed", "etcd", "spread", "large", "ycsb"])
 
     def test_the_section_cluster_compares_sets_and_gets_with_tls(self):
         self.assertEqual({name: plan.only for name, plan in self.plans("cluster --only equal-tls").items()},

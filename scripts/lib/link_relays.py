@@ -7,6 +7,7 @@ TCP, a cut link loses no data. Delivery resumes when the link is restored. A del
 import asyncio
 import contextlib
 import os
+import selectors
 import threading
 
 # A delayed link collects data for this long after each chunk, so that a busy link costs little processor time.
@@ -31,14 +32,17 @@ def connection_owners(pids):
 class Links:
     """All relays, in a thread of their own."""
 
-    def __init__(self, pids):
+    def __init__(self, pids, is_precise=False):
+        """Precise links keep delays below a millisecond, but cost more processor time and suit only small clusters."""
+        self.is_precise = is_precise
         # Asked for the processes by node.
         self.pids = pids
         self.cuts = set()
         self.delays = {}
         self.ports = {}
         self.passed = 0
-        self.loop = asyncio.new_event_loop()
+        # epoll rounds a timeout up to whole milliseconds, and select does not.
+        self.loop = asyncio.SelectorEventLoop(selectors.SelectSelector()) if is_precise else asyncio.new_event_loop()
         self.owners = None
         self.servers = []
         self.connections = set()
@@ -139,5 +143,5 @@ class Links:
             await chunks.put((self.loop.time() + delay, data))
             if not data:
                 return
-            if delay:
+            if delay and not self.is_precise:
                 await asyncio.sleep(GATHER_SECONDS)

@@ -26,18 +26,22 @@ WAIT_SECONDS_MAX = 120
 POLL_SECONDS = 0.1
 
 
+def detour(bed: Testbed, links: Links, routes: Sequence[tuple[Node, Sequence[Node]]]) -> None:
+    """Sends each node's connections to the listed peers through relays. Call it before the nodes start."""
+    library = bed.new_folder("detours") / "detours.so"
+    output_of("clang", "-O2", "-shared", "-fPIC", "-o", library, ROOT / "scripts/lib/detours.c")
+    for node, others in routes:
+        detours = [f"{other.peer}={links.relay(other.id, other.peer, node.id)}" for other in others]
+        node.environment = {"LD_PRELOAD": str(library), "KV_DETOURS": " ".join(detours)}
+
+
 class Distance:
     """The links between the near and the far nodes. It must be created before these nodes start."""
 
     def __init__(self, bed: Testbed, near: Sequence[Node], far: Sequence[Node]) -> None:
         self._links = Links(pids=dict)
         bed.callback(self._links.close)
-        library = bed.new_folder("detours") / "detours.so"
-        output_of("clang", "-O2", "-shared", "-fPIC", "-o", library, ROOT / "scripts/lib/detours.c")
-        for site, others in ((near, far), (far, near)):
-            for node in site:
-                detours = [f"{other.peer}={self._links.relay(other.id, other.peer, node.id)}" for other in others]
-                node.environment = {"LD_PRELOAD": str(library), "KV_DETOURS": " ".join(detours)}
+        detour(bed, self._links, [(node, far) for node in near] + [(node, near) for node in far])
         self._pairs = [(one.id, other.id) for one, other in itertools.product(near, far)]
         self.heal()
 

@@ -11,6 +11,7 @@ from benchmark.machine import metered
 from benchmark.measurement import Figures, Measurement, Plan, progress
 from benchmark.sections.cluster import REDIS
 from benchmark.sections.equal_work import EQUAL_WORK
+from benchmark.sections.shared_connection import DELAYED, SHARED
 from benchmark.testbed import Target, Testbed, settle, store_of, target_of
 from local_cluster import ClusterError, LocalCluster
 from process_usage import peak_resident_bytes, resident_bytes
@@ -137,6 +138,8 @@ measurement = partial(Measurement, rounds=3, seconds=2, disk_bytes=lambda plan: 
 MEASUREMENTS = [
     replace(REDIS, rounds=3, workloads=[name for name in REDIS.workloads if name != "get-256"]),
     replace(EQUAL_WORK, rounds=3),
+    SHARED,
+    DELAYED,
     measurement(
         "etcd", "Relative to three etcd nodes (kv over the Redis protocol, etcd over gRPC)", etcd,
         "kvnode kvbench etcd",
