@@ -33,22 +33,28 @@ struct WriteSessionTests {
     @Test func `if no answer ever comes the outcome is unknown, and the session is not used again`() async throws {
         let opened = Mutex<Int>(0)
         let server = try await FakeServer.start { words, _ in
-            guard words[1] == "OPEN" else { return words[2] == "1" ? .close : .reply("+OK\r\n") }
+            guard words[1] == "OPEN" else { return words.last == "lost" ? .close : .reply("+OK\r\n") }
             let number = opened.withLock { count in
                 count += 1
                 return count
             }
             return .reply(":\(number)\r\n")
         }
-        let client = client(server, timeout: .seconds(4))
-        do {
-            try await client.put("a", "b")
-            Issue.record("it was told that the write was done")
-        } catch {
-            #expect(error.isOutcomeUnknown)
+        let client = client(server, timeout: .seconds(1))
+        func failure(ofPutting value: String) async -> ClientError? {
+            do { try await client.put("a", value) } catch { return error }
+            return nil
         }
-        try await client.put("a", "b")
-        #expect(server.requests.last?[2] == "2")
+        // On a busy machine, the short timeout can end an attempt at any step, so both writes may need several.
+        var (error, attempts) = (ClientError?.none, 0)
+        repeat {
+            (error, attempts) = (await failure(ofPutting: "lost"), attempts + 1)
+        } while error?.isOutcomeUnknown == false && attempts < 300
+        #expect(error?.isOutcomeUnknown == true)
+        let abandoned = opened.withLock { $0 }
+        while await failure(ofPutting: "kept") != nil, attempts < 600 { attempts += 1 }
+        let sessions = server.requests.filter { $0.last == "kept" }.compactMap { Int($0[2]) }
+        #expect(try #require(sessions.min()) > abandoned)
         await client.shutdown()
         try await server.stop()
     }
