@@ -9,6 +9,7 @@ extension GroupReplica {
     /// Whether any caller is waiting for this replica to complete a write.
     package var hasWritesInFlight: Bool {
         !loggedWrites.isEmpty || leaderTerm?.proposals.filling.isEmpty == false || executorHoldsWrites
+            || leaderTerm?.executor.hasColdSequences == true
     }
     /// The total size of the pending writes, whether or not they have been proposed yet.
     var pendingWriteBytes: Int { loggedWrites.bytes + (leaderTerm?.proposals.bytes ?? 0) }

@@ -19,6 +19,7 @@ final class LeaderTerm {
     let number: Term
     var proposals: Proposals
     var executor = LeaderExecutor()
+    var coldKeySampling = ColdKeySampling()
     var locks: LockKeeper.State
     var splitPause = SplitPause()
     /// Nil unless the cluster has eviction rules.
@@ -42,7 +43,7 @@ final class LeaderTerm {
             filled.forEachRequest { group.observer?.reroute($0.bytes, item: $0.item, origin: $1) }
         }
         stopLogging(in: group)
-        for program in executor.takeWaiting() { group.reroute(program) }
+        for program in executor.takeAll() { group.reroute(program) }
         LockKeeper(self, group)?.giveBack()
     }
 }

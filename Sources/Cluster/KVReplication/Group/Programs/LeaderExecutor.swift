@@ -19,23 +19,47 @@ struct LeaderExecutor {
 
     private var waiting: [HeldRequest] = []
     private var waitingBytes = 0
+    private var cold = ColdSequences()
     /// The overlays with the previous round's writes, kept until that round's entry is applied.
     var lastTrial: GroupTrial<Tablet>?
 
     var hasWaiting: Bool { !waiting.isEmpty }
+    var hasColdSequences: Bool { !cold.isEmpty }
 
     /// Queues a program, or refuses it if the queue is full.
     mutating func add(_ program: HeldRequest) {
-        guard waiting.count < Self.countMax, waitingBytes + program.item.queuedBytes <= Self.bytesMax else {
-            let text =
-                "\(waiting.count) transactions and scripts are already waiting; try again, or reduce the load"
-            return program.origin.fail(ServiceError(.overloaded, text))
-        }
+        guard admit(program) else { return }
         waiting.append(program)
         waitingBytes += program.item.queuedBytes
     }
 
-    mutating func takeWaiting() -> [HeldRequest] {
+    /// Keeps a sequence until `jobCount` jobs have read its keys, and returns their ticket; nil if it was refused.
+    mutating func addCold(_ sequence: HeldRequest, jobCount: Int, until deadline: UInt64 = .max) -> UInt64? {
+        admit(sequence) ? cold.add(sequence, jobCount: jobCount, until: deadline) : nil
+    }
+
+    /// Queues a cold sequence if this was its last job, and returns whether it did.
+    mutating func endWarmingJob(_ ticket: UInt64) -> Bool {
+        guard let sequence = cold.endJob(ticket) else { return false }
+        // Keep the order of the deadlines, because `expire` checks only the first.
+        let position = waiting.firstIndex { $0.origin.deadline > sequence.origin.deadline } ?? waiting.count
+        waiting.insert(sequence, at: position)
+        waitingBytes += sequence.item.queuedBytes
+        return true
+    }
+
+    /// Returns whether the queue has room for a program, and fails the program otherwise.
+    private func admit(_ program: HeldRequest) -> Bool {
+        let (count, bytes) = (waiting.count + cold.count, waitingBytes + cold.bytes)
+        if count < Self.countMax, bytes + program.item.queuedBytes <= Self.bytesMax { return true }
+        let text = "\(count) transactions and scripts are already waiting; try again, or reduce the load"
+        program.origin.fail(ServiceError(.overloaded, text))
+        return false
+    }
+
+    mutating func takeAll() -> [HeldRequest] { takeWaiting() + cold.take(dueBy: .max) }
+
+    private mutating func takeWaiting() -> [HeldRequest] {
         defer { (waiting, waitingBytes) = ([], 0) }
         return waiting
     }
@@ -59,7 +83,10 @@ struct LeaderExecutor {
         return taken
     }
 
-    mutating func relocate(by locate: ShardLocator) { waiting = waiting.map { $0.relocated(by: locate) } }
+    mutating func relocate(by locate: ShardLocator) {
+        waiting = waiting.map { $0.relocated(by: locate) }
+        cold.relocate(by: locate)
+    }
 
     /// Requeues a round's unfinished programs at the front.
     mutating func putBack(_ unfinished: some Collection<HeldRequest>) {
@@ -69,6 +96,9 @@ struct LeaderExecutor {
 
     /// Fails the queued programs whose deadline has passed; those programs have had no effect.
     mutating func expire(at now: UInt64) {
+        for sequence in cold.take(dueBy: now) {
+            sequence.origin.fail(ServiceError(.overloaded, "the keys were not read from the disk in time; try again"))
+        }
         guard let first = waiting.first, first.origin.deadline <= now else { return }
         for program in takeWaiting() {
             if program.origin.deadline > now {

@@ -51,6 +51,7 @@ extension LeaderTerm {
         case .collectionWrite: return false
         case .coordinated: group.observer?.coordinate(request, origin: origin)
         case .round: LockKeeper(self, group).map(RoundServer.init)?.serve(request, origin: origin)
+        case .sequence: enqueue(sequence: request, origin: origin, in: group)
         case .inSession where Request.isTriedFirst(request.bytes): executor.add(HeldRequest(request, origin))
         case let operation where Request.isForExecutor(request.bytes, operation):
             executor.add(HeldRequest(request, origin))
