@@ -93,7 +93,7 @@ extension PlantedBug {
         case .readsHistoryByOldRange: (options.changes, options.splits) = (true, true)
         case .evictsProtectedDatabase, .evictsKeyWithoutExpiry: options.useEviction()
         case .logsWhatMayExceedLimit, .readOvertakesWatch, .partsUseStaleSeed, .flushIsOvertaken,
-            .repeatsReadOutOfOrder:
+            .repeatsReadOutOfOrder, .runsPastStoppedJob, .resendsUnknownSequence, .publishesBeforeCommit:
             if !options.sessions { options.useSessions() }
         case .readsStringWithoutSnapshot, .uploadKeepsHead, .resumesChangedString:
             if !options.strings { options.useStrings() }

@@ -8,6 +8,7 @@ enum SessionCount: String, CaseIterable {
     case retryAfterWatch = "retries of transactions with WATCH"
     case blockingPop = "elements for blocking pops"
     case message = "messages received"
+    case readAfterMessage = "reads of the write before a message"
     case keyCount = "key counts"
     case flush = "flushes of databases"
     case lowLevelFlush = "flushes below feature level 5"

@@ -6,8 +6,9 @@ import KVSimulation
 final class RequestMaker {
     enum Kind: CaseIterable {
         case command, reads, transaction, watchedTransaction, script, sessionWrite, blockingPop, publish, keyCount,
-            flush,
-            select, take, expiry
+            flush, select, take, expiry
+        /// Requests that can all travel in one sequence.
+        case mixedPipeline
 
         var usualWeight: Int {
             switch self {
@@ -17,6 +18,7 @@ final class RequestMaker {
             case .blockingPop, .publish, .select: 2
             case .keyCount, .flush: 1
             case .take, .expiry: 4
+            case .mixedPipeline: 3
             }
         }
     }
@@ -94,6 +96,7 @@ final class RequestMaker {
             // The duration is unique, so that it identifies the expiry in the model.
             lastExpiryMilliseconds += 1 + random.below(5)
             return [alone(ModelCommand(.pexpire, [key], [String(lastExpiryMilliseconds)]))]
+        case .mixedPipeline: return (0..<3 + random.below(10)).flatMap { _ in sequenced(on: pool) }
         case .publish: return [alone(publish())]
         case .keyCount: return [alone(ModelCommand(.dbsize, all))]
         case .flush:
@@ -113,6 +116,20 @@ final class RequestMaker {
             default: [(.get, [])]
             }
         return commands.map { alone(ModelCommand($0, [key], $1)) }
+    }
+
+    /// A read of the whole value that a key usually holds.
+    func wholeRead(of key: Int) -> ClientRequest {
+        inspection(of: key, type: keys.kinds[key] == .sortedSet ? "zset" : "\(keys.kinds[key])")[0]
+    }
+
+    private func sequenced(on pool: [Int]) -> [ClientRequest] {
+        switch random.below(8) {
+        case 0, 1: [.step(script(on: pool))]
+        case 2: [transaction(on: pool, id: number(), hasScripts: !staysAtLowLevel)]
+        case 3 where !staysAtLowLevel: [alone(write(pick(pool), pool, isSimple: false)), alone(publish())]
+        default: [alone(command(on: pool))]
+        }
     }
 
     private func pick<Element>(_ elements: [Element]) -> Element { elements[random.below(elements.count)] }

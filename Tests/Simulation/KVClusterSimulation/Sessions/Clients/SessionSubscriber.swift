@@ -1,15 +1,17 @@
 /// A Redis client that subscribes to the clients' channel, and checks the messages that it gets.
 final class SessionSubscriber {
     private let stage: SessionStage
+    private let reader: NotifiedReader
     private var connection: SimulatedConnection?
     /// When the latest subscription was confirmed, in ticks of the history.
     private var confirmed: Int?
     private var deliveries: [(message: String, connection: Int, time: Int)] = []
 
-    init(_ stage: SessionStage) { self.stage = stage }
+    init(_ stage: SessionStage) { (self.stage, reader) = (stage, NotifiedReader(stage)) }
 
     /// Subscribes, unless the client is connected.
     func wake() {
+        reader.wake()
         guard connection == nil, let made = stage.connect() else { return }
         connection = made
         made.onClose = { [self] in (connection, confirmed) = (nil, nil) }
@@ -20,6 +22,7 @@ final class SessionSubscriber {
             }
             stage.count(.message)
             deliveries.append((reply.element(2).description, made.id, stage.history.tick()))
+            reader.readWrite(before: reply.element(2).description)
         }
         let words = ["subscribe", RequestMaker.channel]
         made.write([(Exchange(.other(words), sessionWrite: nil, connection: made.id), [words])])

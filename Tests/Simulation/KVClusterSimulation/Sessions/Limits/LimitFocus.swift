@@ -36,13 +36,15 @@ struct LimitFocus {
         case .lockWaiters, .lockWaiterBytes: (needsGroups, favourite) = (true, .watchedTransaction)
         case .blockingKeys: (keyKind, favourite) = (.list, .blockingPop)
         case .watchedKeys: favourite = .watchedTransaction
+        case .waitingCommandBytes, .sequencedRun, .sequenceReplyBytes: favourite = .mixedPipeline
         case .waitingScans: favourite = .keyCount
         case .sessionResults, .sessionResultBytes: favourite = .sessionWrite
         case .executorJobs, .executorBytes, .atomicReadBytes, .scriptReplyBytes, .entryPageBytes:
             (keyKind, favourite) = (.list, .script)
         case .commandHeldBytes, .commandReadBytes, .collectionReplyBytes:
             (keyKind, favourite) = (.set, .transaction)
-        case .entryRowBytes, .transactionReplyBytes, .homeTransactionBytes, .homeTransactionReplyBytes:
+        case .entryRowBytes, .transactionReplyBytes, .homeTransactionBytes, .homeTransactionReplyBytes,
+            .entryTransactions:
             (keyKind, favourite) = (.string, .transaction)
         case .viewPartBytes, .homeViewBytes: (keyKind, favourite) = (.string, .command)
         case .linkReplyBytes, .directReplyBytes, .directViewKeys, .homeViewKeys:

@@ -75,7 +75,9 @@ extension Limit {
         case .listingPartBytes, .wholeValuesBytes: 10...1_000
         case .messagePartBytes, .pushedReplyBytes, .batchBytes, .turnOutputBytes: 200...2_000
         case .requestsInFlight: 2...10
-        case .batchRequests, .longReplyCommands, .loggedReads, .guardedKeys: 1...4
+        case .batchRequests, .longReplyCommands, .sequencedRun, .guardedKeys: 1...4
+        case .waitingCommandBytes: 200...8_000
+        case .sequenceReplyBytes: 40...4_000
         case .unreadBytes, .readAheadBytes: 1_000...16_000
         }
     }
