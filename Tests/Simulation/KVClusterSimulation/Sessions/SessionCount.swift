@@ -14,6 +14,7 @@ enum SessionCount: String, CaseIterable {
     case lowLevelFlush = "flushes below feature level 5"
     case otherDatabase = "requests in database 1"
     case unknownOutcome = "requests with an unknown outcome"
+    case lostSequenceAnswer = "sequences whose answer was lost"
     case refusedAtLimit = "requests refused at a limit"
     case refusedByCluster = "requests refused by the cluster"
     case parts = "parts of large writes"

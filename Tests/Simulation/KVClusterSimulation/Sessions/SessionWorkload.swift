@@ -35,6 +35,13 @@ final class SessionWorkload: @unchecked Sendable {
                 if payload.firstRange(of: UploadAudit.mark.utf8) != nil { stage.count(.uploadEntry) }
             }
         }
+        if cluster.options.faults.contains(.partition) {
+            let fault = LostSequenceAnswer(stage)
+            cluster.network.intercepts = { [unowned self] message, from, to in
+                if !isStopped { fault.observe(message, from: from, to: to) }
+                return false
+            }
+        }
         wave()
         probe()
     }
