@@ -379,7 +379,7 @@ final class SimulatedCluster: @unchecked Sendable {
         }
     }
 
-    private func logger(of host: Host) -> Logger {
+    func logger(of host: Host) -> Logger {
         Logger(label: "sim") { _ -> any LogHandler in
             if options.logsEvents { SimulationLog(host.id, world) } else { SwiftLogNoOpLogHandler() }
         }

@@ -28,7 +28,7 @@ struct FoundingTests {
         let state = try found(nodes: nodes) {
             ($0.placement.replicas, $0.foundingFeatureLevel) = (isPlaced ? .auto : .all, PeerProtocol.featureLevel)
         }
-        #expect(state.featureLevel == 13 && (state.placement != nil) == isPlaced)
+        #expect(state.featureLevel == 14 && (state.placement != nil) == isPlaced)
     }
 
     @Test func `the oldest founder and the setting limit the feature level`() throws {

@@ -33,11 +33,11 @@ import Testing
         let refusal = #expect(throws: ServiceError.self) { try placed.order { $0.finishUpgrade(completion: $1) } }
         #expect(refusal?.message.hasPrefix("node 2 runs a version") == true && placed.state.featureLevel == 11)
         placed.crash(NodeID(2))
-        placed.configure(NodeID(2)) { $0.featureLevel = 13 }
+        placed.configure(NodeID(2)) { $0.featureLevel = 14 }
         placed.start(NodeID(2))
         try placed.run(for: .seconds(3))
         #expect(try placed.order { $0.finishUpgrade(completion: $1) })
-        #expect(try !placed.order { $0.finishUpgrade(completion: $1) } && placed.state.featureLevel == 13)
+        #expect(try !placed.order { $0.finishUpgrade(completion: $1) } && placed.state.featureLevel == 14)
     }
 
     @Test(arguments: [nil, 16 << 20])

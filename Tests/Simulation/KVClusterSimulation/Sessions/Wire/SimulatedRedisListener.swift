@@ -19,11 +19,18 @@ final class SimulatedRedisListener: @unchecked Sendable {
     var isConfigured = false
 
     /// Returns nil if the host has no running node.
-    init?(on host: SimulatedCluster.Host, of cluster: SimulatedCluster, _ plan: SessionPlan, _ logger: Logger) {
+    init?(
+        on host: SimulatedCluster.Host,
+        of cluster: SimulatedCluster,
+        _ plan: SessionPlan?,
+        _ logger: Logger,
+        metrics: MetricRegistry? = nil
+    ) {
         guard let node = host.node, let home = host.home, let domain = host.domain else { return nil }
         let random = cluster.world.randomness.split()
-        let scheduler = plan.hasOwnLoop ? cluster.world.makeScheduler("connections", in: domain) : home
-        if plan.hasOwnLoop { scheduler.jobCost = { UInt64(random.below(40_000)) } }
+        let hasOwnLoop = plan?.hasOwnLoop == true
+        let scheduler = hasOwnLoop ? cluster.world.makeScheduler("connections", in: domain) : home
+        if hasOwnLoop { scheduler.jobCost = { UInt64(random.below(40_000)) } }
         var settings = RESPSettings(node: host.id, softwareVersion: "0") { [clock = node.steadyClock] in
             clock.wallMilliseconds
         }
@@ -32,16 +39,16 @@ final class SimulatedRedisListener: @unchecked Sendable {
         // The slow log and the scripts' time limit read real clocks.
         settings.slowLogMicrosecondsDefault = -1
         settings.scripts.millisecondsMax = 3_600_000
-        plan.shrink(&settings)
+        plan?.shrink(&settings)
         self.domain = domain
         loop = SimulatedEventLoop(scheduler, host.clock)
         self.settings = settings
-        server = RESPServer(service: node, settings: settings, metrics: Self.metrics, logger: logger)
+        server = RESPServer(service: node, settings: settings, metrics: metrics ?? Self.metrics, logger: logger)
         node.setProgramRunner(server.makeScriptRunner(SimulatedEventLoop(home, host.clock)))
     }
 
     var replies: ReplyBudget? { settings.replies }
 
-    /// All runs share one registry, which nothing reads, because creating each command's instruments is slow.
+    /// Random runs share one registry, which nothing reads, because creating each command's instruments is slow.
     private static let metrics = MetricRegistry(countsRequests: false)
 }

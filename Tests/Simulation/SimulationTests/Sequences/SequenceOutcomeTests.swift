@@ -1,0 +1,137 @@
+import KVBase
+import KVController
+import KVNode
+import KVNodeCore
+import KVOperations
+import KVRequests
+import KVSimulation
+import KVTransport
+import Testing
+
+@testable import KVClusterSimulation
+
+/// Checks the replies and effects of sequences that meet errors, faults and older nodes.
+@Suite struct SequenceOutcomeTests {
+    private let leader = ScriptedRedis.leader
+    private let follower = ScriptedRedis.follower
+
+    /// Returns a command that lacks only its key, and increments that key in a script which the leader knows.
+    private func loadIncrement(_ redis: ScriptedRedis) throws -> String {
+        let command = try redis.load("return redis.call('incr', KEYS[1])") + " 1"
+        try redis.ask(["\(command) first", "\(command) first"], at: follower)
+        return command
+    }
+
+    private func integers(_ numbers: ClosedRange<Int>) -> [RedisReply] { numbers.map { RedisReply.integer($0) } }
+
+    @Test func `a failing script, NOSCRIPT or a size limit fails only its own command`() throws {
+        let redis = try ScriptedRedis()
+        let increment = try loadIncrement(redis) + " n"
+        let failing = try redis.load("redis.call('incr', KEYS[1]) error('on purpose')")
+        let large = try redis.load("redis.call('incr', KEYS[1]) return redis.call('srandmember', KEYS[2], '-20000000')")
+        let unknown = "EVALSHA " + String(repeating: "0", count: 40)
+        try redis.ask(["SADD members m"], at: leader)
+
+        func refusal(of command: String, at node: NodeID) throws -> RedisReply {
+            try redis.ask(["DEL n"], at: node)
+            let countBefore = redis.sequencedCount
+            var replies = try redis.ask([increment, "INCR n", command, increment, "INCR n", increment], at: node)
+            let middle = replies.remove(at: 2)
+            #expect(replies == integers(1...5), "\(command)")
+            #expect(redis.sequencedCount > countBefore, "\(command)")
+            return middle
+        }
+        for node in [leader, follower] {
+            let failed = try refusal(of: "\(failing) 1 n", at: node)
+            let missing = try refusal(of: "\(unknown) 1 n", at: node)
+            let limited = try refusal(of: "\(large) 2 n members", at: node)
+            #expect(failed.description.contains("on purpose"))
+            #expect(missing.description.hasPrefix("-NOSCRIPT"))
+            #expect(limited.isAtLimit, "\(limited)")
+        }
+    }
+
+    /// With the small pages, the value is read in parts.
+    @Test(arguments: [6, 13]) func `a long GET gets its value before the DEL behind it runs`(pageShift: Int) throws {
+        let pageSize = try #require(StringPageSize(shift: UInt8(pageShift)))
+        let redis = try ScriptedRedis { $0.limits = RequestLimits(pageSize: pageSize) }
+        let increment = try loadIncrement(redis) + " n"
+        let value = ShortForm.run(from: 128, count: 70_000)
+        let expected: [RedisReply] = [.integer(1), .bulk(value), .integer(1), .integer(2), .null]
+        for node in [leader, follower] {
+            try redis.ask(["DEL n", "SET long \(value)"], at: node)
+            let stopsBefore = redis.sequenceCount("stopped")
+            let replies = try redis.ask([increment, "GET long", "DEL long", increment, "GET long"], at: node)
+            #expect(replies == expected)
+            #expect(redis.sequenceCount("stopped") > stopsBefore)
+        }
+    }
+
+    @Test(arguments: [true, false]) func `nothing is sent again if the leader dies within a sequence`(
+        commits: Bool
+    ) throws {
+        let redis = try ScriptedRedis()
+        let increment = try loadIncrement(redis) + " n"
+        // Renew the lease of the loaded scripts, so that the pipeline needs no read.
+        try redis.placed.run(for: .milliseconds(200))
+        try redis.ask([increment], at: follower)
+        redis.placed.hold { held in
+            if case .raft = held.message { return false }
+            return held.from == ScriptedRedis.leader
+        }
+        redis.placed.cluster.network.losesEntries = !commits
+        redis.send([increment, "INCR n", increment, "INCR n"], at: follower)
+        try redis.placed.run(for: .milliseconds(50))
+        redis.placed.crash(leader)
+        redis.placed.cluster.network.losesEntries = false
+        let known = try redis.replies(at: follower).filter { !$0.isUnknownOutcome }
+        #expect(known.isEmpty)
+        #expect(redis.sequenceCount("failed") == 1)
+        try redis.placed.run(for: .seconds(2))
+        let stored = try redis.ask(["GET n"], at: follower)[0].text
+        #expect(stored == (commits ? "5" : "1"))
+    }
+
+    @Test func `pipelined scripts on one key work while the group of shard 0 is down`() throws {
+        let redis = try ScriptedRedis(isDivided: true)
+        let increment = try loadIncrement(redis)
+        for node in redis.placed.running { redis.placed.deafen(node, to: GroupID(1), for: .seconds(60)) }
+        try redis.placed.run(for: .seconds(1))
+        let countBefore = redis.sequencedCount
+        let replies = try redis.ask(["c", "c", "c", "d", "d", "c", "d"].map { "\(increment) \($0)" }, at: follower)
+        let expected = [1, 2, 3, 1, 2, 4, 3].map { RedisReply.integer($0) }
+        #expect(replies == expected)
+        #expect(redis.sequencedCount > countBefore)
+        let inShardZero = try redis.ask(["GET b"], at: follower)[0]
+        #expect(inShardZero.isRefusal, "\(inShardZero)")
+    }
+
+    @Test func `transactions across groups run as one job of the coordinator`() throws {
+        let redis = try ScriptedRedis(isDivided: true)
+        let commands: [String] = (1...20).flatMap { _ in ["MULTI", "INCR c", "INCR d", "EXEC"] }
+        let results = try redis.ask(commands, at: follower).compactMap(\.elements)
+        let expected: [[RedisReply]] = integers(1...20).map { [$0, $0] }
+        #expect(results == expected)
+        let measurements: NodeMeasurements = try redis.placed.ask(leader) { $0.measure(completion: $1) }
+        #expect(measurements.transactions.jobs == 1)
+        #expect(redis.sequencedCount == 20)
+    }
+
+    @Test func `no sequence is sent until the last node of level 13 is upgraded`() throws {
+        let old = NodeID(3)
+        let redis = try ScriptedRedis { if $0.node == old { $0.featureLevel = 13 } }
+        let increment = try loadIncrement(redis) + " n"
+        let pipeline = [increment, "INCR n", increment]
+        let before = try redis.ask(pipeline, at: leader) + redis.ask(pipeline, at: follower)
+        #expect(before == integers(1...6))
+        for outcome in ["complete", "stopped", "failed"] { #expect(redis.sequenceCount(outcome) == 0) }
+
+        redis.placed.configure(old) { $0.featureLevel = 14 }
+        redis.placed.restart(old)
+        try redis.placed.run(for: .seconds(1))
+        let after = try redis.ask(pipeline, at: follower)
+        #expect(after == integers(7...9))
+        #expect(redis.sequencedCount == 3)
+        #expect(redis.placed.state.featureLevel == 13)
+    }
+}
