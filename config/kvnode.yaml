@@ -49,8 +49,8 @@ cluster:
   shards: 16
   # The feature level at which a new cluster starts; at least 3 if placement is on. It is read when the cluster
   # is created. Lower it only if nodes of an earlier release must be able to join.
-  # Takes a number from 1 to 13. Environment: KVNODE_CLUSTER_FEATURE_LEVEL.
-  feature_level: 13
+  # Takes a number from 1 to 14. Environment: KVNODE_CLUSTER_FEATURE_LEVEL.
+  feature_level: 14
 
 # How data is spread over the nodes: docs/operations/placement.md. Use the same values on every node, except for capacity.
 placement:

@@ -110,8 +110,8 @@ enum Schema {
         .count(
             "cluster.feature_level",
             \.cluster.featureLevel,
-            String(FeatureLevel.longStrings),
-            1...Int(FeatureLevel.longStrings),
+            String(FeatureLevel.sequences),
+            1...Int(FeatureLevel.sequences),
             "The feature level at which a new cluster starts; at least 3 if placement is on. It is read when the "
                 + "cluster is created. Lower it only if nodes of an earlier release must be able to join."
         ),
