@@ -44,7 +44,7 @@ extension Metric {
         .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal, .largeWritePartsTotal,
         .uploadsTotal, .uploadsFailedTotal, .uploadedBytesTotal, .uploadSkippedBytesTotal, .downloadsTotal,
         .downloadedBytesTotal,
-        .blockedClients,
+        .blockedClients, .sequencesTotal, .sequencedCommandsTotal,
         .transactionJobsTotal, .transactionJobsWaiting, .transactionRoundsTotal, .transactionPassesTotal,
         .transactionFetchedBytesTotal, .lockedShards, .locksResolvedTotal, .lockWaitSeconds,
         .subscriptions, .messagesPublishedTotal, .messagesDeliveredTotal, .messageQueueBytes, .messageQueueDropsTotal,
