@@ -27,7 +27,7 @@ extension EndToEnd.`backups of a cluster` {
                 try restore(repository + "/" + name, into: cluster, folder, until)
                 try cluster.script("start")
                 let metrics = { try? HTTPExchange.send("GET", "/metrics", port: cluster.node(1).http, within: 5).text }
-                #expect(Poll.until(30) { metrics()?.contains("kv_feature_level 13") == true })
+                #expect(Poll.until(30) { metrics()?.contains("kv_feature_level 14") == true })
                 let balances = try Self.accounts.compactMap { account -> Int? in
                     guard case .bulk(let digits) = try cluster.askUntilServed(1, ["GET", account]) else { return nil }
                     return Int(String(decoding: digits, as: UTF8.self))

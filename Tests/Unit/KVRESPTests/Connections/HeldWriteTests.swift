@@ -5,6 +5,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
+@testable import KVRESP
 @testable import KVRedisCommands
 
 /// A pipelined write must not remove a value that an earlier read has not delivered.
@@ -71,16 +72,42 @@ struct HeldWriteTests {
     }
 
     @Test(
-        arguments: [
-            "GET k", "MGET a k", "SUNION a k", "SORT k", "SET a 1\r\nGET k", "MULTI\r\nGET k\r\nEXEC",
-            "SET a 1\r\nMULTI\r\nGET k\r\nEXEC",
-        ],
+        arguments: ["GET k", "MGET a k", "SUNION a k", "SORT k", "MULTI\r\nGET k\r\nEXEC"],
         removals + ["KV.SESSION DO 1 1 1 DEL k"]
     )
     func `a write behind a failed read is refused, and can be sent again`(read: String, write: String) throws {
         #expect(try send("\(read)\r\n\(write)\r\n", failingWith: .tooLarge).contains("the write was not run"))
         #expect(isKept)
         #expect(try harness.pipeline("DEL k") == ":1")
+    }
+
+    @Test(arguments: ["GET k", "MULTI\r\nGET k\r\nEXEC"], removals + ["KV.SESSION DO 1 1 1 DEL k"])
+    func `a write is refused behind a read that has waited and then failed`(read: String, write: String) throws {
+        harness.service.hold()
+        var replies = try harness.send("SET a 1\r\n\(read)\r\n\(write)\r\n")
+        harness.service.fail(with: ServiceError(.tooLarge, "no"))
+        harness.service.release(keepHolding: true)
+        replies += try harness.received()
+        harness.service.fail(with: nil)
+        harness.service.release()
+        replies += try harness.received()
+        #expect(replies.hasPrefix("+OK\r\n") && replies.contains("the write was not run"))
+        #expect(isKept)
+        #expect(try harness.pipeline("DEL k") == ":1")
+    }
+
+    @Test func `a write that waits in the sequencer is refused, and its neighbours run`() throws {
+        let session = try harness.channel.connection().session
+        harness.service.hold()
+        harness.service.fail(with: ServiceError(.tooLarge, "no"))
+        #expect(try harness.pipeline("GET k", "INCR n", "MSET k 1 b 2", "INCR n", "STRLEN k") == "")
+        #expect(session.sequencer.waiting.count == 4)
+        harness.service.fail(with: nil)
+        harness.service.release()
+        let replies = try harness.received().split(separator: "\r\n").map { String($0.prefix(14)) }
+        #expect(replies == ["-ERR no", ":1", "-ERR the write", ":2", ":10000"])
+        #expect(harness.text("b") == nil)
+        #expect(!session.pipeline.isBusy && session.sequencer.byteCount == 0)
     }
 
     @Test(

@@ -80,19 +80,19 @@ import Testing
 
     /// The service may reorder requests, so the server holds back any command that depends on an earlier one.
     @Test(arguments: [
-        (["SET k v", "GET k"], 2), (["SET {k}a v", "GET k"], 2), (["SET k v", "GET other"], 2),
+        (["SET k v", "GET k"], 1), (["SET {k}a v", "GET k"], 1), (["SET k v", "GET other"], 1),
         (["MSET a 1 b 2", "MGET x b"], 2), (["MSET a 1 b 2", "GET x"], 2),
         (["GET k", "DEL k"], 1), (["GET k", "SET other v"], 1), (["SET k v", "GETEX k"], 1),
         (["GET k", "GETEX k EX 5"], 1), (["SET k v", "LRANGE other 0 -1"], 1),
-        (["SET k v", "TTL k"], 2), (["SET k v", "STRLEN other", "SET k w", "APPEND k w"], 4),
-        (["SET k v", "GET k", "SET k w", "GET k"], 2), (["SET k v", "GET k", "INCR n", "GET n", "SET l w"], 5),
-        (["SET k v", "GET k", "LPOP l"], 2), (["SET k v", "GET k", "SET l w GET"], 2),
-        (["SET k v", "MGET k"], 2), (["SET k v", "MGET k l"], 1),
-        (["GET k", "SET k v", "GET k"], 1), (["SET k v"] + Array(repeating: "GET k", count: 20), 17),
+        (["SET k v", "TTL k"], 1), (["SET k v", "STRLEN other", "SET k w", "APPEND k w"], 1),
+        (["SET k v", "INCR n", "GET k", "SET k w"], 2), (["GET k", "GET n", "INCR n", "GET n"], 2),
+        (["SET k v", "MGET k"], 1), (["SET k v", "MGET k l"], 1), (["SORT k", "DEL k"], 1),
+        (["SET k v", "EVAL return 2 a b", "SET k w"], 1), (["EVAL return 2 a b", "GET k"], 1),
+        (["GET k", "SET k v", "GET k"], 1), (Array(repeating: "INCR n", count: 65) + ["GET n", "DEL n"], 65),
         (["GET k", "MULTI", "SET a 1", "EXEC"], 1), (["MULTI", "SET k 1", "EXEC", "GET k"], 1),
         (["GET k", "MULTI", "GET k", "EXEC"], 2), (["MULTI", "GET k", "EXEC", "SET k v"], 1),
         (["GET k", "MULTI", "GET a", "GET b", "EXEC"], 1),
-        (["SET k v", "MULTI", "GET k", "EXEC"], 2), (["SET k v", "MULTI", "GET k", "EXEC", "GET other"], 3),
+        (["SET k v", "MULTI", "GET k", "EXEC"], 1), (["SET k v", "MULTI", "GET k", "EXEC", "GET other"], 1),
         (["GET k", "FLUSHALL"], 1), (["SET k v", "FLUSHALL"], 1), (["SET k v", "DBSIZE"], 1),
         (["FLUSHDB", "SET k v"], 1), (["KV.SESSION KEEP 1", "SET k v"], 1), (["WATCH k", "HGET k n"], 1),
         (["GET k", "PING", "SELECT 1", "CLIENT REPLY ON", "GET k"], 2),
@@ -148,8 +148,8 @@ import Testing
         #expect(
             try harness.send(lines.flatMap { encode(line: $0) }) == answers.joined(separator: "\r\n") + "\r\n"
         )
-        // Each write waits for the GET before it.
-        #expect(harness.service.counts.batches == 4)
+        // Without sequences, each run of reads or of writes is one batch, and no read is logged.
+        #expect(harness.service.counts.batches == 8 && harness.service.writeCount == 4)
     }
 
     @Test func `GETRANGE waits for a write of its key, so that a long range can come in parts`() throws {

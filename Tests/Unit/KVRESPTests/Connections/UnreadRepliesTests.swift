@@ -29,7 +29,9 @@ struct UnreadRepliesTests {
     @Test(arguments: [(1 << 30, 512 << 10), (20_000, 20_000)])
     func `input is read while memory allows, and then runs in order`(clientLimit: Int, bound: Int) throws {
         let (harness, stream) = try stalled { $0.readAheadBytesMax = clientLimit }
-        var expected = bulk(value) + ":1\r\n"
+        // DBSIZE is not dispatched early, so everything behind it stays in the input.
+        _ = try harness.pipeline("DBSIZE")
+        var expected = bulk(value) + ":1\r\n:0\r\n"
         for count in 1...200 where stream.isReading {
             _ = try harness.send(filler + encode(line: "INCR n"))
             expected += "+OK\r\n:\(count)\r\n"
@@ -40,10 +42,20 @@ struct UnreadRepliesTests {
         #expect(stream.isReading && buffers.bytes == 0)
     }
 
+    @Test func `at most 256 KiB of commands are dispatched ahead of their turn`() throws {
+        let harness = try RESPHarness()
+        let session = try harness.channel.connection().session
+        harness.service.hold()
+        _ = try harness.send(encode(line: "GET k") + Array(repeatElement(filler, count: 60).joined()))
+        #expect(session.sequencer.waiting.count == 52 && session.reader.isPaused)
+        harness.service.release()
+        #expect(try harness.received() == "$-1\r\n" + String(repeating: "+OK\r\n", count: 60))
+    }
+
     @Test func `a paused client is read only once its socket is full`() throws {
         let harness = try RESPHarness()
         harness.service.hold()
-        _ = try harness.pipeline("GET k", "DEL k")
+        _ = try harness.pipeline("GET k", "FLUSHALL")
         #expect(try !harness.channel.fakeStream().isReading)
         harness.setWritable(false)
         #expect(try harness.channel.fakeStream().isReading)

@@ -34,7 +34,7 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
         #expect(try last(harness, "EXEC") == "-ERR EXEC without MULTI\r\n")
     }
 
-    @Test func `an EXEC that only reads needs no place in the log, unless it stands behind writes`() throws {
+    @Test func `an EXEC that only reads needs no place in the log, even behind writes`() throws {
         let harness = try RESPHarness()
         let burst = { (lines: String...) in
             let before = harness.service.writeCount
@@ -45,10 +45,10 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
         let answer = "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$1\r\n1\r\n:0\r\n"
         #expect(try burst("MULTI", "GET {k}a", "EXISTS {k}b", "EXEC") == (answer, 0))
         #expect(try burst("WATCH {k}a", "MULTI", "GET {k}a", "EXISTS {k}b", "EXEC") == ("+OK\r\n" + answer, 0))
-        #expect(try burst("SET {k}a 1", "MULTI", "GET {k}a", "EXISTS {k}b", "EXEC") == ("+OK\r\n" + answer, 2))
+        #expect(try burst("SET {k}a 1", "MULTI", "GET {k}a", "EXISTS {k}b", "EXEC") == ("+OK\r\n" + answer, 1))
         // A read-only transaction still aborts if a watched key has changed.
         let changed = try burst("WATCH {k}a", "SET {k}a 2", "MULTI", "GET {k}a", "EXEC")
-        #expect(changed == ("+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*-1\r\n", 2))
+        #expect(changed == ("+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*-1\r\n", 1))
         _ = try last(harness, "WATCH {k}a", "SET {k}a 3", "MULTI", "GET {k}a")
         #expect(try burst("EXEC") == ("*-1\r\n", 0))
         #expect(try burst("MULTI", "GET {k}a", "GETDEL {k}a", "EXEC").1 == 1)
