@@ -7,7 +7,11 @@ import KVRequests
 /// Fuzzes the requests nested in leader executor requests and in claims, and the rows that the executor logs.
 enum ExecutorTargets {
     static let all = [
-        FuzzTarget(name: "executor-requests", seeds: { requestSeeds() + rowSeeds() + [partsSeed] }, run: read)
+        FuzzTarget(
+            name: "executor-requests",
+            seeds: { requestSeeds() + sequenceSeeds() + rowSeeds() + [partsSeed] },
+            run: read
+        )
     ]
 
     private static func read(_ bytes: UnsafeRawBufferPointer) {
@@ -28,11 +32,31 @@ enum ExecutorTargets {
             require((try? Request(inner)) != nil, "the coordinator gets a request that it cannot decode")
             consume(KnownKeys(inner, nil).all.count)
         }
+        if case .sequence(let jobs)? = logged?.body {
+            let decoded = try? Request.requests(ofTransaction: jobs)
+            require(decoded?.allSatisfy { $0.operation.mayBeInSequence } == true, "a sequence has an invalid job")
+            consume(KnownKeys(bytes, nil).all.count)
+        }
         guard let moved = Request.movingMoments(of: bytes, by: 1_000) else { return }
         require(
             moved.withUnsafeBytes { (try? Request($0, from: .logged)) != nil },
             "moving its moments spoils a request"
         )
+    }
+
+    private static func sequenceSeeds() -> [[UInt8]] {
+        var batch = RequestBatch()
+        [UInt8(1)].withUnsafeBytes { key in
+            batch.put(key, key, tag: 0)
+            batch.get(key, tag: 0)
+            batch.joinForExecutor(from: 0, tag: 0)
+            batch.program([3, 4], key: key, tag: 0)
+        }
+        batch.collection(.lpop, [[1]], tag: 0)
+        batch.joinAsSequence()
+        let plain = batch.bytes
+        batch.coordinateLast()
+        return [plain, batch.bytes]
     }
 
     private static func requestSeeds() -> [[UInt8]] {

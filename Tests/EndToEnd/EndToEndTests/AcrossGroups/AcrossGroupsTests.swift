@@ -4,13 +4,14 @@ import Testing
 extension EndToEnd {
     @Suite struct `keys of several groups` {
         @Test func `work together in commands, transactions and scripts`() throws {
-            try DividedCluster.run([
+            let checks: [(DividedCluster) throws -> Void] = [
                 { try $0.checkCommands() }, { try $0.checkTransactions() }, { try $0.checkOrder() },
                 { try $0.checkScripts() }, { try $0.checkRandomChoices() }, { try $0.checkListings() },
                 { try $0.checkTraces() }, { try $0.checkBlockedClients() }, { try $0.checkEvents() },
                 { try $0.checkTracking() }, { try $0.checkChangeStream() }, { try $0.checkBacklog(of: 1_000) },
-                { try $0.checkDisconnects() },
-            ])
+                { try $0.checkDisconnects() }, { try $0.checkRandomPipelines(seeds: 3...4) },
+            ]
+            try DividedCluster.run(beforeDividing: { try $0.checkRandomPipelines(seeds: 1...2) }, checks)
         }
 
         @Test(.long) func `move a backlog of 50,000 jobs`() throws {

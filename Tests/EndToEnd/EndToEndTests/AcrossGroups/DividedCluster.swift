@@ -15,11 +15,13 @@ struct DividedCluster {
         nodes: Int = 3,
         settings: [String] = ["request.timeout=25s"],
         isLoaded: Bool = true,
+        beforeDividing: (Self) throws -> Void = { _ in },
         _ checks: [(Self) throws -> Void]
     ) throws {
         let all = ["cluster.shards=4", "placement.replicas=all"] + settings
         try TestCluster.run(nodes: nodes, settings: all) { cluster in
             let divided = Self(cluster: cluster, client: try RESPConnection(port: cluster.node(1).resp, within: 150))
+            try beforeDividing(divided)
             if isLoaded { try divided.divideUnderLoad() } else { try divided.divide() }
             for check in checks {
                 try divided.client.run("FLUSHALL")
