@@ -80,6 +80,7 @@ nav:
           - design/redis.md
           - design/scripts.md
           - design/sentinel.md
+          - design/sequences.md
           - design/splits.md
           - design/standby.md
           - design/strings.md
