@@ -15,6 +15,7 @@ from upgrade_writes import COLLECTIONS, STRING, Command, DataType, Outcome, elem
 # Enough sets of keys to reach every group.
 KEY_SETS = 8
 TELLERS = 4
+PIPELINE_DEPTH = 8
 SESSION_MILLISECONDS = b"86400000"
 HASH, LIST, SET = COLLECTIONS[:3]
 
@@ -136,6 +137,27 @@ class AtomicWriter:
                     raise ClusterError(f"{self.name}: {len(halves)} are half applied; see the key {key.decode()}")
 
 
+class PipelineWriter(AtomicWriter):
+    """Sends pipelines that alternate between transactions and scripts, which upgraded nodes run as sequences."""
+
+    def __init__(self, cluster: LocalCluster, number: int) -> None:
+        super().__init__(cluster, number, Shape("pipelined EXECs and scripts", transaction, [STRING, LIST]))
+
+    def _write(self, client: Client) -> bool:
+        self._sequence += 1
+        key_set = self._sequence % KEY_SETS
+        outcomes, pairs = self._outcomes[key_set], list(zip(self._shape.types, self._keys(key_set), strict=True))
+        first = len(outcomes)
+        requests = [wrap([one.write(key, element(number)) for one, key in pairs])
+                    for number, wrap in enumerate([transaction, script] * (PIPELINE_DEPTH // 2), first)]
+        outcomes += [Outcome.UNKNOWN] * len(requests)
+        replies = iter(client.ask([command for request in requests for command in request]))
+        outcomes[first:] = [outcome_of(list(itertools.islice(replies, len(request)))) for request in requests]
+        acknowledged = outcomes[first:].count(Outcome.ACKNOWLEDGED)
+        self.count += acknowledged
+        return acknowledged == len(requests)
+
+
 class Bank:
     """Tellers that compete for accounts in all groups, with WATCH and with scripts."""
 
@@ -176,4 +198,5 @@ def atomic_writers(cluster: LocalCluster) -> list[Writer]:
     """The writers of all kinds of transactions and scripts. They need the feature level for requests across groups."""
     bank = Bank(cluster)
     return [*(AtomicWriter(cluster, number, shape) for number, shape in enumerate(SHAPES)),
+            PipelineWriter(cluster, len(SHAPES)),
             *(TransferWriter(cluster, bank, number) for number in range(TELLERS))]
