@@ -20,8 +20,9 @@ final class LostSequenceAnswer {
         stage.count(.lostSequenceAnswer)
         let network = stage.cluster.network
         network.cut(leader, sender)
+        // The end of another fault may heal the cut before the next regular probe.
+        stage.causes.probe()
         stage.world.after(5_000_000) { network.drop(leader, sender) }
-        // `Causes` learns of the fault from its next probe.
         stage.world.after(2 * SessionWorkload.probeNanoseconds) { network.heal() }
     }
 
