@@ -121,8 +121,8 @@ struct UploadTests {
         #expect(try harness.send(command("CLIENT REPLY SKIP") + bytes + command("PING")) == "+PONG\r\n")
     }
 
-    @Test func `fails a whole MSET if it is lost`() throws {
-        let harness = try RESPHarness.withSmallPages()
+    @Test(arguments: [16, 1 << 20]) func `fails a whole MSET if it is lost`(argumentBytesMax: Int) throws {
+        let harness = try RESPHarness.withSmallPages { $0.argumentBytesMax = argumentBytesMax }
         let bytes = command("MSET {t}a 1 {t}k V {t}b 2")
         _ = try harness.send(Array(bytes.dropLast(3)))
         harness.service.loseUploads()

@@ -283,7 +283,7 @@ struct Destination: SessionPart {
         state.capture = nil
         let isLong = batch.outgrowsJoining(from: first)
         let hasUpload = (0..<arguments.count).contains { session.uploads.length(ofReference: arguments[$0]) != nil }
-        if isLong || hasUpload, bytes <= shared.settings.argumentBytesMax {
+        if isLong ? bytes <= shared.settings.argumentBytesMax : hasUpload {
             return try submitCapture(whole, from: first, in: nil, mayBeView: false)
         }
         batch.removeItems(from: first)
