@@ -24,8 +24,14 @@ private func readingCommand(_ command: CollectionCommand) -> Command {
         guard options.blockMilliseconds == nil else {
             return try StreamReads(session: session).blockOnStreams(command, arguments)
         }
+        var notes = RequestBatch()
+        notes.redirects = session.shared.settings.isRedirecting
+        StreamReads.noteConsumer(options, arguments, in: &notes)
+        guard !notes.items.isEmpty else { return try plain.handler(session, arguments) }
+        // The notes do not wait in the `Sequencer`, so no earlier write may move there.
+        session.pipeline.submitBatch()
         try plain.handler(session, arguments)
-        StreamReads.noteConsumer(options, arguments, in: &session.pipeline.batch)
+        session.pipeline.submit(unanswered: notes)
     }.nested { (session, arguments) throws(RESPError) in
         _ = try readOptions(command, arguments)
         try plain.handler(session, arguments)

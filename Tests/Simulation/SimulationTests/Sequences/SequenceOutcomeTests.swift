@@ -24,6 +24,26 @@ import Testing
 
     private func integers(_ numbers: ClosedRange<Int>) -> [RedisReply] { numbers.map { RedisReply.integer($0) } }
 
+    @Test func `commands may follow an XREADGROUP, whose notes have no reply`() throws {
+        let redis = try ScriptedRedis()
+        try redis.ask(["XGROUP CREATE x g 0 MKSTREAM", "XGROUP CREATE y g 0 MKSTREAM"], at: leader)
+        for streams in ["x >", "x y > >"] {
+            let read = "XREADGROUP GROUP g c STREAMS \(streams)"
+            let replies = try redis.ask(["SET n 1", read, "STRLEN n", "INCR n", read, "EXISTS n n n"], at: follower)
+            #expect([replies[2], replies[3], replies[5]] == integers(1...3))
+        }
+    }
+
+    @Test func `a pipelined pop does not overtake a blocked client`() throws {
+        let redis = try ScriptedRedis()
+        redis.send(["BLPOP q 0"], at: follower)
+        // These commits give the blocked client time to reach the leader.
+        for _ in 0..<10 { try redis.ask(["INCR n"], at: leader) }
+        let replies = try redis.ask(["RPUSH q a", "LLEN q", "LPOP q"], at: leader)
+        #expect(replies[1] == .integer(0))
+        #expect(try redis.replies(at: follower).first?.element(1).description == "a")
+    }
+
     @Test func `a failing script, NOSCRIPT or a size limit fails only its own command`() throws {
         let redis = try ScriptedRedis()
         let increment = try loadIncrement(redis) + " n"

@@ -45,7 +45,7 @@ struct Pipeline: SessionPart {
     let session: RedisSession
     private var state: State { session.pipelineState }
 
-    /// The requests that have not been submitted yet.
+    /// The requests that have not been submitted yet; each belongs to a reply slot.
     var batch: RequestBatch {
         get { state.batch }
         nonmutating _modify { yield &state.batch }
@@ -143,6 +143,12 @@ struct Pipeline: SessionPart {
         state.batched = (0, 0)
         state.sendsMuch = state.batch.bytes.count > RedisSession.keptBytesMax
         submitAndEmpty(&state.batch)
+    }
+
+    /// Submits the batch, and then writes whose replies nobody awaits.
+    func submit(unanswered writes: RequestBatch) {
+        submitBatch()
+        service.submit(writes, to: session) { loop.submit($0, from: session) }
     }
 
     /// The batch is `inout`, so that the compiler need not retain its arrays.

@@ -28,6 +28,9 @@ struct SequencePlan: Equatable {
         var publishesHere = false
         /// Whether a script may publish a message at the leader, before any reply.
         var mayPublishAtLeader = false
+        /// The slot of the list or sorted set that the command adds to, or pops from.
+        var pushedSlot: Slot?
+        var poppedSlot: Slot?
     }
 
     /// The positions of each sequence's commands; the sequences are sent together.
@@ -66,6 +69,10 @@ struct SequencePlan: Equatable {
             isDivisible = isDivisible && next.mayOvertake && !(hasRead && next.mayReturnRemoved)
             (hasRead, hasMessage) = (hasRead || next.kind == .read, hasMessage || next.publishesHere)
             guard hasOnePlace || isDivisible else { break }
+            // Only on its ordinary path does a push serve the blocked clients before the next command runs.
+            if let slot = next.poppedSlot, let push = jobs.firstIndex(where: { $0.pushedSlot == slot }) {
+                return Array(jobs[..<push])
+            }
             if next.kind != jobs[runStart].kind || next.kind == .alone { runStart = jobs.count }
             jobs.append(next)
             guard Limit.sequencedRun.admits(jobs.count - runStart) else { return Array(jobs[..<runStart]) }

@@ -82,6 +82,12 @@ final class WaitingCommand: @unchecked Sendable {
             // Scripts have converted replies.
             job.mayPublishAtLeader = detail?.capture?.parts.contains { $0.shape == .converted } ?? false
             job.publishesHere = hasActions
+            switch session.table.entries[Int(session.replies[number].command)].collectionCommand {
+            case .lpush, .rpush, .zadd: job.pushedSlot = requests.items[0].slot
+            case .lpop, .rpop, .lmove, .rpoplpush, .lmpop, .zpopmin, .zpopmax, .zmpop:
+                job.poppedSlot = requests.items[0].slot
+            default: break
+            }
             if layout.isDivided, case .group = job.place {
                 job.mayOvertake = !hasActions && (kind != .alone || reach.isOneSlot)
                 job.mayReturnRemoved = kind != .read && Self.mayReturnValue(requests)
