@@ -21,6 +21,8 @@ struct SessionPlan: Sendable {
     let hasFaults: Bool
     /// Whether the keys are often compacted into tables, so that requests must read the disk.
     let compacts: Bool
+    /// Whether the nodes send no sequences, and the clients send many batches of reads that run late.
+    let delaysReads: Bool
     /// Whether the connections are on an event loop other than the node's home scheduler.
     let hasOwnLoop: Bool
     /// The number of elements above which a collection is spread over pages; nil for the default.
@@ -47,7 +49,9 @@ struct SessionPlan: Sendable {
         splitsShards = !staysAtLowLevel && random.chance(0.2)
         // A fault excuses most refusals.
         hasFaults = random.chance(options.limits ? 0.2 : 0.7)
-        compacts = random.chance(0.4)
+        let delaysReads = !options.limits && !hasLongStrings && seed.isMultiple(of: 10)
+        self.delaysReads = delaysReads
+        compacts = random.chance(0.4) || delaysReads
         hasOwnLoop = random.chance(0.5)
         packedElementsMax = random.chance(0.6) ? 1 + random.below(4) : nil
         let usualKinds = staysAtLowLevel ? [.string, .counter] : [.string, .set] + SessionKeys.Kind.allCases
@@ -120,6 +124,11 @@ struct SessionPlan: Sendable {
         if random.chance(0.7) { settings.replyBytesMax = size(8 << 10, 24 << 10, 64 << 10, 16 << 20) }
         if random.chance(0.15) { settings.group.readBytesMax = 1 << 10 }
         if random.chance(0.15) { settings.group.applyBytesMax = 200 }
+        if delaysReads {
+            settings.featureLevel = UInt32(FeatureLevel.sequences) - 1
+            settings.usualFeatureLevel = min(settings.usualFeatureLevel, settings.featureLevel)
+            (settings.blockCacheBytes, settings.replyBytesMax) = (0, 8 << 10)
+        }
         guard let pageSize else { return }
         settings.tablet.homeWorkBytesMax = 1 << 10
         settings.limits = RequestLimits(pageSize: pageSize)

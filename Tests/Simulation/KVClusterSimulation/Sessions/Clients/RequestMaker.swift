@@ -47,14 +47,18 @@ final class RequestMaker {
         if plan.expiringKey == nil { absent.append(.expiry) }
         // In some seeds, one kind dominates. Only a steady stream of scripts keeps the leader executor busy, for example.
         let favourite = random.chance(0.35) ? random.pick([Kind.script, .script, .watchedTransaction, .reads]) : nil
-        kinds = Kind.allCases.filter { !absent.contains($0) }.flatMap { kind in
+        kinds = Kind.allCases.filter { !absent.contains($0) }.flatMap { kind -> [Kind] in
+            if plan.delaysReads {
+                return kind == .reads || kind == .command ? Array(repeating: kind, count: 12) : [kind]
+            }
             let factor =
                 kind == plan.focus?.favourite
                 ? 120 / kind.usualWeight : kind == favourite ? 60 : [0, 1, 1, 5][random.below(4)]
             return Array(repeating: kind, count: kind.usualWeight * (kind == .command ? max(1, factor) : factor))
         }
         readShare = [0.2, 0.4, 0.6][random.below(3)]
-        longShare = plan.focus?.keyKind != nil ? 0.4 : [plan.shrinksLimits ? 0.2 : 0, 0.05, 0.4][random.below(3)]
+        let hasManyLong = plan.focus?.keyKind != nil || plan.delaysReads
+        longShare = hasManyLong ? 0.4 : [plan.shrinksLimits ? 0.2 : 0, 0.05, 0.4][random.below(3)]
         strings = plan.pageSize.map { LongStringMaker(random, $0) }
     }
 
