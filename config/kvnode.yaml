@@ -112,6 +112,11 @@ resp:
   # Takes text of 1 to 32 bytes. Environment: KVNODE_RESP_NOTIFY_KEYSPACE_EVENTS.
   # Default: No notifications are published.
   # notify_keyspace_events: "Ex"
+  # Lets a leader answer the reads of this node's Redis clients under its lease, without contacting a majority.
+  # Needs raft.leases, and makes these reads rely on the nodes' clock rates. As a follower, the node still
+  # serves the reads itself, and also stops forwarding the lease reads of HTTP and gRPC.
+  # Takes true or false. Environment: KVNODE_RESP_LEASE_READS.
+  lease_reads: false
 
 # The listener for Redis Cluster clients. It redirects them (MOVED) to the leader of a key's shard.
 # resp_cluster:
