@@ -19,6 +19,10 @@ struct LimitSimulationTests {
         #expect(totals.undecided < totals.runs)
     }
 
+    @Test(.thorough) func `the messages of transactions that only read keep their order`() throws {
+        #expect(try Seeds.run([40_763], Self.options).ok > 0)
+    }
+
     @Test func `a batch that has met no limit names them all`() {
         #expect(Set(SimulationTotals().missingOfLimits).isSuperset(of: Limit.allCases.map { "limit \($0)" }))
     }

@@ -37,8 +37,8 @@ import Testing
     @Test func `a pipelined pop does not overtake a blocked client`() throws {
         let redis = try ScriptedRedis()
         redis.send(["BLPOP q 0"], at: follower)
-        // These commits give the blocked client time to reach the leader.
-        for _ in 0..<10 { try redis.ask(["INCR n"], at: leader) }
+        // A new leader first waits for the blocked clients of its predecessor.
+        try redis.placed.run(for: .milliseconds(600))
         let replies = try redis.ask(["RPUSH q a", "LLEN q", "LPOP q"], at: leader)
         #expect(replies[1] == .integer(0))
         #expect(try redis.replies(at: follower).first?.element(1).description == "a")

@@ -238,7 +238,8 @@ struct Destination: SessionPart {
             if isLong { batch.requireForLast(FeatureLevel.largeWrites) }
             if isCoordinated { batch.coordinateLast() }
         }
-        if route != .transaction { session.pipeline.sendLastAlone() }
+        // Messages are published with the reply, and the replies to a batch of writes may arrive in any order.
+        if route != .transaction || !capture.unrepeatableActions.isEmpty { session.pipeline.sendLastAlone() }
     }
 
     private func spansGroups(from first: Int) -> Bool {
