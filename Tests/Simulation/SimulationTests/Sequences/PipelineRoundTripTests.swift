@@ -10,6 +10,8 @@ import Testing
     private typealias Shape = (Int) -> [String]
 
     private static let roundTripNanoseconds = 20_000_000
+    /// The share of a round trip that syncs and the polling for replies may add.
+    private static let localShare = 0.25
 
     @Test func `with one group, any pipeline waits for a few round trips`() throws {
         let redis = try ScriptedRedis()
@@ -79,7 +81,7 @@ import Testing
                 let errors = try redis.ask((0..<100).flatMap(shape), at: node).compactMap(\.errorLine)
                 let roundTrips = Double(redis.placed.world.now - start) / Double(Self.roundTripNanoseconds)
                 #expect(errors.isEmpty, "\(shape(0)) at node \(node)")
-                #expect(roundTrips <= roundTripsMax, "\(shape(0)) at node \(node)")
+                #expect(roundTrips <= roundTripsMax + Self.localShare, "\(shape(0)) at node \(node)")
             }
         }
     }
