@@ -16,6 +16,8 @@ struct OrderSearch {
         var scopes: NumberSet
         var arrived: Int
         var answered: Int
+        /// The requests that must come after this event, although they arrived before `answered`.
+        var followers: [Int] = []
 
         var isCertain: Bool { model.reply != nil }
 
@@ -65,7 +67,7 @@ struct OrderSearch {
     /// The certain events in the order of their answers, followed by the uncertain events.
     private let events: [Event]
     private let certainCount: Int
-    /// For each event, the certain events that its connection puts first.
+    /// For each event, the certain events that its connection puts first, or that name it as a follower.
     private let predecessors: [[Int]]
     /// For each certain event, the later events that had arrived when it was answered.
     private var rivals: [[Int]?]
@@ -78,8 +80,10 @@ struct OrderSearch {
         events = certain + history.filter { !$0.isCertain }
         certainCount = certain.count
         let byConnection = Dictionary(grouping: certain.indices) { certain[$0].connection }
+        let followed = certain.indices.filter { !certain[$0].followers.isEmpty }
         predecessors = events.map { event in
             (byConnection[event.connection] ?? []).filter { certain[$0].isPipelined(before: event) }
+                + followed.filter { certain[$0].followers.contains(event.request) }
         }
         rivals = Array(repeating: nil, count: certain.count)
     }

@@ -136,11 +136,19 @@ final class SessionHistory {
     }
 
     private func refusal(of index: Int) -> OrderSearch.Event? {
-        let (exchange, commands) = (exchanges[index], exchanges[index].request.commands)
+        let exchange = exchanges[index]
         guard let bytes = exchange.dataBytesMin else { return nil }
+        // EXEC reads each watched key to compare its version.
+        let checks = watchedKeys(of: exchange.request).map { ModelCommand(.type, [$0]) }
+        let commands = checks + exchange.request.commands
         var placed = place(event(.refusal(commands, dataBytesMin: bytes), commands, .ok), exchange, index)
         (placed.model.writtenKeys, placed.scopes) = ([], [])
         return placed
+    }
+
+    private func watchedKeys(of request: ClientRequest) -> [Int] {
+        guard case .transaction(_, let id) = request else { return [] }
+        return exchanges.compactMap { if case .watch(let key, id) = $0.request { key } else { nil } }
     }
 
     private func expiry(of index: Int) -> OrderSearch.Event? {
@@ -162,7 +170,12 @@ final class SessionHistory {
                 && other.request.commands.contains { $0.verb != .dbsize && $0.keys.contains(command.keys[0]) }
         }
         let uncounted = times.firstIndex { $0 > latest + Self.countedNanoseconds } ?? times.count
-        placed.answered = min(uncounted, nextUse?.arrived ?? .max)
+        placed.answered = min(uncounted, nextUse?.answered ?? .max)
+        placed.followers = exchanges.indices.filter { other in
+            let arrived = exchanges[other].arrived
+            return arrived >= nextUse?.arrived ?? .max && arrived < placed.answered
+                && exchanges[other].request.commands.first?.verb != .dbsize
+        }
         return placed
     }
 
@@ -265,7 +278,12 @@ final class SessionHistory {
 
     // MARK: Reports
 
-    func printAll(if isWanted: Bool) { for exchange in exchanges where isWanted { print(describe(exchange)) } }
+    func printAll(if isWanted: Bool) {
+        for exchange in exchanges where isWanted {
+            let span = [exchange.arrived, exchange.answered].map { time(of: $0) / 1_000_000 }
+            print("\(span[0]) to \(span[1]) ms \(describe(exchange))")
+        }
+    }
 
     private func report(_ stuck: OrderSearch.Event, _ state: ModelState) -> String {
         let exchange = exchanges[stuck.request]
