@@ -20,9 +20,10 @@ final class CollectionDump: SessionPart, @unchecked Sendable {
     private let key: [UInt8]
     private let readConsistency: Consistency
     private let memory: PayloadMemory
-    /// Takes the place of `memory` once a payload of ordinary size is complete.
+    /// Takes the place of `memory` while the payload has an ordinary size.
     private var replyCharge: ReplyCharge?
     private var turn: DumpTurns.Turn?
+    private var unsent: DumpTurns.UnsentPayload?
     private var firstPage: OwnedReply?
     private var builder: PayloadBuilder?
     /// All pages must agree on these; a field's expiry changes the count, but not the version.
@@ -46,9 +47,18 @@ final class CollectionDump: SessionPart, @unchecked Sendable {
         shared.dumpTurns.take { [self, eventLoop = session.eventLoop] granted in
             eventLoop.execute { [self] in
                 turn = granted
-                if let page = firstPage.take() { add(page, completion) } else { read(from: 0, in: nil, completion) }
+                begin(completion)
             }
         }
+    }
+
+    private func begin(_ completion: @escaping Completion) {
+        // The wait ends, because an overrun budget disconnects the clients that have stopped reading.
+        if shared.settings.replies?.isOverrun == true, shared.dumpTurns.hasUnsentPayloads, !session.isClosed {
+            session.eventLoop.scheduleTask(in: .milliseconds(10)) { self.begin(completion) }
+            return
+        }
+        if let page = firstPage.take() { add(page, completion) } else { read(from: 0, in: nil, completion) }
     }
 
     /// Reads a page from the snapshot that `open` names, or else from the current value.
@@ -104,30 +114,29 @@ final class CollectionDump: SessionPart, @unchecked Sendable {
         let isComplete = builder?.finishStep() == true
         do throws(ServiceError) { try chargeMemory() } catch { return completion(.failure(error)) }
         guard isComplete else { return loop.execute { self.finish(completion) } }
+        unsent = DumpTurns.UnsentPayload(of: shared.dumpTurns)
         (hasBegun, turn) = (true, nil)
-        chargeUnsentBytes()
         completion(.success(ByteBuffer(string: "$\(builder?.byteCount ?? 0)\r\n")))
     }
 
     private func takePiece() -> ByteBuffer {
         var output = ByteBuffer(bytes: builder?.takePiece() ?? [])
-        if isFinished { output.writeStaticString("\r\n") }
-        chargeUnsentBytes()
+        if isFinished {
+            output.writeStaticString("\r\n")
+            unsent = nil
+        }
+        // A smaller charge is never refused.
+        try? chargeMemory()
         return output
     }
 
-    /// The reply budget disconnects a client that has stopped reading, but a huge payload would exhaust that budget.
-    private func chargeUnsentBytes() {
-        var bytes = builder?.memoryBytes ?? 0
-        if let budget = shared.settings.replies, builder?.byteCount ?? 0 <= shared.settings.argumentBytesMax {
-            replyCharge = ReplyCharge(exchange(&bytes, with: 0), to: budget)
-        }
-        // A smaller charge is never refused.
-        try? memory.resize(to: bytes)
-    }
-
+    /// The reply budget makes clients wait instead of refusing them, but a huge payload would exhaust that budget.
     private func chargeMemory() throws(ServiceError) {
-        try PayloadMemory.requireLength(builder?.byteCount ?? 0)
-        try memory.resize(to: builder?.memoryBytes ?? 0)
+        let (length, bytes) = (builder?.byteCount ?? 0, builder?.memoryBytes ?? 0)
+        try PayloadMemory.requireLength(length)
+        let budget = length <= shared.settings.argumentBytesMax ? shared.settings.replies : nil
+        replyCharge?.end()
+        replyCharge = budget.map { ReplyCharge(bytes, to: $0) }
+        try memory.resize(to: budget == nil ? bytes : 0)
     }
 }

@@ -14,7 +14,20 @@ final class DumpTurns: Sendable {
         deinit { turns.passOn() }
     }
 
+    /// Counts a complete payload as unsent until this object is released.
+    final class UnsentPayload: Sendable {
+        private let turns: DumpTurns
+
+        init(of turns: DumpTurns) {
+            self.turns = turns
+            turns.state.withLock { $0.unsentCount += 1 }
+        }
+
+        deinit { turns.state.withLock { $0.unsentCount -= 1 } }
+    }
+
     private struct State {
+        var unsentCount = 0
         /// With two turns, one huge collection does not hold up all others.
         var freeCount = 2
         /// Each connection has at most one DUMP here.
@@ -22,6 +35,8 @@ final class DumpTurns: Sendable {
     }
 
     private let state = Mutex(State())
+
+    var hasUnsentPayloads: Bool { state.withLock { $0.unsentCount > 0 } }
 
     /// Calls `start` on any thread, in the order of the calls.
     func take(_ start: @escaping Start) {

@@ -52,19 +52,22 @@ extension EndToEnd {
                 try cluster.connect(1).grow("RPUSH l %")
                 try cluster.connect(1).run("LTRIM l 0 119")
                 let (port, readers) = (try cluster.node(1).resp, DispatchGroup())
-                let lengths = Mutex<[Int]>([])
+                let results = Mutex<[String]>([])
                 for _ in 0..<8 {
                     readers.enter()
                     Thread.detachNewThread {
                         defer { readers.leave() }
-                        guard case .bulk(let bytes) = try? RESPConnection(port: port, within: 150).ask("DUMP", "l")
-                        else { return }
-                        lengths.withLock { $0.append(bytes.count) }
+                        let answer = Result { try RESPConnection(port: port, within: 150).ask("DUMP", "l") }
+                        let result =
+                            if case .success(.bulk(let bytes)) = answer { "\(bytes.count / 1_000_000) MB" } else {
+                                "\(answer)"
+                            }
+                        results.withLock { $0.append(result) }
                     }
                 }
                 readers.wait()
-                let seen = lengths.withLock { $0 }
-                #expect(seen.count == 8 && seen.allSatisfy { $0 > 12_000_000 }, "\(seen)")
+                let seen = results.withLock { $0 }
+                #expect(seen == Array(repeating: "12 MB", count: 8))
             }
         }
 
