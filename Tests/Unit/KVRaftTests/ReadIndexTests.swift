@@ -238,6 +238,27 @@ struct ReadIndexTests {
         #expect(cluster[2].ready.map(\.context) == [1])
     }
 
+    @Test func `overlapping rounds confirm only the reads that arrived before them`() {
+        var reads = LeaderReads()
+        let starts = (1...3).map { reads.add(from: ReplicaID(1), context: UInt64($0), index: 4, roundsMax: 2) }
+        #expect(starts == [true, true, false])
+        reads.confirm(1)
+        #expect(reads.takeReady()?.context == 1)
+        #expect(reads.takeReady() == nil)
+        #expect(reads.startNextRound(roundsMax: 2) == true)
+        reads.confirm(2)
+        #expect(reads.startNextRound(roundsMax: 2) == false)
+    }
+
+    @Test func `an answer to a follower covers its earlier requests, and no later one`() {
+        var reads = ForwardedReads(firstNumber: .max - 1)
+        let starts = (1...4).map { reads.add(UInt64($0), requestsMax: 3) }
+        #expect(starts == [true, true, true, false])
+        #expect(reads.answered(0) == [1, 2])
+        #expect(reads.answered(.max) == [])
+        #expect(reads.removeAll() == [3, 4])
+    }
+
     /// In a group with one voter, all read rounds count as confirmed.
     ///
     /// That must end when the group grows.

@@ -18,7 +18,7 @@ extension RaftCore {
         }
         guard forwardedReads.count < settings.pendingReadsMax else { throw .overloaded }
         if settings.plantedBugs.contains(.joinsEarlierReadIndex), forwardedReads.joinInFlight(context) { return }
-        if forwardedReads.add(context) { sendForwardedRead(to: leader) }
+        if forwardedReads.add(context, requestsMax: readRoundsMax) { sendForwardedRead(to: leader) }
     }
 
     // MARK: Leases
@@ -40,6 +40,9 @@ extension RaftCore {
 
     // MARK: At the leader
 
+    /// A lease remembers the start of only one round.
+    private var leaderRoundsMax: Int { settings.leaseNanoseconds > 0 ? 1 : readRoundsMax }
+
     private mutating func admitRead(from asking: ReplicaID, context: UInt64) {
         guard hasCommittedInTerm else {
             leaderReads.addEarly(from: asking, context: context)
@@ -50,7 +53,9 @@ extension RaftCore {
             answerRead(from: asking, context: context, index: log.commit)
             return
         }
-        if leaderReads.add(from: asking, context: context, index: log.commit) { askWhetherItLeads() }
+        if leaderReads.add(from: asking, context: context, index: log.commit, roundsMax: leaderRoundsMax) {
+            askWhetherItLeads()
+        }
     }
 
     private mutating func askWhetherItLeads() {
@@ -65,7 +70,7 @@ extension RaftCore {
         guard settings.asksQuickestForReads, settings.leaseNanoseconds == 0, leaderReads.quickest.isEmpty else {
             return
         }
-        for position in tracker.replicas.indices where tracker[position].confirmedRead >= leaderReads.started {
+        for position in tracker.replicas.indices where tracker[position].confirmedRead >= leaderReads.confirmed {
             let peer = tracker[position].replica
             if peer != replica, tracker.configuration.isVoter(peer) { leaderReads.quickest.append(peer) }
         }
@@ -84,7 +89,7 @@ extension RaftCore {
         while let read = leaderReads.takeReady() {
             answerRead(from: read.from, context: read.context, index: read.index)
         }
-        if leaderReads.startNextRound() { askWhetherItLeads() }
+        if leaderReads.startNextRound(roundsMax: leaderRoundsMax) { askWhetherItLeads() }
     }
 
     private mutating func confirmLease() {
@@ -152,7 +157,7 @@ extension RaftCore {
     }
 
     private mutating func startForwarding() {
-        if let leader, forwardedReads.startIfIdle() { sendForwardedRead(to: leader) }
+        if let leader, forwardedReads.startNext(requestsMax: readRoundsMax) { sendForwardedRead(to: leader) }
     }
 
     mutating func failForwardedReads() {

@@ -60,6 +60,8 @@ package struct RaftCore: Sendable {
     /// Whether the applied state is invalid and awaits a snapshot from the leader; the log is intact.
     package internal(set) var isRebuilding = false
 
+    /// How many rounds of heartbeats or requests for a read index may be in flight; the host may change it at any time.
+    package var readRoundsMax = 1
     var leaderReads = LeaderReads()
     var lease = LeaderLease()
     /// The host's clock, in nanoseconds.

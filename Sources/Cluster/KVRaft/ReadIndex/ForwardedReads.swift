@@ -2,11 +2,14 @@ import KVBase
 
 /// The reads that a follower forwards to its leader.
 ///
-/// One request is in flight at a time, and covers all reads that arrived before it was sent. Request numbers start at
-/// random and increase, so stale responses are recognized even across restarts.
+/// A request covers all reads that arrived before it was sent, including those of earlier requests. Only the latest
+/// request therefore needs resending. Request numbers start at random and increase, so stale responses are recognized
+/// even across restarts.
 struct ForwardedReads: Sendable {
+    /// The number of the latest request.
     private(set) var number: UInt64
-    private var inFlight: [UInt64] = []
+    /// The contexts of the reads whose requests are in flight, oldest first.
+    private var inFlight: [(request: UInt64, context: UInt64)] = []
     private var next: [UInt64] = []
     private var age = 0
 
@@ -19,36 +22,39 @@ struct ForwardedReads: Sendable {
     var isInFlight: Bool { !inFlight.isEmpty }
 
     /// Adds a read; returns whether the caller must now send a request, with `number` as its id.
-    mutating func add(_ context: UInt64) -> Bool {
+    mutating func add(_ context: UInt64, requestsMax: Int) -> Bool {
         next.append(context)
-        return startIfIdle()
+        return startNext(requestsMax: requestsMax)
     }
 
     /// For a planted bug: adds a read to the request that is already in flight, if there is one.
     mutating func joinInFlight(_ context: UInt64) -> Bool {
-        if isInFlight { inFlight.append(context) }
+        if isInFlight { inFlight.append((number, context)) }
         return isInFlight
     }
 
     /// Handles the leader's response to a read-index request, and returns the contexts of the reads that waited for it.
     ///
-    /// The result is empty if the response belongs to an earlier request.
+    /// The result is empty if that request is no longer in flight.
     mutating func answered(_ answered: UInt64) -> [UInt64] {
-        guard answered == number else { return [] }
-        defer { inFlight = [] }
-        return inFlight
+        guard let last = inFlight.lastIndex(where: { $0.request == answered }) else { return [] }
+        defer { inFlight.removeFirst(last + 1) }
+        age = 0
+        return inFlight[...last].map { $0.context }
     }
 
-    /// Starts the next request if reads are waiting and no request is in flight.
-    mutating func startIfIdle() -> Bool {
-        guard inFlight.isEmpty, !next.isEmpty else { return false }
-        swap(&inFlight, &next)
+    /// Starts the next request if reads are waiting and fewer than `requestsMax` are in flight.
+    mutating func startNext(requestsMax: Int) -> Bool {
+        let requestCount = inFlight.first.map { number &- $0.request &+ 1 } ?? 0
+        guard requestCount < requestsMax, !next.isEmpty else { return false }
+        if requestCount == 0 { age = 0 }
         number &+= 1
-        age = 0
+        for context in next { inFlight.append((number, context)) }
+        next.removeAll(keepingCapacity: true)
         return true
     }
 
-    /// Counts a tick; returns the age in ticks of the request in flight.
+    /// Counts a tick; returns for how many ticks requests have been in flight without any answer.
     mutating func tick() -> Int {
         guard isInFlight else { return 0 }
         age += 1
@@ -61,6 +67,6 @@ struct ForwardedReads: Sendable {
             inFlight = []
             next = []
         }
-        return inFlight + next
+        return inFlight.map { $0.context } + next
     }
 }

@@ -9,7 +9,7 @@ import KVBase
 ///   round number, and followers echo it.
 /// - Once a quorum has echoed a number, the reads of that round are ready: this replica was still the leader after they
 ///   arrived.
-/// - While a round is in flight, new reads join the next round, which starts as soon as the current round ends.
+/// - While `roundsMax` rounds are in flight, new reads join the next round, which starts as soon as one of them ends.
 /// - The first round after a tick goes to all voters. Until the next tick, rounds may go to only the fastest voters.
 struct LeaderReads: Sendable {
     struct Read: Sendable {
@@ -41,8 +41,8 @@ struct LeaderReads: Sendable {
     }
 
     /// Adds a read; returns whether to start a round for it.
-    mutating func add(from: ReplicaID, context: UInt64, index: LogIndex) -> Bool {
-        let startsRound = startRound()
+    mutating func add(from: ReplicaID, context: UInt64, index: LogIndex, roundsMax: Int = 1) -> Bool {
+        let startsRound = startRound(roundsMax: roundsMax)
         let position = startsRound ? started : started + 1
         waiting.append(Read(from: from, context: context, index: index, position: position))
         return startsRound
@@ -53,7 +53,7 @@ struct LeaderReads: Sendable {
         confirmed = max(confirmed, min(position, started))
     }
 
-    /// Whether the round in flight may have been sent only to the quickest followers.
+    /// Whether a round in flight may have been sent only to the quickest followers.
     var awaitsQuickest: Bool { !quickest.isEmpty && started > confirmed }
 
     /// Removes and returns the oldest read if a quorum has confirmed its round; otherwise returns nil.
@@ -62,14 +62,14 @@ struct LeaderReads: Sendable {
         return waiting.removeFirst()
     }
 
-    /// Starts a round if reads are waiting and none is in flight; returns whether it did.
-    mutating func startNextRound() -> Bool {
-        !waiting.isEmpty && startRound()
+    /// Starts a round if reads wait for one and there is room for it; returns whether it did.
+    mutating func startNextRound(roundsMax: Int) -> Bool {
+        waiting.last?.position ?? 0 > started && startRound(roundsMax: roundsMax)
     }
 
-    /// Starts a round unless one is in flight, even without waiting reads; returns whether it did.
-    mutating func startRound() -> Bool {
-        guard started == confirmed else { return false }
+    /// Starts a round if there is room for it, even without waiting reads; returns whether it did.
+    mutating func startRound(roundsMax: Int = 1) -> Bool {
+        guard started - confirmed < roundsMax else { return false }
         started += 1
         return true
     }

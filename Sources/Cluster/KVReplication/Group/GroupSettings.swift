@@ -15,6 +15,8 @@ package struct GroupSettings: Sendable {
     package var leases = false
     /// Whether a leader confirms reads with only the fastest majority of voters; see `RaftSettings`.
     package var asksQuickestForReads = true
+    /// Whether rounds for reads overlap if the nodes are far apart; see `ReadOverlap`.
+    package var overlapsReadRounds = true
     /// Whether a follower serves its own clients' linearizable reads, instead of forwarding them.
     package var followerReads = true
     /// Whether a follower leaves lease reads to its leader, instead of serving them like linearizable reads.

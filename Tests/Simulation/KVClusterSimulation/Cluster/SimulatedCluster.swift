@@ -154,6 +154,7 @@ final class SimulatedCluster: @unchecked Sendable {
         if !options.sessions || settings.node != NodeID(3) { settings.directReadsMin = 1 }
         if options.usesLoops { (settings.sleepingGroupsMin, settings.group.ticksBeforeSleep) = (1, 5) }
         settings.group.asksQuickestForReads = options.usesLoops
+        settings.group.overlapsReadRounds = options.usesLoops || options.sessions
         (settings.etcdLimits.fragmentBytes, settings.etcdLimits.unreadBytesMax) = (200, 512)
         let needsLevel = options.collections || options.changes || options.eviction || options.splits || options.etcd
         if options.faults.contains(.moves), !needsLevel { settings.featureLevel = 2 }

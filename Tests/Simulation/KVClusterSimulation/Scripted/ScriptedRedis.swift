@@ -44,6 +44,7 @@ final class ScriptedRedis {
             settings.shardCount = 4
             settings.placement.replicas = .all
             settings.foundingFeatureLevel = PeerProtocol.featureLevel
+            settings.group.overlapsReadRounds = true
             // The simulator's tiny sizes would add round trips.
             settings.group.entryBytesMax = 64 << 10
             settings.group.appendBytesMax = 1 << 20

@@ -21,6 +21,7 @@ extension GroupReplica {
     func beginReadRound() {
         let context = reads.beginRound(now: host.clock.monotonicNanoseconds, isOfFollower: core.role != .leader)
         catchUp()
+        if settings.overlapsReadRounds { core.readRoundsMax = reads.overlap.roundsMax }
         do {
             try core.readIndex(context: context)
         } catch {

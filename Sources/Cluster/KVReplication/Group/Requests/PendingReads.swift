@@ -126,6 +126,7 @@ struct PendingReads {
     private var lastRound = (count: 0, bytes: 0)
     /// The number of reads in all stages.
     private(set) var count = 0
+    private(set) var overlap = ReadOverlap()
 
     mutating func add(_ request: RoutedRequest, origin: Origin, isLeased: Bool) {
         if !isLeased, filling.items.isEmpty {
@@ -219,6 +220,7 @@ struct PendingReads {
     mutating func confirm(_ context: UInt64, at index: LogIndex, leaderTime: UInt64 = 0, now: UInt64) -> Batch? {
         guard var batch = rounds.removeValue(forKey: context) else { return nil }
         (batch.confirmed, batch.index) = (now, index)
+        overlap.noteRound(nanoseconds: now - min(now, batch.began))
         if batch.isOfFollower {
             guard leaderTime > 0 else {
                 count -= batch.readCount
