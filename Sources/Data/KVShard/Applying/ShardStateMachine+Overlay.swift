@@ -38,7 +38,8 @@ extension ShardStateMachine {
 
     /// Starts executing the next entry speculatively; `endTrials` must have ended the previous entry.
     func continueTrials(_ stamp: EntryStamp) {
-        (entry.mark.appliedIndex, entry.mark.loggedTime) = (stamp.index, max(entry.mark.loggedTime, stamp.time))
+        (entry.mark.appliedIndex, entry.mark.loggedTime) = (stamp.index, max(mark.loggedTime, stamp.time))
+        roundStart = RoundStart(of: &entry)
     }
 
     /// The memory used by the requests that `trial` has executed speculatively, in bytes.

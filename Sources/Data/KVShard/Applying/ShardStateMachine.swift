@@ -41,6 +41,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var stopsAtDamage = false
     /// Whether this is an overlay that tries requests before they are logged.
     var isTrying = false
+    /// Set if this overlay has taken part in an earlier round of the leader executor.
+    var roundStart: RoundStart?
     /// The lock row as of the last applied entry; nil until it is first needed.
     var cachedLock: ShardLock?
     /// Whether this is an overlay on a worker, which may read the disk and run for a long time.

@@ -27,6 +27,7 @@ package final class ComputedChanges: Sendable {
 extension ShardStateMachine {
     /// Ends an overlay's speculative entry, and returns its changes, if any.
     func endTrials() -> ComputedChanges? {
+        roundStart = nil
         var start = mark
         (start.appliedIndex, start.appliedTerm) = (entry.mark.appliedIndex, entry.mark.appliedTerm)
         start.loggedTime = entry.mark.loggedTime

@@ -5,7 +5,7 @@ import KVRequests
 /// Runs a round of the leader executor's jobs speculatively on overlays of a group's shards, and collects the writes.
 ///
 /// The overlays hold every row that the round's log entry changes. The next round can therefore reuse them before that
-/// entry is applied. Such a *continued* round cannot rebuild an overlay from the store, so it cannot undo a job.
+/// entry is applied.
 ///
 /// SAFETY: the overlays keep views into `copies`, which are freed only with this object.
 package final class GroupTrial<Store: RowStore> {
@@ -25,18 +25,16 @@ package final class GroupTrial<Store: RowStore> {
         case otherGroup
     }
 
-    /// The overlays are reused for the next round only while they are small, since some savepoints copy their rows.
+    /// The overlays are reused for the next round only while they are small, since each round copies their list of rows.
     private static var continuedRowsMax: Int { 2_048 }
 
     package private(set) var stamp: EntryStamp
     private var demand: EventDemand = []
     private var hasEnded = false
-    /// Whether the current round started while the previous round's log entry was still unapplied.
-    private(set) var isContinued = false
-    /// Whether any job has been rolled back.
-    ///
-    /// A rollback discards overlays, so the next round cannot continue from them.
-    private(set) var hasUndone = false
+    /// Whether the next round needs a new trial, because an overlay was lost or the shard map may be out of date.
+    private var isSpent = false
+    /// Whether a job of this round has been rolled back.
+    private var hasUndone = false
     package private(set) var writes: [Write] = []
     package private(set) var writtenBytes = 0
     /// Whether the writes exceed the limits of one entry.
@@ -57,6 +55,8 @@ package final class GroupTrial<Store: RowStore> {
     let pass: Pass?
     private let seed: (ShardID) -> ShardStateMachine<Store>.Seed?
     private var overlays = Overlays<Store>()
+    /// The overlays that a rollback has returned to the start of the round; they lack the round's remaining writes.
+    private var rewound = Overlays<Store>()
     private var copies = RequestArena()
     /// The value of `writtenBytes` when the current job started.
     private var jobStart = 0
@@ -90,7 +90,7 @@ package final class GroupTrial<Store: RowStore> {
     // MARK: Rounds
 
     package var canContinue: Bool {
-        !hasUndone && !needsParts
+        !isSpent && !needsParts
             && Limit.continuedTrialBytes.admits(overlays.all.reduce(copies.byteCount) { $0 + $1.trialBytes })
             && overlays.all.reduce(0) { $0 + $1.entry.known.count } <= Self.continuedRowsMax
     }
@@ -106,8 +106,9 @@ package final class GroupTrial<Store: RowStore> {
         for overlay in overlays.all { overlay.entry.demand = demand }
     }
 
-    /// Ends the round, and returns the changes of each shard whose overlay was not discarded by a rollback.
+    /// Ends the round, and returns the changes of each shard.
     package func endRound() -> [ComputedChanges] {
+        if hasUndone { rebuildOverlays() }
         hasEnded = true
         var all: [ComputedChanges] = []
         all.reserveCapacity(overlays.all.count)
@@ -115,24 +116,24 @@ package final class GroupTrial<Store: RowStore> {
         return all
     }
 
-    /// Starts another round on the same overlays.
-    ///
-    /// Its log entry must directly follow the previous round's entry.
-    package func continueRound(_ next: EntryStamp) {
-        precondition(
-            hasEnded && !hasUndone && next.index == stamp.index + 1,
-            "the overlays do not have the state before this entry"
-        )
-        (stamp, isContinued, hasEnded, writtenBytes) = (next, true, false, 0)
-        writes.removeAll(keepingCapacity: true)
-        for overlay in overlays.all { overlay.continueTrials(next) }
+    private func rebuildOverlays() {
+        for (shard, epoch) in rewound.all.map({ ($0.shard, $0.mark.epoch) }) + writes.map({ ($0.shard, $0.epoch) }) {
+            // Without this overlay, the leader runs the shard's commands as its followers do.
+            if !isSpent, (try? overlay(of: shard, epoch)) == nil { isSpent = true }
+        }
     }
 
-    /// Whether the last job must be rerun in a fresh round, after earlier entries have been applied.
-    package var needsAppliedState: Bool { isContinued && hasUndone }
-
-    private static var startsOver: ServiceError {
-        ServiceError(.unavailable, "the request must wait for earlier writes; try again")
+    /// Starts another round on the same overlays.
+    ///
+    /// Its log entry must directly follow the previous round's entry, or take its place if that round wrote nothing.
+    package func continueRound(_ next: EntryStamp) {
+        precondition(
+            hasEnded && !isSpent && (next.index == stamp.index + 1 || next.index == stamp.index && writes.isEmpty),
+            "the overlays do not have the state before this entry"
+        )
+        (stamp, hasUndone, hasEnded, writtenBytes) = (next, false, false, 0)
+        writes.removeAll(keepingCapacity: true)
+        for overlay in overlays.all { overlay.continueTrials(next) }
     }
 
     /// Splits the collected writes into parts for logging, and frees the overlays.
@@ -141,9 +142,11 @@ package final class GroupTrial<Store: RowStore> {
     package func takeParts() -> PartedWrite {
         // The parts must run with the seed that the overlay had. In a continued round, the store's mark is older.
         let states = Dictionary(
-            uniqueKeysWithValues: overlays.all.map { ($0.shard, (mark: $0.mark, stagedBytes: $0.trialHeldBytes)) }
+            uniqueKeysWithValues: (overlays.all + rewound.all).map {
+                ($0.shard, (mark: $0.mark, stagedBytes: $0.trialHeldBytes))
+            }
         )
-        overlays = Overlays()
+        (overlays, rewound, isSpent) = (Overlays(), Overlays(), true)
         var parted = PartedWrite(stamp, partBytes: limits.partBytes)
         let byShard = Dictionary(grouping: exchange(&writes, with: []), by: \.shard)
         for (shard, writes) in byShard.ordered(by: { $0.key < $1.key }) {
@@ -180,12 +183,13 @@ package final class GroupTrial<Store: RowStore> {
     /// Fails the running job because of an obstacle, and returns `error`.
     func failing(at obstacle: Obstacle, with error: ServiceError) -> ServiceError {
         if failure == nil { self.obstacle = obstacle }
+        if case .otherGroup = obstacle { isSpent = true }
         return failing(with: error)
     }
 
     /// Runs `body`, and rolls back its requests if `body` returns false or the job fails.
     ///
-    /// Failures are rare, so there is no undo log. Instead, the overlays are rebuilt from the remaining writes.
+    /// Failures are rare, so there is no undo log. Instead, the overlays run the round's remaining writes again.
     func attempt(_ body: () -> Bool) {
         let before = (count: writes.count, bytes: writtenBytes, needsParts: needsParts)
         defer { if pausedListing != nil { pausedListing = nil } }
@@ -194,12 +198,18 @@ package final class GroupTrial<Store: RowStore> {
         // A dry run is discarded as a whole.
         guard pass?.isDry != true else { return }
         hasUndone = true
-        if isContinued { fail(Self.startsOver) }
-        // A failed request may be partly staged, so discard all overlays.
-        if failure != nil { overlays = Overlays() }
-        for write in writes[before.count...] { overlays.remove(write.shard) }
+        // A failed request may be partly staged, in any overlay.
+        if failure != nil { for overlay in exchange(&overlays, with: Overlays()).all { rewind(overlay) } }
+        for write in writes[before.count...] { if let overlay = overlays.remove(write.shard) { rewind(overlay) } }
         writes.removeLast(writes.count - before.count)
         (writtenBytes, needsParts) = (before.bytes, before.needsParts)
+    }
+
+    /// Keeps what an overlay has from earlier rounds, if anything.
+    private func rewind(_ overlay: ShardStateMachine<Store>) {
+        guard let start = overlay.roundStart else { return }
+        start.restore(overlay, stamp)
+        rewound.add(overlay)
     }
 
     func spend(_ bytes: Int) {
@@ -230,22 +240,30 @@ package final class GroupTrial<Store: RowStore> {
     /// The overlay of one of the group's shards, without checking the shard's locks.
     func overlay(of shard: ShardID, _ epoch: Epoch) throws(ServiceError) -> ShardStateMachine<Store> {
         if let overlay = overlays[shard] { return overlay }
+        let overlay = if let kept = rewound.remove(shard) { kept } else { try makeOverlay(of: shard, epoch) }
+        let workBefore = overlay.trialWork
+        do {
+            for write in hasUndone ? writes : [] where write.shard == shard {
+                _ = try overlay.trial(try Request(write.request, from: .logged), workEnd: .max) { _ in }
+            }
+        } catch {
+            rewind(overlay)
+            throw failing(with: error)
+        }
+        spend(overlay.trialWork - workBefore)
+        overlays.add(overlay)
+        return overlay
+    }
+
+    private func makeOverlay(of shard: ShardID, _ epoch: Epoch) throws(ServiceError) -> ShardStateMachine<Store> {
         guard let seed = seed(shard), seed.mark.epoch == epoch else {
+            isSpent = true
             throw failing(with: ServiceError(.moving, "shard \(shard) is moving to another group; try again"))
         }
         let overlay = ShardStateMachine(overlaying: seed)
         (overlay.entry.allowance, overlay.entry.demand) = (Allowance(bytes: limits.bytesMax), demand)
         overlay.beginTrials(stamp)
         if let pass { overlay.entry.known.reserveCapacity(pass.work.participant(shard).rows.presentCount) }
-        do {
-            for write in hasUndone ? writes : [] where write.shard == shard {
-                _ = try overlay.trial(try Request(write.request, from: .logged), workEnd: .max) { _ in }
-            }
-        } catch {
-            throw failing(with: error)
-        }
-        spend(overlay.trialWork)
-        overlays.add(overlay)
         return overlay
     }
 

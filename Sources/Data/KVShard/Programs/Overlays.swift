@@ -19,8 +19,9 @@ struct Overlays<Store: RowStore> {
         all.append(overlay)
     }
 
-    mutating func remove(_ shard: ShardID) {
-        guard self[shard] != nil else { return }
+    mutating func remove(_ shard: ShardID) -> ShardStateMachine<Store>? {
+        guard let removed = self[shard] else { return nil }
         for overlay in exchange(&self, with: Overlays()).all where overlay.shard != shard { add(overlay) }
+        return removed
     }
 }

@@ -62,7 +62,6 @@ struct SequenceRun<Store: RowStore> {
                 !job.mustRepeat && !trial.needsParts && Limit.sequenceReplyBytes.admits(4 * (reply.value?.count ?? 0))
             return isKept
         }
-        if trial.needsAppliedState { return .resumable }
         guard trial.failure == nil else { return .nextRunsAlone }
         switch answer {
         case .success(let reply):

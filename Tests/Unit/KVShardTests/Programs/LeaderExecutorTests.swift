@@ -296,7 +296,7 @@ private final class ExecutorHarness {
         for isKept in [true, false, true] {
             trial.attempt { batch.bytes.withUnsafeBytes { trial.run($0) { sums.append($0.integer) } } && isKept }
         }
-        #expect(sums == [1, 2, 2] && trial.writes.count == 2 && !trial.canContinue)
+        #expect(sums == [1, 2, 2] && trial.writes.count == 2 && trial.canContinue)
     }
 
     @Test(arguments: [0, 1, 40]) func `a continued trial answers as the replicas do, however far they lag`(
@@ -401,13 +401,19 @@ private final class ExecutorHarness {
             }
             let round = try #require(trial)
             round.recordEvents(harness.bench.applier.demand)
-            for _ in 0..<below(8) { _ = harness.decide(on: round) { addRandomRequest(to: &$0, below) } }
+            for _ in 0..<below(10) {
+                round.attempt {
+                    _ = harness.decide(on: round) { addRandomRequest(to: &$0, below) }
+                    if below(12) == 0 { round.fail(ServiceError(.tooLarge, "on purpose")) }
+                    return below(8) > 0
+                }
+            }
             var entry = EntryBuilder()
             entry.appendAdvanceTime(shard: ShardID(UInt32(below(2))), epoch: Epoch(1))
             for write in round.writes { entry.append(write.request, shard: write.shard, epoch: write.epoch) }
             for changes in round.endRound() { harness.bench.applier[changes.shard]?.expect(changes) }
             unapplied.append((entry.take(), time))
-            if unapplied.count > 1 { try applyOldest() }
+            while unapplied.count > below(5) { try applyOldest() }
         }
         #expect(keptCount > 150)
     }

@@ -102,8 +102,8 @@ struct SequenceRunTests {
             $0.delete("c", .none, .returnPrevious)
             $0.append("b", "3")
         }
-        #expect(second.outcomes == [.number] && second.end == .resumable)
-        #expect(trial.needsAppliedState)
+        #expect(second.outcomes == [.number] && second.end == .nextRunsAlone)
+        #expect(trial.canContinue)
         for ran in [first, second] { try bench.apply(ran.payload) }
         #expect(try text("b") == "12")
         #expect(try text("c")?.utf8.count == 65_537)

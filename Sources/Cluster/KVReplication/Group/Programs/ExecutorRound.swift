@@ -78,19 +78,18 @@ final class ExecutorRound: @unchecked Sendable {
             changes = trial.endRound()
             return
         }
-        // A decision changes the random seed of shard 0. Parts carry the seed that the requests saw, unless a rollback
-        // in a continued round has lost it.
+        // A decision changes the random seed of shard 0. Parts carry the seed that the requests saw.
         guard trial.writes.contains(where: { $0.shard == .ofCoordinator }) else {
             // If no decision gets into the log after all, the next round may continue from this one.
             _ = trial.endRound()
             return
         }
-        if trial.needsAppliedState { mustRunAgain = true } else { parted = trial.takeParts() }
+        parted = trial.takeParts()
     }
 
     /// Runs requests in order until the round reaches a limit; call on a worker.
     ///
-    /// At least one request runs, unless the first request must wait until the previous round's entry is applied.
+    /// At least one request runs.
     func run(_ runner: (any ProgramRunner)?, _ clock: some Clock, plantedBugs: PlantedBugs = []) {
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
         defer { endRun() }
@@ -100,8 +99,6 @@ final class ExecutorRound: @unchecked Sendable {
         for program in programs {
             let writeCount = trial.writes.count
             let answer = program.bytes.withUnsafeBytes { job.run(submitted: $0) { clock.monotonicNanoseconds } }
-            // The jobs of a sequence that came before the undone one stay in this round.
-            if trial.needsAppliedState, job.sequencedCount ?? 0 == 0 { return }
             // Never report a request that can be a retry as having no effect, because an earlier attempt may have had one.
             let mayBeRetry = program.item.operation == .claim || program.item.operation == .inSession
             outcomes.append(
@@ -117,7 +114,7 @@ final class ExecutorRound: @unchecked Sendable {
             if case .failure(let error) = answer, let bytes = error.refusedStringBytes { refusedStringBytes = bytes }
             if trial.spansSlots { spanningCount += 1 }
             if trial.needsParts { parted = trial.takeParts() }
-            if trial.needsParts || trial.needsAppliedState || !Limit.executorRoundBytes.admits(trial.writtenBytes + 1)
+            if trial.needsParts || !Limit.executorRoundBytes.admits(trial.writtenBytes + 1)
                 || clock.monotonicNanoseconds >= end
             {
                 return
