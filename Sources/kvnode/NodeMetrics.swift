@@ -28,6 +28,7 @@ final class NodeMetrics: Sendable {
         .raftElectionsTotal, .raftLeaderChangesTotal, .raftMessagesRefusedTotal, .raftLeaseReadsTotal,
         .raftFollowerReadsTotal, .raftFollowerReadsForwardedTotal,
         .writeStallSecondsTotal, .keys, .dataBytes, .orphanedBytes, .orphansFoundTotal, .leaderScriptsTotal,
+        .unloggedScriptsTotal, .executorWritesTotal,
         .historyBytes, .historyOldestTime, .historyTrimsTotal, .groupLoop, .evictionUsedBytes, .evictionLimitBytes,
     ]
 
@@ -186,6 +187,8 @@ final class NodeMetrics: Sendable {
         registry.counter(.raftFollowerReadsForwardedTotal, id).set(group.readsPassedToLeader)
         registry.counter(.writeStallSecondsTotal, id).set(group.stalledNanoseconds)
         registry.counter(.leaderScriptsTotal, id).set(group.programs)
+        registry.counter(.unloggedScriptsTotal, id).set(group.unloggedPrograms)
+        registry.counter(.executorWritesTotal, id).set(group.plainWritesInRounds)
         registry.counter(.largeWritePartsTotal, id).set(group.writeParts)
         registry.counter(.orphansFoundTotal, id).set(group.orphans)
         registry.gauge(.groupLoop, id).set(Double(group.loop))

@@ -126,6 +126,10 @@ package enum PlantedBug: UInt8, CaseIterable, Sendable {
     case resendsUnknownSequence = 125
     /// A message in a sequence is published when the sequence is sent.
     case publishesBeforeCommit = 126
+    /// A round without an entry is answered before the entries that it saw are committed.
+    case answersFromUncommittedRound = 105
+    /// A round that saw a key expire logs no entry.
+    case leavesExpiryUnlogged = 106
 
     // MARK: Direct reads
 

@@ -50,6 +50,18 @@ extension Metric {
         labels: [.group],
         help: "Scripts and requests over several slots that this node ran as the group's leader."
     )
+    package static let unloggedScriptsTotal = Metric(
+        "kv_unlogged_scripts_total",
+        .counter,
+        labels: [.group],
+        help: "Scripts, transactions and sequences that changed nothing, and needed no log entry."
+    )
+    package static let executorWritesTotal = Metric(
+        "kv_executor_writes_total",
+        .counter,
+        labels: [.group],
+        help: "Plain writes that ran together with scripts, so that no script waited for their commit."
+    )
     package static let largeWritePartsTotal = Metric(
         "kv_large_write_parts_total",
         .counter,

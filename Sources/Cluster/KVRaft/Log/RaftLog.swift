@@ -21,7 +21,8 @@ package struct RaftLog: Sendable {
     private(set) var entries: Deque<Entry>
     package private(set) var lastIndex: LogIndex
     private(set) var given: LogIndex
-    private(set) var durable: LogIndex
+    /// The last index that is synced to this replica's disk.
+    package private(set) var durable: LogIndex
     /// The highest index that is known to be committed.
     package private(set) var commit: LogIndex
     private(set) var applying: LogIndex

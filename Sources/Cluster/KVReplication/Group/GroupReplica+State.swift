@@ -9,7 +9,7 @@ extension GroupReplica {
     /// Whether any caller is waiting for this replica to complete a write.
     package var hasWritesInFlight: Bool {
         !loggedWrites.isEmpty || leaderTerm?.proposals.filling.isEmpty == false || executorHoldsWrites
-            || leaderTerm?.executor.hasColdSequences == true
+            || leaderTerm?.executor.hasColdSequences == true || leaderTerm?.unloggedRounds.isEmpty == false
     }
     /// The total size of the pending writes, whether or not they have been proposed yet.
     var pendingWriteBytes: Int { loggedWrites.bytes + (leaderTerm?.proposals.bytes ?? 0) }
@@ -59,6 +59,8 @@ extension GroupReplica {
     package var readsAtFollower: UInt64 { counters.readsAtFollower }
     package var readsPassedToLeader: UInt64 { counters.readsPassedToLeader }
     package var programsRun: UInt64 { counters.programs }
+    package var unloggedPrograms: UInt64 { counters.unloggedPrograms }
+    package var plainWritesInRounds: UInt64 { counters.plainWritesInRounds }
     /// How many parts of large writes this replica has proposed.
     package var partsProposed: UInt64 { counters.parts }
     package var orphansFound: UInt64 { counters.collections }

@@ -104,6 +104,8 @@ package final class MetricsCollector: @unchecked Sendable {
                 readsPassedToLeader: group.readsPassedToLeader,
                 stalledNanoseconds: group.stalledTicks * core.settings.group.tickNanoseconds,
                 programs: group.programsRun,
+                unloggedPrograms: group.unloggedPrograms,
+                plainWritesInRounds: group.plainWritesInRounds,
                 writeParts: group.partsProposed,
                 orphans: group.orphansFound,
                 keyCounts: group.keyCounts,

@@ -26,6 +26,8 @@ package struct NodeMeasurements: Sendable {
         package var stalledNanoseconds: UInt64
         /// The number of scripts that this replica has run as leader.
         package var programs: UInt64
+        package var unloggedPrograms: UInt64
+        package var plainWritesInRounds: UInt64
         /// The number of parts of large writes that this node has proposed.
         package var writeParts: UInt64
         /// The number of orphaned collections that this replica has found as leader.

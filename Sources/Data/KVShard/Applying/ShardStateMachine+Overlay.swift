@@ -40,6 +40,18 @@ extension ShardStateMachine {
     func continueTrials(_ stamp: EntryStamp) {
         (entry.mark.appliedIndex, entry.mark.loggedTime) = (stamp.index, max(mark.loggedTime, stamp.time))
         roundStart = RoundStart(of: &entry)
+        hasReadUnknownKey = false
+    }
+
+    /// Whether a request may have missed a key or field that had not expired by `time`.
+    func mayHaveSeenExpiry(after time: UInt64) -> Bool {
+        let (known, now) = (entry.known, entry.mark.loggedTime)
+        guard now > time else { return false }
+        return hasReadUnknownKey
+            || known.positions.contains { position in
+                let row = known[position]
+                return row.isLive(at: time) && (!row.isLive(at: now) || row.kind.hasExpiredFields(at: now))
+            }
     }
 
     /// The memory used by the requests that `trial` has executed speculatively, in bytes.

@@ -43,6 +43,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var isTrying = false
     /// Set if this overlay has taken part in an earlier round of the leader executor.
     var roundStart: RoundStart?
+    /// Whether this overlay has read a key in this round without adding it to `entry.known`.
+    var hasReadUnknownKey = false
     /// The lock row as of the last applied entry; nil until it is first needed.
     var cachedLock: ShardLock?
     /// Whether this is an overlay on a worker, which may read the disk and run for a long time.

@@ -139,6 +139,7 @@ extension ShardStateMachine: CollectionRows {
                 let bytes = entry.arena.withUnsafeBytes { Array(UnsafeRawBufferPointer(rebasing: $0[row.bytes])) }
                 return KeyRow(kind: row.kind, expiresAt: row.expiresAt, bytes: bytes)
             }
+            hasReadUnknownKey = true
             return entry.collections.cleared.rawValue != 0 && entry.collections.cleared.contains(Database(of: key))
                 ? nil : try reader.keyRow(key, memoryOnly: !isOnWorker)
         }

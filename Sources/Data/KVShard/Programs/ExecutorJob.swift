@@ -303,7 +303,7 @@ extension Request {
 }
 
 extension Reply {
-    fileprivate var owned: Result<OwnedReply, ServiceError> {
+    var owned: Result<OwnedReply, ServiceError> {
         if let error { .failure(error) } else { .success(OwnedReply(copying: self)) }
     }
 }

@@ -62,6 +62,7 @@ extension GroupTrial {
             guard owner == group else { throw failing(at: .otherGroup, with: .listingApart) }
             if overlays.last?.shard != shard { overlays.append(try overlay(of: shard, epoch)) }
         }
+        for overlay in overlays { overlay.hasReadUnknownKey = true }
         spansSlots = true
         spend(Slot.count * Self.rowWorkBytes / 16)
         return try KeyMerge(overlays, range)

@@ -98,6 +98,12 @@ package final class GroupTrial<Store: RowStore> {
     /// Whether freeing the trial may take milliseconds.
     package var isLarge: Bool { overlays.all.reduce(copies.byteCount) { $0 + $1.trialBytes } > 8 << 20 }
 
+    /// Whether the round's results may rely on the expiry of a key or field that was still there at `time`.
+    package func mayHaveSeenExpiry(after time: UInt64) -> Bool {
+        // A rollback forgets which rows were read.
+        hasUndone || overlays.all.contains { $0.mayHaveSeenExpiry(after: time) }
+    }
+
     /// Chooses the keyspace events of the current round, before its first job.
     ///
     /// Events that need extra reads are left out, because those reads would count against the limits of a job.

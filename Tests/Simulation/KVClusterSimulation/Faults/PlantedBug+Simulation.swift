@@ -93,7 +93,8 @@ extension PlantedBug {
         case .readsHistoryByOldRange: (options.changes, options.splits) = (true, true)
         case .evictsProtectedDatabase, .evictsKeyWithoutExpiry: options.useEviction()
         case .logsWhatMayExceedLimit, .readOvertakesWatch, .partsUseStaleSeed, .flushIsOvertaken,
-            .repeatsReadOutOfOrder, .runsPastStoppedJob, .resendsUnknownSequence, .publishesBeforeCommit:
+            .repeatsReadOutOfOrder, .runsPastStoppedJob, .resendsUnknownSequence, .publishesBeforeCommit,
+            .answersFromUncommittedRound, .leavesExpiryUnlogged:
             if !options.sessions { options.useSessions() }
         case .readsStringWithoutSnapshot, .uploadKeepsHead, .resumesChangedString:
             if !options.strings { options.useStrings() }

@@ -31,8 +31,7 @@ extension GroupReplica {
             if isAsleep, !expirySweep.isClearAhead { wake() }
             if expirySweep.hasWork { listForTurns() }
         }
-        // The leader executor can start only once the whole log is applied. While it waits or runs, hold back removals
-        // like all other writes.
+        // The leader executor would have to wait until the removals are applied, so hold them back like other writes.
         if !executorHoldsWrites { leaderTerm?.proposeRemovals(in: self) }
         guard expirySweep.wantsRound else { return }
         let seeds = shards.seeds.values.filter { TabletRows.expiry.applies(to: $0.mark) }.ordered {

@@ -19,6 +19,8 @@ final class LeaderTerm {
     let number: Term
     var proposals: Proposals
     var executor = LeaderExecutor()
+    var unloggedRounds = UnloggedRounds()
+    var plainWriteCredit = PlainWriteCredit()
     var coldKeySampling = ColdKeySampling()
     var locks: LockKeeper.State
     var splitPause = SplitPause()
@@ -43,7 +45,7 @@ final class LeaderTerm {
             filled.forEachRequest { group.observer?.reroute($0.bytes, item: $0.item, origin: $1) }
         }
         stopLogging(in: group)
-        for program in executor.takeAll() { group.reroute(program) }
+        for program in unloggedRounds.take(dueBy: .max) + executor.takeAll() { group.reroute(program) }
         LockKeeper(self, group)?.giveBack()
     }
 }

@@ -10,8 +10,11 @@ struct ReplicaCounters: Sendable {
     /// Linearizable reads that this replica has accepted as a follower.
     var readsAtFollower: UInt64 = 0
     var readsPassedToLeader: UInt64 = 0
-    /// Programs that the leader executor ran and logged.
+    /// Programs that the leader executor ran.
     var programs: UInt64 = 0
+    /// Those of the programs that needed no log entry.
+    var unloggedPrograms: UInt64 = 0
+    var plainWritesInRounds: UInt64 = 0
     /// The number of entries that this replica has proposed as parts of large writes.
     var parts: UInt64 = 0
     /// Orphaned collections that the collector found.

@@ -61,8 +61,11 @@ final class RequestTimer {
         entry.payload.withUnsafeBytes { payload in
             var reader = EntryReader(payload)
             // The entry was applied, so decoding should not fail; a failure would only skip the slow log.
-            guard let command = try? reader.next() else { return }
-            noteSlow(command.request(in: payload), command.shard, requests, entry.index, stages)
+            while let command = try? reader.next() {
+                // An entry of the leader executor begins with placeholders.
+                guard command.request(in: payload).first != Operation.advanceTime.rawValue else { continue }
+                return noteSlow(command.request(in: payload), command.shard, requests, entry.index, stages)
+            }
         }
     }
 

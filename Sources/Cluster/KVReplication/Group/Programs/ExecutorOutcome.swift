@@ -9,8 +9,8 @@ struct ExecutorOutcome {
     /// Set if the request had no effect, and must wait for a lock or go to the coordinator.
     let obstacle: GroupTrial<Tablet>.Obstacle?
     let changesNothing: Bool
-    /// Whether the round's entry answers the request.
-    private(set) var isLogged = false
+    /// Whether `answer` is the request's reply, once the round is committed or confirmed.
+    private(set) var isFinal = false
 
     init(
         origin: Origin,
@@ -22,7 +22,12 @@ struct ExecutorOutcome {
     ) {
         (self.origin, self.answer, self.afterCommit) = (origin, answer, afterCommit)
         (self.obstacle, self.changesNothing) = (obstacle, changesNothing)
-        isLogged = obstacle == nil && !isMoving && lackOfRoom == nil && !isEmptySequence
+        isFinal = obstacle == nil && !isMoving && lackOfRoom == nil && !isEmptySequence
+    }
+
+    init(ofPlainWrite answer: Result<OwnedReply, ServiceError>, origin: Origin) {
+        (self.origin, self.answer, afterCommit, obstacle) = (origin, answer, [], nil)
+        (changesNothing, isFinal) = (false, true)
     }
 
     /// Whether the request needs a shard that is moving; if so, it had no effect and must be routed again.
@@ -37,6 +42,10 @@ struct ExecutorOutcome {
     fileprivate func deliver(after reply: borrowing Reply) {
         if changesNothing, let error = reply.error { return origin.fail(error.withoutEffect) }
         guard reply.outcome == .done else { return origin.complete(reply) }
+        deliver()
+    }
+
+    func deliver() {
         switch answer {
         case .failure(let error): origin.fail(error)
         case .success(let owned):

@@ -20,9 +20,13 @@ final class ExecutorRound: @unchecked Sendable {
     let programs: [HeldRequest]
     /// The outcomes of the requests that ran, which are a prefix of `programs`.
     private(set) var outcomes: [ExecutorOutcome] = []
-    /// How many of those requests used several slots.
+    /// A batch that `Proposals` has lent to this round; it runs after the programs.
+    let plainWrites: Proposals.Filling?
+    /// The outcomes of all `plainWrites`; empty if the batch must be logged on its own.
+    private var plainOutcomes: [ExecutorOutcome] = []
+    /// How many of the programs used several slots.
     private(set) var spanningCount = 0
-    /// The length of a string that one of those requests could have written only in pages.
+    /// The length of a string that one of the programs could have written only in pages.
     private(set) var refusedStringBytes: Int?
     let trial: GroupTrial<Tablet>
     /// The writes of the last request that ran, if they are too large for one entry and must be logged in parts.
@@ -48,16 +52,24 @@ final class ExecutorRound: @unchecked Sendable {
 
     init(
         _ programs: [HeldRequest],
+        plainWrites: Proposals.Filling?,
         _ trial: GroupTrial<Tablet>,
         millisecondsAhead: UInt64,
         shortage: DiskShortage?
     ) {
-        self.shortage = shortage
+        (self.plainWrites, self.shortage) = (plainWrites, shortage)
         (self.programs, self.trial, self.millisecondsAhead) = (programs, trial, millisecondsAhead)
     }
 
     var hasUnreadableKey: Bool {
         outcomes.contains { if case .failure(let error) = $0.answer { error.code == .corruption } else { false } }
+    }
+
+    var hasRunPlainWrites: Bool { !plainOutcomes.isEmpty }
+    /// Whether the round has neither writes nor messages, whose order the log must decide.
+    var changesNothing: Bool {
+        trial.writes.isEmpty && parted == nil && !hasRunPlainWrites && overtakenCount == 0
+            && outcomes.allSatisfy { $0.changesNothing && $0.afterCommit.isEmpty }
     }
 
     var stamp: EntryStamp { trial.stamp }
@@ -84,7 +96,8 @@ final class ExecutorRound: @unchecked Sendable {
             _ = trial.endRound()
             return
         }
-        parted = trial.takeParts()
+        // Plain writes must not depend on the feature level that parts need.
+        if hasRunPlainWrites { mustRunAgain = true } else { parted = trial.takeParts() }
     }
 
     /// Runs requests in order until the round reaches a limit; call on a worker.
@@ -92,7 +105,24 @@ final class ExecutorRound: @unchecked Sendable {
     /// At least one request runs.
     func run(_ runner: (any ProgramRunner)?, _ clock: some Clock, plantedBugs: PlantedBugs = []) {
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
-        defer { endRun() }
+        runPrograms(runner, clock, until: end, plantedBugs: plantedBugs)
+        // Behind a slow program, the plain writes may be about to time out, which would void the round.
+        if let plainWrites, hasRoom, clock.monotonicNanoseconds < end + Self.nanosecondsMax,
+            let answers = plainWrites.entry.payload.withUnsafeBytes({ trial.run(plainWrites: $0) })
+        {
+            plainOutcomes = zip(answers, plainWrites.origins).map { ExecutorOutcome(ofPlainWrite: $0, origin: $1) }
+        }
+        endRun()
+    }
+
+    private var hasRoom: Bool { !trial.needsParts && Limit.executorRoundBytes.admits(trial.writtenBytes + 1) }
+
+    private func runPrograms(
+        _ runner: (any ProgramRunner)?,
+        _ clock: some Clock,
+        until end: UInt64,
+        plantedBugs: PlantedBugs
+    ) {
         outcomes.reserveCapacity(programs.count)
         let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead, shortage: shortage)
         job.plantedBugs = plantedBugs
@@ -114,27 +144,31 @@ final class ExecutorRound: @unchecked Sendable {
             if case .failure(let error) = answer, let bytes = error.refusedStringBytes { refusedStringBytes = bytes }
             if trial.spansSlots { spanningCount += 1 }
             if trial.needsParts { parted = trial.takeParts() }
-            if trial.needsParts || !Limit.executorRoundBytes.admits(trial.writtenBytes + 1)
-                || clock.monotonicNanoseconds >= end
-            {
-                return
-            }
+            guard hasRoom, clock.monotonicNanoseconds < end else { return }
         }
     }
 
     /// Builds the round's entry: one placeholder command for each request that ran, followed by the writes.
     ///
-    /// A request is answered when its placeholder is applied. Read-only requests are logged too, to prove that the
-    /// state they read was current.
+    /// A request is answered when its placeholder is applied.
     func entry() -> Proposals.Filling {
         var filled = Proposals.Filling()
         filled.entry.reserveCapacity(min(trial.writtenBytes, Self.bytesMax) + 16 * outcomes.count)
         filled.origins.reserveCapacity(outcomes.count)
-        let answers = HeldAnswers(outcomes)
-        for position in outcomes.indices where outcomes[position].isLogged {
+        let answers = HeldAnswers(hasRunPlainWrites ? outcomes + plainOutcomes : outcomes)
+        for position in outcomes.indices where outcomes[position].isFinal {
             filled.entry.appendAdvanceTime(shard: programs[position].shard, epoch: programs[position].epoch)
             let deadline = programs[position].origin.deadline
             filled.origins.append(Origin(sink: answers, tag: UInt64(position), deadline: deadline))
+        }
+        if hasRunPlainWrites, let plainWrites {
+            filled.bytes = plainWrites.bytes
+            plainWrites.entry.payload.forEachCommand { command, _ in
+                let position = Int(command.ordinal)
+                let deadline = plainOutcomes[position].origin.deadline
+                filled.entry.appendAdvanceTime(shard: command.shard, epoch: command.epoch)
+                filled.origins.append(Origin(sink: answers, tag: UInt64(outcomes.count + position), deadline: deadline))
+            }
         }
         for write in trial.writes { filled.entry.append(write.request, shard: write.shard, epoch: write.epoch) }
         parted?.finish(&filled.entry)

@@ -5,10 +5,8 @@ import KVStorage
 
 /// The queue of programs that wait to run at the leader.
 ///
-/// While programs are queued, the leader holds back ordinary writes. Once the log is fully applied, a worker runs a
-/// batch of programs (a round), and the leader logs their changes as one entry. The held writes are logged next, so
-/// neither programs nor writes starve. If no writes were held, the next round starts immediately, on top of the
-/// previous round's unapplied changes.
+/// A worker runs a batch of programs (a round), and the leader logs their changes as one entry. Other writes are held
+/// back meanwhile. They run in the next round or are logged before it, so neither programs nor writes starve.
 struct LeaderExecutor {
     static var countMax: Int { Limit.executorJobs.value }
     static var bytesMax: Int { Limit.executorBytes.value }
@@ -20,8 +18,8 @@ struct LeaderExecutor {
     private var waiting: [HeldRequest] = []
     private var waitingBytes = 0
     private var cold = ColdSequences()
-    /// The overlays with the previous round's writes, kept until that round's entry is applied.
-    var lastTrial: GroupTrial<Tablet>?
+    /// The overlays with the earlier rounds' writes, kept until the last of their entries, at `index`, is applied.
+    var lastTrial: (trial: GroupTrial<Tablet>, index: LogIndex)?
 
     var hasWaiting: Bool { !waiting.isEmpty }
     var hasColdSequences: Bool { !cold.isEmpty }
@@ -64,7 +62,7 @@ struct LeaderExecutor {
         return waiting
     }
 
-    /// Whether enough programs are queued to justify a new round before the previous round is applied.
+    /// Whether enough programs are queued to justify a new round before the previous round is synced.
     func isWorthContinuing(after lastCount: Int?) -> Bool { waiting.count * 2 >= lastCount ?? 0 }
 
     /// Removes the programs for the next round from the queue, and returns them.

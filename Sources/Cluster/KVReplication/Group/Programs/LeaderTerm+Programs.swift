@@ -17,43 +17,51 @@ extension LeaderTerm {
         !group.executorWorker.isRunning && group.executorWorker.pause.lasts(at: group.host.clock.monotonicNanoseconds)
     }
 
-    /// Frees the previous round's overlays if its entry is applied, and then advances; call it after applying entries.
+    /// Answers rounds, frees overlays whose entries are applied, and then advances; call it after applying entries.
     func continueExecutor(in group: GroupReplica) {
-        if let trial = executor.lastTrial, trial.stamp.index <= group.core.log.applied || !group.isLeader {
+        if !unloggedRounds.isEmpty { answerUnloggedRounds(in: group) }
+        if let index = executor.lastTrial?.index, index <= group.core.log.applied || !group.isLeader {
             executor.lastTrial = nil
+            // These writes may have been waiting for the next round.
+            if !proposals.filling.isEmpty { group.askForTurn() }
         }
         if group.executorHoldsWrites { advanceExecutor(in: group) }
     }
 
     /// Starts the leader executor's next round, if possible.
     ///
-    /// All log entries must have been applied, except possibly the entry of the previous round.
+    /// Each log entry must have been applied, or come from an earlier round whose overlays were kept.
     func advanceExecutor(in group: GroupReplica) {
         if let round = group.executorWorker.round {
             if round.loggingDeadline != nil { logParts(of: round, in: group) }
             return
         }
         let (applied, lastIndex) = (group.core.log.applied, group.core.log.lastIndex)
-        guard group.isLeader, !group.mayBeReplaced, takesWrites(in: group), applied + 1 >= lastIndex,
+        guard group.isLeader, !group.mayBeReplaced, takesWrites(in: group),
             !pausesExecutor(in: group), let shards = group.shards
         else { return }
         let continued = applied == lastIndex ? nil : trialOfLastEntry(in: group)
-        guard continued != nil || applied == lastIndex else { return }
+        guard applied == lastIndex || continued != nil && isNextRoundDue(in: group) else { return }
         var programs = executor.takeRound(after: group.executorWorker.lastCount)
         programs.removeAll { program in
             guard !shards.serves(program.shard, program.epoch) else { return false }
             group.returnMoving(program)
             return true
         }
-        guard !programs.isEmpty, let locate = group.observer?.shardLocator else {
+        let takesPlainWrites = mayRunPlainWrites(in: group)
+        guard !programs.isEmpty || takesPlainWrites, let locate = group.observer?.shardLocator else {
             for program in programs { program.origin.fail(ServiceError(.unavailable, "the leader is still starting")) }
             return group.askForTurn()
         }
         let stamp = EntryStamp(index: group.core.log.lastIndex + 1, term: number, time: group.logTime)
         executor.lastTrial = nil
         continued?.continueRound(stamp)
+        let plainWrites = takesPlainWrites ? proposals.lendOldest() : nil
+        if let plainWrites { plainWriteCredit.spend(on: plainWrites) }
+        plainWriteCredit.earn(programs: programs.count)
         let round = ExecutorRound(
             programs,
+            plainWrites: plainWrites,
             continued ?? GroupTrial(group.id, shards.seeds, locate, stamp, limits: group.settings.atomicLimits),
             millisecondsAhead: group.millisecondsAhead,
             shortage: group.diskShortage
@@ -76,18 +84,35 @@ extension LeaderTerm {
     /// The value is nil while any reads wait in `expiryReads`. Those reads need an entry that logs the current time,
     /// and such an entry can be appended only between two rounds.
     private func trialOfLastEntry(in group: GroupReplica) -> GroupTrial<Tablet>? {
-        guard group.expiryReads.isEmpty, executor.isWorthContinuing(after: group.executorWorker.lastCount) else {
-            return nil
-        }
-        return executor.lastTrial.flatMap {
-            $0.stamp.index == group.core.lastIndex && $0.stamp.term == number ? $0 : nil
-        }
+        executor.lastTrial?.index == group.core.lastIndex && group.expiryReads.isEmpty ? executor.lastTrial?.trial : nil
+    }
+
+    /// Whether to start a round although earlier rounds are not applied.
+    ///
+    /// While the log is being synced, a further entry would only wait, so the programs had better gather.
+    private func isNextRoundDue(in group: GroupReplica) -> Bool {
+        let lastIndex = group.core.log.lastIndex
+        return group.core.log.durable == lastIndex
+            || group.core.log.applied + 1 == lastIndex && executor.hasWaiting
+                && executor.isWorthContinuing(after: group.executorWorker.lastCount)
+    }
+
+    /// Whether the waiting writes must be left for the next round, so that they do not end a series of rounds.
+    @inline(__always)
+    func continuesWithPlainWrites(in group: GroupReplica) -> Bool {
+        executor.lastTrial != nil && trialOfLastEntry(in: group) != nil && mayRunPlainWrites(in: group)
+    }
+
+    private func mayRunPlainWrites(in group: GroupReplica) -> Bool {
+        proposals.filling.count == 1 && !group.refusesWrites && group.millisecondsAhead == 0
+            && plainWriteCredit.covers(proposals.filling.last)
     }
 
     /// Fails the queued programs that are late, after giving up a large write whose next part is overdue.
     func expirePrograms(at now: UInt64, in group: GroupReplica) {
         if let deadline = group.executorWorker.round?.loggingDeadline, deadline <= now { stopLogging(in: group) }
         executor.expire(at: now)
+        if !unloggedRounds.isEmpty { expireUnloggedRounds(at: now) }
     }
 
     // MARK: Large writes
@@ -103,6 +128,7 @@ extension LeaderTerm {
     func stopLogging(in group: GroupReplica) {
         guard let round = group.executorWorker.round, round.loggingDeadline != nil else { return }
         group.executorWorker.round = nil
+        proposals.recallLent()
         executor.putBack(round.programs)
     }
 
@@ -137,6 +163,7 @@ extension LeaderTerm {
         let isNext = group.core.lastIndex + 1 == round.nextIndex || bugs.contains(.releasesExecutorEarly)
         let followsState = number == round.stamp.term ? isNext : bugs.contains(.proposesRoundInLaterTerm)
         return group.isLeader && !group.mayBeReplaced && followsState && !round.mustRunAgain
+            && (proposals.isLending || !round.hasRunPlainWrites)
     }
 
     func finish(_ round: ExecutorRound, in group: GroupReplica) {
@@ -160,12 +187,16 @@ extension LeaderTerm {
         round.releaseTrialIfLarge(on: group.host)
         executor.putBack(unfinished)
         guard group.isLeader, !group.isQuarantined else { return group.giveBack() }
-        if isValid { proposeEntry(of: round, in: group) }
+        let isBatchDone = isValid && round.hasRunPlainWrites
+        let isBatchDeclined = proposals.isLending && !isBatchDone
+        if isBatchDone { proposals.dropLent() } else { proposals.recallLent() }
+        if isValid { conclude(round, in: group) }
         for payload in postponed { proposeUpkeep(payload, in: group) }
         proposeRemovals(in: group)
-        if !group.mayBeReplaced { proposeWrites(in: group, isUrgent: true) }
-        group.executorWorker.lastCount =
-            executor.lastTrial != nil && group.core.lastIndex == round.stamp.index ? round.outcomes.count : nil
+        if !group.mayBeReplaced, isBatchDeclined || !continuesWithPlainWrites(in: group) {
+            proposeWrites(in: group, isUrgent: true)
+        }
+        group.executorWorker.lastCount = executor.lastTrial?.index == group.core.lastIndex ? round.outcomes.count : nil
     }
 
     /// If a program was blocked by a lock, queues it; if it needs another group, passes it to the coordinator.
@@ -189,12 +220,20 @@ extension LeaderTerm {
         }
     }
 
-    private func proposeEntry(of round: ExecutorRound, in group: GroupReplica) {
+    /// Logs a valid round if it needs an entry, and passes on the programs that it could not serve.
+    private func conclude(_ round: ExecutorRound, in group: GroupReplica) {
         let (programs, outcomes) = (round.programs, round.outcomes)
-        let unlogged = outcomes.indices.filter { !outcomes[$0].isLogged }
-        for position in unlogged where outcomes[position].isMoving { group.returnMoving(programs[position]) }
-        defer { for position in unlogged { passOn(programs[position], after: outcomes[position], in: group) } }
+        let unserved = outcomes.indices.filter { !outcomes[$0].isFinal }
+        for position in unserved where outcomes[position].isMoving { group.returnMoving(programs[position]) }
+        defer { for position in unserved { passOn(programs[position], after: outcomes[position], in: group) } }
         if let bytes = round.refusedStringBytes { group.requestPages(forStringOf: bytes) }
+        guard awaitReadIndex(for: round, in: group) else { return proposeEntry(of: round, in: group) }
+        let index = round.stamp.index - 1
+        if index > group.appliedIndex, round.trial.canContinue { executor.lastTrial = (round.trial, index) }
+        group.observer?.spannedSlots(group, count: round.spanningCount)
+    }
+
+    private func proposeEntry(of round: ExecutorRound, in group: GroupReplica) {
         let filled = round.entry()
         guard !filled.entry.isEmpty else { return }
         guard let index = try? group.propose(filled.entry.payload, for: filled, time: round.entryTime(in: group)) else {
@@ -202,8 +241,12 @@ extension LeaderTerm {
             return
         }
         for changes in round.changes { group.shards?.machine(of: changes.shard)?.expect(changes) }
-        if round.trial.canContinue, index == round.stamp.index { executor.lastTrial = round.trial }
-        group.counters.programs += UInt64(filled.origins.count)
+        if round.trial.canContinue, index == round.stamp.index { executor.lastTrial = (round.trial, index) }
+        if round.hasRunPlainWrites, let plainWrites = round.plainWrites {
+            group.timer.clockProposal(plainWrites, index: index, term: number)
+            group.counters.plainWritesInRounds += UInt64(plainWrites.items.count)
+        }
+        group.counters.programs += UInt64(round.outcomes.count { $0.isFinal })
         group.observer?.spannedSlots(group, count: round.spanningCount)
     }
 }

@@ -95,7 +95,9 @@ extension LeaderTerm {
 
     /// Proposes the turn's writes, unless the leader executor goes first.
     func advanceWrites(in group: GroupReplica) {
-        guard group.executorHoldsWrites, !pausesExecutor(in: group) else { return proposeWrites(in: group) }
+        guard group.executorHoldsWrites || continuesWithPlainWrites(in: group), !pausesExecutor(in: group) else {
+            return proposeWrites(in: group)
+        }
         StepBypass(term: self, group: group).advance()
         advanceExecutor(in: group)
         if group.executorWorker.isRunning, group.settings.plantedBugs.contains(.releasesExecutorEarly) {

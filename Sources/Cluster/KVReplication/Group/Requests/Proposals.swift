@@ -102,7 +102,11 @@ struct Proposals {
     }
 
     private(set) var filling = FillingQueue()
-    /// The total size of the requests in `filling`.
+    /// The oldest batch, while a round of the leader executor tries it.
+    ///
+    /// It keeps its place in the queue, so that later writes cannot overtake it if the round comes to nothing.
+    private var lent: Filling?
+    /// The total size of the requests in `filling` and `lent`.
     private(set) var bytes = 0
     private let entryBytesMax: Int
     private let plantedBugs: PlantedBugs
@@ -183,6 +187,7 @@ struct Proposals {
 
     /// After a split, readdresses the unproposed writes to the shards that now own their slots.
     mutating func relocate(by locate: ShardLocator) {
+        recallLent()
         for var filled in filling.takeAll() {
             filled.entry.take().withUnsafeBytes { payload in
                 for request in filled.requests(in: payload) {
@@ -222,6 +227,7 @@ struct Proposals {
     ///
     /// A batch that might not fit into one entry is split, and only its first part is returned.
     mutating func takeFilled() -> Filling? {
+        recallLent()
         guard var filled = filling.popFirst() else { return nil }
         lastEntry = (filled.items.count, filled.entry.size)
         if filled.mayOverflow, !plantedBugs.contains(.joinsFullEntry) {
@@ -238,13 +244,32 @@ struct Proposals {
         bytes -= count
     }
 
-    func hasLateWrites(at now: UInt64) -> Bool { filling.first?.origins.first?.deadline ?? .max <= now }
+    func hasLateWrites(at now: UInt64) -> Bool { (lent ?? filling.first)?.origins.first?.deadline ?? .max <= now }
 
     /// Fails the writes whose deadline has passed.
     mutating func expire(at now: UInt64, with error: ServiceError) {
+        if hasLateWrites(at: now) { recallLent() }
         while hasLateWrites(at: now), let first = filling.popFirst() {
             forget(bytes: first.bytes)
             for origin in first.origins { origin.fail(error) }
         }
     }
+
+    // MARK: Lending
+
+    /// False once the lent batch has been recalled; the round that ran it must then not be logged.
+    var isLending: Bool { lent != nil }
+
+    mutating func lendOldest() -> Filling? {
+        precondition(!isLending, "two rounds have borrowed writes")
+        lent = filling.popFirst()
+        return lent
+    }
+
+    /// Puts the lent batch back at the front of the queue.
+    @inline(__always)
+    mutating func recallLent() { if isLending, let batch = lent.take() { filling.prepend(contentsOf: [batch]) } }
+
+    /// Removes the lent batch, because its round now answers its callers.
+    mutating func dropLent() { if let batch = lent.take() { forget(bytes: batch.bytes) } }
 }
