@@ -66,6 +66,24 @@ import Testing
         #expect(try node.received() == "+OK\r\n")
     }
 
+    @Test func `a lease in use is renewed before it ends, and the renewal notices a flush`() throws {
+        let node = try RESPHarness(sharing: one) { $0.scripts.leaseMilliseconds = 100 }
+        _ = try node.call("EVALSHA", digest, "0")
+        let before = node.service.counts.requests
+        for _ in 0..<4 {
+            node.channel.embeddedEventLoop.advanceTime(by: .milliseconds(40))
+            #expect(
+                try node.send(encode(["EVALSHA", digest, "0"]) + encode(["EVALSHA", digest, "0"])) == ":1\r\n:1\r\n"
+            )
+        }
+        #expect(node.service.counts.requests == before + 4)
+        // This node has no lease to wait for, so the next call shows that it runs before the renewal is answered.
+        _ = try one.call("SCRIPT", "FLUSH")
+        node.channel.embeddedEventLoop.advanceTime(by: .milliseconds(40))
+        #expect(try node.call("EVALSHA", digest, "0") == ":1\r\n")
+        #expect(try node.call("EVALSHA", digest, "0").hasPrefix("-NOSCRIPT"))
+    }
+
     @Test func `with full disks, a node keeps a new one for itself`() throws {
         one.service.fail(with: ServiceError(.diskFull, "the disk of the leader is full"))
         #expect(try one.call("SCRIPT", "LOAD", "return 2").hasPrefix("$40"))

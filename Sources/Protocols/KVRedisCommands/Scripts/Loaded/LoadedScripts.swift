@@ -11,6 +11,16 @@ struct LoadedScripts {
     ///
     /// This is safe because SCRIPT FLUSH waits for all leases to expire before it answers.
     var leaseEnd = NIODeadline.distantPast
+    /// The time from which a use of the cache renews the lease in the background.
+    var renewalStart = NIODeadline.distantFuture
+
+    /// Returns whether the lease is valid, and whether the caller must renew it; only one caller renews each lease.
+    mutating func useLease(at now: NIODeadline) -> (isValid: Bool, mustRenew: Bool) {
+        guard now < leaseEnd else { return (false, false) }
+        guard now >= renewalStart else { return (true, false) }
+        renewalStart = .distantFuture
+        return (true, true)
+    }
 
     /// Clears the cache if the cluster reports a different time for the last SCRIPT FLUSH.
     ///

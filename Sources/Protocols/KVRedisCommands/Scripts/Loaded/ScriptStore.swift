@@ -53,8 +53,13 @@ struct ScriptStore: Sendable {
     // MARK: Finding
 
     /// Returns a cached script, or nil if it is missing or the cache's lease has expired.
+    ///
+    /// Renews an aging lease in the background. If that read fails, the lease expires as usual.
     func leased(_ digest: String) -> CachedScript? {
-        eventLoop.now < shared.loadedScripts.withLock({ $0.leaseEnd }) || !isUpgraded ? shared.script(digest) : nil
+        let now = eventLoop.now
+        let (isValid, mustRenew) = shared.loadedScripts.withLock { $0.useLease(at: now) }
+        if mustRenew { read(bucket: nil) { _ in } }
+        return isValid || !isUpgraded ? shared.script(digest) : nil
     }
 
     /// Updates this listener's cache from the cluster, so that it has the stored scripts with these digests.
@@ -211,12 +216,14 @@ struct ScriptStore: Sendable {
         var batch = RequestBatch()
         for (tag, key) in keys.enumerated() { key.withUnsafeBytes { batch.get($0, tag: UInt64(tag)) } }
         let (leaseEnd, before) = (eventLoop.now + lease, shared.loadedScripts.withLock { $0.flushedAt })
+        let renewalStart = eventLoop.now + TimeAmount.nanoseconds(lease.nanoseconds / 4)
         session.pipeline.gather(batch, from: shared.service) { replies in
             let result = replies.map { Self.decode($0, of: keys) }.mapError { RESPError($0) }
             if let time = try? result.get().summary.flushedAt {
                 shared.loadedScripts.withLock { loaded in
                     if loaded.learn(flushedAt: time, before: before) { shared.scripts.removeAll(sentBefore: time) }
                     loaded.leaseEnd = leaseEnd
+                    loaded.renewalStart = renewalStart
                 }
             }
             next(result)
