@@ -24,10 +24,17 @@ extension EndToEnd {
             )
         }
 
+        @Test func `the checker of pipelines finds lost, repeated and reordered commands`() throws {
+            let python = try #require(ForeignClients.systemPython)
+            try Command.run(python, ["scripts/lib/pipeline_load_test.py"]).successfulText()
+        }
+
         @Test(.thorough) func `chaos on real processes leaves a linearizable history and equal replicas`() throws {
             let run = try script(
                 "chaos",
-                ["--minutes", "0.35", "--seed", "11", "--only", "kill,halt,cut,cut-one-way,restart,join-and-leave"],
+                ["--minutes", "0.35", "--seed", "11", "--only", "kill,halt,cut,cut-one-way,restart,join-and-leave"] + [
+                    "--pipelines"
+                ],
                 within: 240
             )
             #expect(run.code == 0, "\(run.everything)")
