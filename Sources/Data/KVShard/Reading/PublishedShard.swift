@@ -26,7 +26,7 @@ package final class PublishedShard: Sendable {
             lockedSlots = nil
         }
         (rows, shard, revision) = (machine.store.view, machine.shard, machine.mark.revision)
-        accesses = machine.store.options.shared.accesses
+        accesses = machine.store.accessTable
         clocks = (loggedTime, wallTime)
     }
 

@@ -21,6 +21,8 @@ import Synchronization
 // `isInstalling`. All other state is atomic or in a mutex.
 package final class Tablet: @unchecked Sendable {
     package let options: TabletOptions
+    /// The same as `options.shared.accesses`; reading that from another module can copy all the options.
+    package let accessTable: AccessTable
     let environment: SSTableEnvironment
     var picker: CompactionPicker { CompactionPicker(options: options.compaction) }
     let snapshots: SnapshotRegistry
@@ -79,6 +81,7 @@ package final class Tablet: @unchecked Sendable {
         lastSequence: UInt64
     ) {
         self.options = options
+        accessTable = options.shared.accesses
         self.environment = environment
         self.manifest = manifest
         self.active = active
