@@ -2,6 +2,12 @@ package import KVBase
 package import KVRequests
 import KVStorage
 
+/// A handler has encoded the request, so decoding fails only at a ceiling of the format.
+private let undecodableCommand = ServiceError(
+    .tooLarge,
+    "a command cannot be logged, so nothing was done: keep each element within \(Limits.valueBytesMax) bytes"
+)
+
 /// One client request that runs on overlays: a program, a multi-slot request, or a request too long for one entry.
 ///
 /// Each call of `run` starts a new job, so the requests of a round can share one object.
@@ -67,7 +73,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         if !unlessDiscarded.isEmpty { unlessDiscarded = [] }
         mustRepeat = false
         if hasFullDisk { space = SpaceUse() } else { space = nil }
-        var answer = Result<OwnedReply, ServiceError>.failure(Self.undecodable)
+        var answer = Result<OwnedReply, ServiceError>.failure(undecodableCommand)
         let writeCount = trial.writes.count
         trial.attempt {
             guard let request = try? Request(bytes, from: .logged) else { return false }
@@ -117,7 +123,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         let bytes = isKept ? trial.keep(encoded) : encoded
         guard let request = try? Request(bytes),
             request.operation.mayBeInTransaction || request.operation == .transaction || request.operation == .across
-        else { return body(.failed(trial.failing(with: Self.undecodable))) }
+        else { return body(.failed(trial.failing(with: undecodableCommand))) }
         if isKept {
             trial.run(request, keptAs: bytes, body)
             return
@@ -133,14 +139,6 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
 
     package func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) throws(ServiceError) {
         try trial.visitKeys(in: range, body)
-    }
-
-    /// A handler has encoded the request, so decoding fails only at a ceiling of the format.
-    private static var undecodable: ServiceError {
-        ServiceError(
-            .tooLarge,
-            "a command cannot be logged, so nothing was done: keep each element within \(Limits.valueBytesMax) bytes"
-        )
     }
 
     // MARK: Requests
@@ -172,7 +170,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         case .claim(let stamp, let inner): claim(stamp, in: request.slot, inner, body)
         case .across(let bytes):
             guard let inner = try? Request(bytes, from: .logged) else {
-                return body(.failed(trial.failing(with: Self.undecodable)))
+                return body(.failed(trial.failing(with: undecodableCommand)))
             }
             if case .transaction(let requests) = inner.body { return transact(requests, body) }
             // A single-key command needs no multi-slot handling. It was wrapped in an `.across` request only because it
@@ -183,7 +181,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             guard let shift = shift(in: request.slot) else { return trial.runAcross(inner, body) }
             Self.inLoggedTime(bytes, shift).withUnsafeBytes { bytes in
                 guard let moved = try? Request(bytes, from: .logged) else {
-                    return body(.failed(trial.failing(with: Self.undecodable)))
+                    return body(.failed(trial.failing(with: undecodableCommand)))
                 }
                 trial.runAcross(moved) { $0.movingMoments(earlierBy: shift, isOfTransaction: false, body) }
             }
@@ -238,7 +236,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         var (reader, parts) = (ByteReader(encoded), [(request: Request, bytes: UnsafeRawBufferPointer)]())
         while !reader.isAtEnd {
             guard let bytes = try? reader.readLengthPrefixed(), let request = try? Request(bytes, from: .logged) else {
-                return body(.failed(trial.failing(with: Self.undecodable)))
+                return body(.failed(trial.failing(with: undecodableCommand)))
             }
             parts.append((request, bytes))
         }
@@ -278,7 +276,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         var kept = OwnedReply(.absent)
         let isOpen = settle(as: Reply(.absent), isKept: false) { kept = OwnedReply(copying: $0) }
         guard isOpen else { return kept.lend(body) }
-        var answer = Result<OwnedReply, ServiceError>.failure(Self.undecodable)
+        var answer = Result<OwnedReply, ServiceError>.failure(undecodableCommand)
         serve(bytes) { answer = $0.owned }
         switch answer {
         case .failure(let error): body(.failed(error))
