@@ -15,9 +15,15 @@ extension GroupReplica {
             if let last = effects.entriesToApply.last?.index { timer.clockCommit(through: last) }
             pipeline.append(effects.entriesToApply)
             for read in effects.readsReady where !barriers.confirm(read.context, at: read.index) {
-                leaderTerm?.unloggedRounds.confirm(read.context)
                 let now = host.clock.monotonicNanoseconds
-                if let declined = reads.confirm(read.context, at: read.index, leaderTime: read.leaderTime, now: now) {
+                if let began = leaderTerm?.unloggedRounds.confirm(read.context) {
+                    reads.overlap.noteRound(nanoseconds: now - min(now, began))
+                } else if let declined = reads.confirm(
+                    read.context,
+                    at: read.index,
+                    leaderTime: read.leaderTime,
+                    now: now
+                ) {
                     followerReads.decline(declined)
                 }
             }

@@ -10,8 +10,8 @@ extension GroupTrial {
 
     /// Runs the commands of an entry's payload as one job, and returns their results.
     ///
-    /// The result is nil if any write needs the disk, meets a lock or a limit, or has a long reply. No write has then
-    /// had an effect, and the caller logs the payload as it is.
+    /// The result is nil if a write's first key is on the disk, a write meets a lock or a limit, or the replies are long.
+    /// No write has then had an effect, and the caller logs the payload as it is.
     package func run(plainWrites payload: UnsafeRawBufferPointer) -> [Result<OwnedReply, ServiceError>]? {
         guard let requests = warmRequests(in: payload) else { return nil }
         var results: [Result<OwnedReply, ServiceError>] = []

@@ -100,8 +100,8 @@ package final class GroupTrial<Store: RowStore> {
 
     /// Whether the round's results may rely on the expiry of a key or field that was still there at `time`.
     package func mayHaveSeenExpiry(after time: UInt64) -> Bool {
-        // A rollback forgets which rows were read.
-        hasUndone || overlays.all.contains { $0.mayHaveSeenExpiry(after: time) }
+        // A rollback forgets which rows were read, and searching a large overlay would take too long.
+        hasUndone || !canContinue || overlays.all.contains { $0.mayHaveSeenExpiry(after: time) }
     }
 
     /// Chooses the keyspace events of the current round, before its first job.

@@ -1,4 +1,5 @@
 import KVBase
+import KVEnvironment
 import KVNode
 import KVNodeCore
 import KVReplication
@@ -84,7 +85,8 @@ import Testing
     @Test(arguments: [false, true]) func `a key that such a round found expired stays expired`(hasBug: Bool) throws {
         let redis = try ScriptedRedis { if hasBug { $0.group.plantedBugs = [.leavesExpiryUnlogged] } }
         try redis.ask(["SET n 1 EX 30"], at: leader)
-        redis.placed.cluster.host(leader).clock.wallOffsetMilliseconds += 40_000
+        let clock = try #require(try redis.placed.node(leader).steadyClock as? SteadyClock)
+        clock.set(clock.hostOffset + 40_000)
         #expect(try redis.ask(reading, at: leader).last == .null)
         redis.placed.crash(leader)
         try redis.placed.run(for: .seconds(2))

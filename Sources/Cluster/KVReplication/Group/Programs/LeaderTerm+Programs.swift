@@ -38,7 +38,7 @@ extension LeaderTerm {
         }
         let (applied, lastIndex) = (group.core.log.applied, group.core.log.lastIndex)
         guard group.isLeader, !group.mayBeReplaced, takesWrites(in: group),
-            !pausesExecutor(in: group), let shards = group.shards
+            !pausesExecutor(in: group), !unloggedRounds.isFull, let shards = group.shards
         else { return }
         let continued = applied == lastIndex ? nil : trialOfLastEntry(in: group)
         guard applied == lastIndex || continued != nil && isNextRoundDue(in: group) else { return }
@@ -100,7 +100,8 @@ extension LeaderTerm {
     /// Whether the waiting writes must be left for the next round, so that they do not end a series of rounds.
     @inline(__always)
     func continuesWithPlainWrites(in group: GroupReplica) -> Bool {
-        executor.lastTrial != nil && trialOfLastEntry(in: group) != nil && mayRunPlainWrites(in: group)
+        executor.lastTrial != nil && !unloggedRounds.isFull && trialOfLastEntry(in: group) != nil
+            && mayRunPlainWrites(in: group)
     }
 
     private func mayRunPlainWrites(in group: GroupReplica) -> Bool {

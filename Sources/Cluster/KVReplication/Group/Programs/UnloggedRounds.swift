@@ -16,19 +16,26 @@ struct UnloggedRounds {
         /// The last entry whose changes the round saw.
         let seenIndex: LogIndex
         var jobs: [(program: HeldRequest, outcome: ExecutorOutcome)]
+        /// When the read index was requested, in monotonic nanoseconds.
+        let began: UInt64
         var isConfirmed = false
     }
+
+    private static let countMax = 32
 
     private var rounds: Deque<Round> = []
 
     var isEmpty: Bool { rounds.isEmpty }
+    /// Whether the executor must pause, because each waiting round holds its requests and replies.
+    var isFull: Bool { rounds.count >= Self.countMax }
 
     mutating func add(_ round: Round) { rounds.append(round) }
 
-    /// Notes that a majority has confirmed a read index; other readers' contexts are ignored.
-    mutating func confirm(_ context: UInt64) {
-        guard let position = rounds.firstIndex(where: { $0.context == context }) else { return }
+    /// Notes a confirmed read index, and returns when it was requested; nil if `context` is another reader's.
+    mutating func confirm(_ context: UInt64) -> UInt64? {
+        guard let position = rounds.firstIndex(where: { $0.context == context }) else { return nil }
         rounds[position].isConfirmed = true
+        return rounds[position].began
     }
 
     mutating func takeReady(applied: LogIndex) -> Round? {
@@ -60,11 +67,11 @@ extension LeaderTerm {
         let jobs = zip(round.programs, round.outcomes).filter { $1.isFinal }.map { (program: $0, outcome: $1) }
         guard !jobs.isEmpty else { return false }
         let context = group.reads.makeContext()
-        group.catchUp()
         // The Raft core refuses if too many reads are waiting.
-        guard group.isLeader, (try? group.core.readIndex(context: context)) != nil else { return false }
+        guard (try? group.requestReadIndex(context)) != nil else { return false }
         let seenIndex = bugs.contains(.answersFromUncommittedRound) ? 0 : round.stamp.index - 1
-        unloggedRounds.add(UnloggedRounds.Round(context: context, seenIndex: seenIndex, jobs: jobs))
+        let now = group.host.clock.monotonicNanoseconds
+        unloggedRounds.add(UnloggedRounds.Round(context: context, seenIndex: seenIndex, jobs: jobs, began: now))
         group.counters.programs += UInt64(jobs.count)
         group.counters.unloggedPrograms += UInt64(jobs.count)
         return true

@@ -73,9 +73,8 @@ extension GroupReplica {
             return
         }
         let context = reads.makeContext()
-        catchUp()
         do {
-            try core.readIndex(context: context)
+            try requestReadIndex(context)
             barriers.add(
                 context,
                 deadline: host.clock.monotonicNanoseconds + settings.requestTimeoutNanoseconds,

@@ -20,13 +20,17 @@ extension GroupReplica {
 
     func beginReadRound() {
         let context = reads.beginRound(now: host.clock.monotonicNanoseconds, isOfFollower: core.role != .leader)
-        catchUp()
-        if settings.overlapsReadRounds { core.readRoundsMax = reads.overlap.roundsMax }
         do {
-            try core.readIndex(context: context)
+            try requestReadIndex(context)
         } catch {
             abandonReadRound(context)
         }
+    }
+
+    func requestReadIndex(_ context: UInt64) throws {
+        catchUp()
+        if settings.overlapsReadRounds { core.readRoundsMax = reads.overlap.roundsMax }
+        try core.readIndex(context: context)
     }
 
     /// Returns the reads of a round that has failed to the router.

@@ -126,7 +126,7 @@ struct PendingReads {
     private var lastRound = (count: 0, bytes: 0)
     /// The number of reads in all stages.
     private(set) var count = 0
-    private(set) var overlap = ReadOverlap()
+    var overlap = ReadOverlap()
 
     mutating func add(_ request: RoutedRequest, origin: Origin, isLeased: Bool) {
         if !isLeased, filling.items.isEmpty {
