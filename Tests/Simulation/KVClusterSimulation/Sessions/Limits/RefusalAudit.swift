@@ -63,6 +63,9 @@ struct RefusalAudit {
         case nil: return false
         case .request(let measure): return measure(exchange) > value
         case .data(let factor):
+            // SPOP reads random pages until it hits a member, so the set's size does not bound its reads.
+            let countsReads = limit == .atomicReadBytes || limit == .commandReadBytes
+            if countsReads, exchange.request.commands.contains(where: { $0.verb == .spop }) { return true }
             exchange.dataBytesMin = min(exchange.dataBytesMin ?? .max, value / factor)
             return true
         case .requestsInFlight: return inFlight(during: span).reduce(0) { $0 + $1.requestCountMax } > value
