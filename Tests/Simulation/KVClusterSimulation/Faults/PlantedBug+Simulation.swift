@@ -9,6 +9,7 @@ extension PlantedBug {
         .followerReadsWithoutIndex, .answersFollowerWithoutQuorum, .logCompletesBeforeSync, .skipsRollCall,
         .viewJoinsRunningRound, .publishesViewOfOldTerm, .publishesMovedShard, .viewOvertakesRoutedRead,
         .backsUpAcrossRound, .restoresByTimeAlone, .sweepsForeignRow, .cleansUnderSnapshot, .chasesLoad,
+        .leavesExpiryUnlogged,
     ]
 
     /// These bugs need a run with two sites, which they leave as it is.
@@ -94,7 +95,7 @@ extension PlantedBug {
         case .evictsProtectedDatabase, .evictsKeyWithoutExpiry: options.useEviction()
         case .logsWhatMayExceedLimit, .readOvertakesWatch, .partsUseStaleSeed, .flushIsOvertaken,
             .repeatsReadOutOfOrder, .runsPastStoppedJob, .resendsUnknownSequence, .publishesBeforeCommit,
-            .answersFromUncommittedRound, .leavesExpiryUnlogged:
+            .answersFromUncommittedRound:
             if !options.sessions { options.useSessions() }
         case .readsStringWithoutSnapshot, .uploadKeepsHead, .resumesChangedString:
             if !options.strings { options.useStrings() }
