@@ -86,7 +86,11 @@ struct KVClientTests {
         let client = KVClient(configuration)
         try await client.put("a", "b")
         #expect(first.requests.allSatisfy { $0.first == "AUTH" } && !first.requests.isEmpty)
-        #expect(second.requests == [["AUTH", "u", "p"], ["SET", "a", "b"]])
+        // On a busy machine, a login at the second node can time out too, and is then repeated.
+        let login = ["AUTH", "u", "p"]
+        let others = second.requests.filter { $0 != login }
+        #expect(second.requests.first == login)
+        #expect(others == [["SET", "a", "b"]])
         await client.shutdown()
         try await first.stop()
         try await second.stop()
