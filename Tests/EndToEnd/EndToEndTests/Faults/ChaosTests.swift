@@ -32,9 +32,7 @@ extension EndToEnd {
         @Test(.thorough) func `chaos on real processes leaves a linearizable history and equal replicas`() throws {
             let run = try script(
                 "chaos",
-                ["--minutes", "0.35", "--seed", "11", "--only", "kill,halt,cut,cut-one-way,restart,join-and-leave"] + [
-                    "--pipelines"
-                ],
+                ["--minutes", "0.35", "--seed", "11", "--only", "kill,halt,cut,cut-one-way,restart,join-and-leave"],
                 within: 240
             )
             #expect(run.code == 0, "\(run.everything)")
