@@ -19,6 +19,7 @@ TESTS = Environment(ROOT / ".build/python", ROOT / "scripts/python-requirements.
 COMMON = Environment(ROOT / ".build/apps/common", APPS / "requirements-common.txt")
 ARQ = Environment(ROOT / ".build/apps/arq", APPS / "requirements-arq.txt")
 QUEUES = Environment(ROOT / ".build/apps/queues", APPS / "requirements-queues.txt")
+GLIDE = Environment(ROOT / ".build/apps/glide", APPS / "requirements-glide.txt")
 
 
 @dataclasses.dataclass(frozen=True)

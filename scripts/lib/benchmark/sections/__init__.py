@@ -2,6 +2,7 @@
 
 from benchmark.sections import (
     changes,
+    client_libraries,
     cluster,
     collection_types,
     engine,
@@ -22,7 +23,8 @@ from benchmark.sections import (
 
 OVERVIEW = overview.MEASUREMENTS
 SECTIONS = {
-    "cluster": [*cluster.MEASUREMENTS, equal_work.EQUAL_WORK, equal_work.EQUAL_WORK_WITH_TLS],
+    "cluster": [*cluster.MEASUREMENTS, equal_work.EQUAL_WORK, equal_work.EQUAL_WORK_WITH_TLS,
+                client_libraries.CLIENTS],
     "types": collection_types.MEASUREMENTS + messaging.MEASUREMENTS,
     "strings": strings.MEASUREMENTS,
     "changes": changes.MEASUREMENTS,

@@ -29,6 +29,11 @@ WORKLOADS = {
 SYNC_SECONDS_MAX = 60
 
 
+def choose_peer() -> tuple[str, str]:
+    """The other system's name and program. Debian 12 has no Valkey."""
+    return ("Valkey", "valkey-server") if shutil.which("valkey-server") else ("Redis", "redis-server")
+
+
 def replicated(bed: Testbed, program: str, copies: int, tls: Certificates | None) -> Store:
     """A primary and its replicas, which all sync every write. With TLS, the plain ports serve only this script."""
 
@@ -51,8 +56,7 @@ def replicated(bed: Testbed, program: str, copies: int, tls: Certificates | None
 
 def compare_copies(bed: Testbed, plan: Plan, table: str, copies: int, tls: Certificates | None = None) -> Figures:
     """`table` is the figures' table in minimums.toml."""
-    # Debian 12 has no Valkey.
-    peer, program = ("Valkey", "valkey-server") if shutil.which("valkey-server") else ("Redis", "redis-server")
+    peer, program = choose_peer()
     keys = plan.count(100_000, least=256)
     amount = "one synced copy" if copies == 1 else "three synced copies"
     group = f"Equal work{' with TLS' if tls else ''}: {amount} in kv and in {peer}"
