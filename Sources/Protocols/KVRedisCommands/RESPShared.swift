@@ -61,6 +61,15 @@ package final class RESPShared: Sendable {
         var scanScope = ScanScope()
     }
 
+    /// The target of weak references, which would slow down the listener's own reference counting.
+    private final class Registry: Sendable {
+        let state = Mutex(State())
+
+        var sessions: [RedisSession] {
+            state.withLock { $0.members.values.compactMap(\.session).ordered { $0.info.id < $1.info.id } }
+        }
+    }
+
     let service: any KeyValueService
     /// Checks passwords; nil if the server has no access control.
     let authenticator: Authenticator?
@@ -131,7 +140,7 @@ package final class RESPShared: Sendable {
     let dataLimitRefusals: Counter
     let functions = Mutex(KnownCatalog())
     let packing = PackingLimits()
-    private let state = Mutex(State())
+    private let registry = Registry()
 
     package init(
         _ service: any KeyValueService,
@@ -258,7 +267,7 @@ package final class RESPShared: Sendable {
     package func refreshClusterMap() { service.status { [self] in note($0) } }
 
     private func loop(of eventLoop: any EventLoop) -> LoopContext {
-        state.withLock { state in
+        registry.state.withLock { state in
             if let known = state.loops[ObjectIdentifier(eventLoop)] { return known }
             let made = LoopContext(eventLoop, self)
             state.loops[ObjectIdentifier(eventLoop)] = made
@@ -267,7 +276,7 @@ package final class RESPShared: Sendable {
     }
 
     private func register(remoteAddress: String, localAddress: String) -> ClientInfo? {
-        let info = state.withLock { state -> ClientInfo? in
+        let info = registry.state.withLock { state -> ClientInfo? in
             guard !state.isStopping, state.members.count < connectionsMax.load(ordering: .relaxed) else { return nil }
             state.lastID += 1
             let info = ClientInfo(
@@ -289,11 +298,11 @@ package final class RESPShared: Sendable {
         return info
     }
 
-    func clientInfo(withID id: UInt64) -> ClientInfo? { state.withLock { $0.members[id]?.info } }
+    func clientInfo(withID id: UInt64) -> ClientInfo? { registry.state.withLock { $0.members[id]?.info } }
 
     /// Registers an open session, and drains it if the listener is already stopping.
     func attach(_ session: RedisSession) {
-        let isStopping = state.withLock { state in
+        let isStopping = registry.state.withLock { state in
             state.members[session.info.id]?.session = session
             return state.isStopping
         }
@@ -302,7 +311,7 @@ package final class RESPShared: Sendable {
 
     /// Unregisters a client that has disconnected.
     func remove(_ info: ClientInfo) {
-        let actions = state.withLock { state -> [@Sendable () -> Void]? in
+        let actions = registry.state.withLock { state -> [@Sendable () -> Void]? in
             guard state.members.removeValue(forKey: info.id) != nil else { return nil }
             guard state.members.isEmpty else { return [] }
             defer { state.whenEmpty = [] }
@@ -315,7 +324,7 @@ package final class RESPShared: Sendable {
 
     /// All clients, sorted by id.
     var clients: [ClientInfo] {
-        state.withLock { $0.members.values.map(\.info).ordered { $0.id < $1.id } }
+        registry.state.withLock { $0.members.values.map(\.info).ordered { $0.id < $1.id } }
     }
 
     /// A closure that changes the connection limit.
@@ -324,17 +333,18 @@ package final class RESPShared: Sendable {
     }
 
     /// All open sessions, sorted by id.
-    package var sessions: [RedisSession] {
-        state.withLock { $0.members.values.compactMap(\.session).ordered { $0.info.id < $1.info.id } }
-    }
+    package var sessions: [RedisSession] { registry.sessions }
 
-    func session(_ id: UInt64) -> RedisSession? { state.withLock { $0.members[id]?.session } }
+    /// A closure that returns `sessions`, and does not keep the listener alive.
+    var sessionSource: @Sendable () -> [RedisSession] { { [weak registry] in registry?.sessions ?? [] } }
+
+    func session(_ id: UInt64) -> RedisSession? { registry.state.withLock { $0.members[id]?.session } }
 
     /// Updates the cluster map and the nodes' addresses.
     @discardableResult
     func note(_ status: NodeStatus) -> ClusterMap {
         let (map, now) = (ClusterMap(status), settings.now())
-        state.withLock { state in
+        registry.state.withLock { state in
             for node in map.nodes { state.addresses[node.id] = node.address }
             (state.status, state.map) = (status, map)
             state.scanScope.follow(map, now: now)
@@ -343,13 +353,13 @@ package final class RESPShared: Sendable {
     }
 
     /// The node's status as of the last refresh, for callers that cannot wait; nil before the first refresh.
-    var latestStatus: NodeStatus? { state.withLock { $0.status } }
+    var latestStatus: NodeStatus? { registry.state.withLock { $0.status } }
 
     /// Where Cluster clients reach a node.
-    func address(of node: NodeID) -> ClientAddress? { state.withLock { $0.addresses[node] } }
+    func address(of node: NodeID) -> ClientAddress? { registry.state.withLock { $0.addresses[node] } }
 
     /// The latest cluster map; nil before the first refresh, and on the listener that does not redirect clients.
-    var clusterMap: ClusterMap? { settings.isRedirecting ? state.withLock { $0.map } : nil }
+    var clusterMap: ClusterMap? { settings.isRedirecting ? registry.state.withLock { $0.map } : nil }
 
     /// Fetches the current cluster map.
     ///
@@ -377,11 +387,11 @@ package final class RESPShared: Sendable {
         guard settings.isRedirecting else { return answer(nil) }
         service.status { [self] status in
             let map = note(status)
-            answer(state.withLock { $0.scanScope }.slots(map, connectedAt: client.connectedAt))
+            answer(registry.state.withLock { $0.scanScope }.slots(map, connectedAt: client.connectedAt))
         }
     }
 
-    package var clientCount: Int { state.withLock { $0.members.count } }
+    package var clientCount: Int { registry.state.withLock { $0.members.count } }
 
     /// Whether a user exists; `default` always does, because unauthenticated clients have that name.
     func isUser(_ name: String) -> Bool { name == "default" || authenticator?.control.user(name) != nil }
@@ -401,7 +411,7 @@ package final class RESPShared: Sendable {
 
     /// Stops admitting clients, and returns the open sessions.
     package func beginStop(whenEmpty: @escaping @Sendable () -> Void) -> [RedisSession] {
-        let (sessions, isEmpty) = state.withLock { state in
+        let (sessions, isEmpty) = registry.state.withLock { state in
             state.isStopping = true
             if !state.members.isEmpty { state.whenEmpty.append(whenEmpty) }
             return (state.members.values.compactMap(\.session), state.members.isEmpty)
@@ -410,5 +420,5 @@ package final class RESPShared: Sendable {
         return sessions
     }
 
-    package var isStopping: Bool { state.withLock { $0.isStopping } }
+    package var isStopping: Bool { registry.state.withLock { $0.isStopping } }
 }

@@ -7,8 +7,8 @@ import Synchronization
 extension RESPShared {
     /// Rechecks subscribers, tracking clients, monitors and blocked clients when users change or the node is cut off.
     func superviseListeners() {
-        let review: @Sendable () -> Void = { [weak self] in
-            for sessions in Dictionary(grouping: self?.sessions ?? [], by: { ObjectIdentifier($0.loop) }).values {
+        let review: @Sendable () -> Void = { [sessionSource] in
+            for sessions in Dictionary(grouping: sessionSource(), by: { ObjectIdentifier($0.loop) }).values {
                 sessions[0].loop.eventLoop.execute {
                     for session in sessions {
                         session.subscriber.reviewListener()
