@@ -164,7 +164,7 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
     private func moveOrFail(after error: ServiceError, changesNothing: Bool) {
         if let move = placement.move(after: error) { return moveToLeader(move) }
         let shown = session.replies.moved(error) ?? (changesNothing ? error.withoutEffect : error)
-        if changesNothing { session.readGuard.noteFailure(of: sequence, shown) }
+        if order.isReadOnly { session.readGuard.noteFailure(of: sequence, shown) }
         fail(shown.respLine)
     }
 
