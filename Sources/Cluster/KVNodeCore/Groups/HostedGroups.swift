@@ -76,11 +76,15 @@ package final class HostedGroups: @unchecked Sendable {
     }
 
     /// Waits for the barrier of every group, one after the other.
-    package func barrier(_ groups: [GroupReplica], _ completion: @escaping @Sendable (ServiceError?) -> Void) {
+    package func barrier(
+        _ groups: [GroupReplica],
+        forListing: Bool = false,
+        _ completion: @escaping @Sendable (ServiceError?) -> Void
+    ) {
         guard let first = groups.first else { return completion(nil) }
         let rest = Array(groups.dropFirst())
-        first.barrier { [self] error in
-            if let error { completion(error) } else { barrier(rest, completion) }
+        first.barrier(forListing: forListing) { [self] error in
+            if let error { completion(error) } else { barrier(rest, forListing: forListing, completion) }
         }
     }
 

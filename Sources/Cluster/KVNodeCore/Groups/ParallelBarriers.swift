@@ -22,6 +22,7 @@ package final class ParallelBarriers: @unchecked Sendable {
         for groups: [GroupReplica],
         nanoseconds: UInt64,
         on home: any Scheduler,
+        forListing: Bool = false,
         _ completion: @escaping Completion
     ) {
         guard !groups.isEmpty else { return completion([], nil) }
@@ -31,7 +32,7 @@ package final class ParallelBarriers: @unchecked Sendable {
             barriers.failure = ServiceError(.timeout, "a group did not confirm the read in time; try again")
             barriers.finish()
         }
-        for group in groups { group.barrier { [weak group] in barriers.note(group, $0) } }
+        for group in groups { group.barrier(forListing: forListing) { [weak group] in barriers.note(group, $0) } }
     }
 
     private func note(_ group: GroupReplica?, _ error: ServiceError?) {

@@ -235,14 +235,15 @@ package final class Scans: @unchecked Sendable {
             if let failure, found.isEmpty { completion(.failure(failure)) } else { completion(.success(found)) }
         }
         guard query.consistency != .stale else { return pin(owners, nil) }
-        ParallelBarriers.wait(for: owners, nanoseconds: core.settings.leaderWaitNanoseconds, on: core.home, pin)
+        let patience = core.settings.leaderWaitNanoseconds
+        ParallelBarriers.wait(for: owners, nanoseconds: patience, on: core.home, forListing: true, pin)
     }
 
     // MARK: Without placement
 
     private func pinAllShards(_ query: ShardQuery, _ completion: @escaping @Sendable (Pinned) -> Void) {
         // Wait for a barrier in every data group, because a lagging replica may not know that a shard has moved away.
-        core.groups.barrier(query.consistency == .stale ? [] : core.groups.data) { [self] error in
+        core.groups.barrier(query.consistency == .stale ? [] : core.groups.data, forListing: true) { [self] error in
             completion(error.map { .failure($0) } ?? pinNewestTablets(for: query))
         }
     }

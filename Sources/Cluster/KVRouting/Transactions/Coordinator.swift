@@ -142,7 +142,7 @@ package final class Coordinator {
         guard queue.count > 0 else { return }
         guard isLeading else { return giveBack() }
         guard case .idle = phase else { return }
-        guard var id = lastRound else { return beginGeneration() }
+        guard let previous = lastRound else { return beginGeneration() }
         var inputs = RoundWork.Inputs(
             locate: core.cluster.shardLocator,
             limits: core.settings.group.atomicLimits,
@@ -157,7 +157,7 @@ package final class Coordinator {
         if exchange(&silentGroups, with: finisher.silentGroups) != silentGroups { queue.reconsiderSkipped() }
         let jobs = queue.takeRound(for: work) { $0.deadline > now && canRun($0) }
         guard !jobs.isEmpty else { return }
-        id.counter += 1
+        let id = previous.next(withSequence: jobs.contains(where: \.isSequence))
         let round = TransactionRound(id, jobs, work, core.cluster.shardMap.ranges, core.host, calls, canRun: canRun) {
             [weak self] in
             self?.ended($0, $1)

@@ -26,6 +26,7 @@ struct Job {
     var setbacks = 0
 
     var queuedBytes: Int { min(request.count, Limits.batchBytesMax) + 64 * keys.all.count }
+    var isSequence: Bool { request.first == Operation.sequence.rawValue }
 }
 
 /// The jobs that wait for a round, oldest first.

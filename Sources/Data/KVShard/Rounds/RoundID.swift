@@ -4,7 +4,7 @@ package import KVBase
 package struct RoundID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The number that a coordinator gets from `begin`; no two coordinators get the same one.
     package var generation: UInt64
-    /// The round's position in its generation, from 1.
+    /// A number that rises within the generation; it is even if the round has a sequence.
     package var counter: UInt64
 
     package init(generation: UInt64 = 0, counter: UInt64 = 0) {
@@ -13,6 +13,15 @@ package struct RoundID: Hashable, Comparable, Sendable, CustomStringConvertible 
 
     init(_ reader: inout ByteReader) throws(DecodingError) {
         (generation, counter) = (try reader.readVarint(), try reader.readVarint())
+    }
+
+    /// Whether listings must wait for the round, because its writes have an order.
+    ///
+    /// Earlier releases use every number, so listings may also wait for some of their rounds.
+    package var hasSequence: Bool { counter.isMultiple(of: 2) }
+
+    package func next(withSequence: Bool) -> RoundID {
+        RoundID(generation: generation, counter: counter + (hasSequence == withSequence ? 2 : 1))
     }
 
     func append(to bytes: inout [UInt8]) {

@@ -169,7 +169,7 @@ final class RoundLedger: @unchecked Sendable {
             "shard \(hosted.shard) should be \(lock.isHeld ? "held by" : "free after") round \(lock.round)"
         )
         // Ignore a failed read, which happens while the host is losing power.
-        guard readsRows, lock.isHeld, lock.round.counter % Self.roundsPerComparison == 1,
+        guard readsRows, lock.isHeld, (lock.round.counter / 2).isMultiple(of: Self.roundsPerComparison),
             let rows = try? Self.rows(of: lock.slots, in: hosted.tablet)
         else { return }
         locks[hosted.shard]?.rows = rows

@@ -59,7 +59,7 @@ extension GroupReplica {
         }
         if bytes >= settings.readBytesMax { askForTurn() }
         if lockedPipelinesState.isActive, bytes < settings.readBytesMax { lockedPipelines.review() }
-        barriers.pass(applied: core.log.applied)
+        if barriers.count > 0 { passBarriers() }
         if !expiryReads.isEmpty { retryExpiryReads() }
     }
 
