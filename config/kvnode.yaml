@@ -117,6 +117,10 @@ resp:
   # serves the reads itself, and also stops forwarding the lease reads of HTTP and gRPC.
   # Takes true or false. Environment: KVNODE_RESP_LEASE_READS.
   lease_reads: false
+  # Lets a pipeline that would wait for many commits in several groups run at the coordinator, which needs
+  # three. Its slots are locked meanwhile, and stay locked if shard 0's group then loses its majority.
+  # Takes true or false. Environment: KVNODE_RESP_COORDINATE_PIPELINES.
+  coordinate_pipelines: true
 
 # The listener for Redis Cluster clients. It redirects them (MOVED) to the leader of a key's shard.
 # resp_cluster:

@@ -47,6 +47,8 @@ extension NodeMetrics {
         registry.gauge(.transactionJobsWaiting).set(Double(node.queues.jobs))
         registry.counter(.transactionRoundsTotal, "committed").set(counters.committedRounds)
         registry.counter(.transactionRoundsTotal, "abandoned").set(counters.abandonedRounds)
+        registry.counter(.optionalSequencesTotal, "committed").set(counters.committedOptionalSequences)
+        registry.counter(.optionalSequencesTotal, "declined").set(counters.declinedOptionalSequences)
         registry.counter(.transactionPassesTotal).set(counters.passes)
         registry.counter(.transactionFetchedBytesTotal).set(counters.fetchedBytes)
         registry.gauge(.lockedShards).set(Double(node.locks.shards))

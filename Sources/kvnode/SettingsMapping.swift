@@ -159,6 +159,7 @@ extension NodeConfiguration {
         settings.requestsInFlightMax = limits.pipeline
         settings.watchedKeysMax = limits.watchedKeys
         settings.consistency = respLimits.leaseReads ? .lease : .linearizable
+        if !respLimits.coordinatesPipelines { settings.pipelineWaitsMax = nil }
         return settings
     }
 

@@ -109,6 +109,7 @@ package struct NodeConfiguration: Sendable, Equatable {
         /// The value of `resp.notify_keyspace_events`.
         package var keyspaceEvents: String?
         package var leaseReads = false
+        package var coordinatesPipelines = true
     }
     /// The settings under `http`, other than its addresses.
     package struct HTTPLimits: Sendable, Equatable {

@@ -54,6 +54,13 @@ extension Schema {
                 + "majority. Needs raft.leases, and makes these reads rely on the nodes' clock rates. As a follower, "
                 + "the node still serves the reads itself, and also stops forwarding the lease reads of HTTP and gRPC."
         ),
+        .flag(
+            "resp.coordinate_pipelines",
+            \.respLimits.coordinatesPipelines,
+            "true",
+            "Lets a pipeline that would wait for many commits in several groups run at the coordinator, which needs "
+                + "three. Its slots are locked meanwhile, and stay locked if shard 0's group then loses its majority."
+        ),
         .optionalAddress("resp_cluster.listen", \.respCluster.listen, "The listener is off.", listen),
         .advertise("resp_cluster.advertise", \.respCluster.advertise, insteadOf: "resp_cluster.listen"),
         .optionalAddress("resp_sentinel.listen", \.respSentinel.listen, "The listener is off.", listen),

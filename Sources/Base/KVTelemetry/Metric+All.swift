@@ -45,7 +45,7 @@ extension Metric {
         .executorWritesTotal, .largeWritePartsTotal,
         .uploadsTotal, .uploadsFailedTotal, .uploadedBytesTotal, .uploadSkippedBytesTotal, .downloadsTotal,
         .downloadedBytesTotal,
-        .blockedClients, .sequencesTotal, .sequencedCommandsTotal,
+        .blockedClients, .sequencesTotal, .sequencedCommandsTotal, .optionalSequencesTotal,
         .transactionJobsTotal, .transactionJobsWaiting, .transactionRoundsTotal, .transactionPassesTotal,
         .transactionFetchedBytesTotal, .lockedShards, .locksResolvedTotal, .lockWaitSeconds,
         .subscriptions, .messagesPublishedTotal, .messagesDeliveredTotal, .messageQueueBytes, .messageQueueDropsTotal,

@@ -17,6 +17,12 @@ extension Metric {
         labels: [.outcome],
         help: "Batches of requests across groups that this node coordinated, by outcome: committed or abandoned."
     )
+    package static let optionalSequencesTotal = Metric(
+        "kv_transaction_pipelines_total",
+        .counter,
+        labels: [.outcome],
+        help: "Pipelines over several groups that came to this node as the coordinator: committed, or declined."
+    )
     package static let transactionPassesTotal = Metric(
         "kv_transaction_passes_total",
         .counter,

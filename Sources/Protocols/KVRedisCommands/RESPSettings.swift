@@ -32,6 +32,10 @@ package struct RESPSettings: Sendable {
     package var isRedirecting = false
     /// The consistency of a connection's reads, unless it has sent READONLY.
     package var consistency = Consistency.linearizable
+    /// If a pipeline's next commands would wait more often, they are offered to the coordinator; nil if they never are.
+    ///
+    /// The coordinator needs three commits, and should save at least as many.
+    package var pipelineWaitsMax: Int? = 6
     /// If set, the listener is a sentinel, and serves no data.
     package var sentinel: Sentinel?
     /// How many bytes of commands a client may queue.

@@ -29,6 +29,14 @@ struct SequencePaceTests {
         #expect(pauses(sent: 9, answered: [0, 1, 0, 1, 0, 1, 0, 1]) == [0, 2, 6, 14, 30, 62, 64, 64])
     }
 
+    @Test(arguments: [(0, 64), (6, 64), (7, 0), (100, 0)])
+    func `after a futile optional sequence, only the coordinator is left out`(answered: Int, pause: Int) {
+        var (pace, steps) = (SequencePace(), 0)
+        pace.noteOptionalSequence(sent: 100, answered: answered, waitsMax: 6)
+        while steps < 1_000, !pace.mayBeOptional, pace.beginStep() { steps += 1 }
+        #expect(steps == pause)
+    }
+
     @Test func `two answers end the pauses`() {
         #expect(pauses(sent: 9, answered: [0, 0, 2, 0, 0]) == [0, 2, 0, 0, 2])
     }

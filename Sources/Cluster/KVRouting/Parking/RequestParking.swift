@@ -70,8 +70,9 @@ package final class RequestParking: @unchecked Sendable {
         }
     }
 
-    /// Parks a request until a leader is known.
+    /// Parks a request until a leader is known; an optional sequence is declined instead.
     func wait(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        guard !Request.isOptional(bytes, item.operation) else { return origin.complete(.declined) }
         let until = min(origin.deadline, core.clock.monotonicNanoseconds + core.settings.leaderWaitNanoseconds)
         guard park(bytes, item: item, origin: origin, for: .leader, until: until) else {
             origin.fail(

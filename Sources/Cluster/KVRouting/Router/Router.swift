@@ -186,9 +186,11 @@ package final class Router: @unchecked Sendable {
             slotLoad.count(item)
             group?.readStale(request, origin: origin)
         case .continueAnswer: continueAnswer(request, of: id, origin: origin)
-        // An older node may have become the leader since the sequence was formed.
+        // An older node may have become the leader since the request was formed.
         case .forward(let leader) where Request.isSequence(bytes, item.operation) && !acceptsSequences(leader):
-            origin.complete(Reply(.done, integer: SequenceEnd.declined.rawValue))
+            origin.complete(.declined)
+        case .forward(let leader) where Request.sharesSources(bytes, item.operation) && !acceptsSequences(leader):
+            origin.fail(ServiceError(.unavailable, "an older node has just become the leader; try again"))
         case .forward(let leader) where bytes.count > RequestBatch.wholeBytesMax:
             LongForwarding(self).send(bytes, item: item, origin: origin, to: leader)
         case .forward(let leader):

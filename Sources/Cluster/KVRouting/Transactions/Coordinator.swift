@@ -53,6 +53,10 @@ package final class Coordinator {
 
     private var timeoutNanoseconds: UInt64 { core.settings.group.requestTimeoutNanoseconds }
 
+    private var electionNanoseconds: UInt64 {
+        UInt64(core.settings.group.electionTicks) * core.settings.group.tickNanoseconds
+    }
+
     /// The deadline of a job that begins to wait for a round now.
     private var nextDeadline: UInt64 { core.clock.monotonicNanoseconds + timeoutNanoseconds / 4 * 3 }
 
@@ -77,37 +81,66 @@ package final class Coordinator {
         guard case .coordinated(let inner) = try? Request(request.bytes, from: .logged).body else {
             return origin.fail(ServiceError(.badRequest, "the request across groups cannot be decoded"))
         }
+        let isOptional = Request.isOptional(request.bytes, request.item.operation)
+        guard !isOptional || hasTimeToSpare else { return decline(origin) }
         guard !queue.isFull else {
             let text = "\(queue.count) requests across groups are already waiting; try again, or reduce the load"
             return origin.fail(ServiceError(.overloaded, text))
         }
-        let keys = KnownKeys(inner, core.host.programRunner)
+        var keys = KnownKeys(inner, core.host.programRunner)
+        let now = core.clock.monotonicNanoseconds
         // End the job before the request times out, so that its client and the requests that wait for its locks get a
         // definite answer.
-        let margin = min(origin.deadline, timeoutNanoseconds / 4)
+        var deadline = origin.deadline - min(origin.deadline, timeoutNanoseconds / 4)
+        if isOptional {
+            // A lock in shard 0 proves that its group still has a majority. A decision without one would leave the
+            // other groups' slots locked.
+            keys.add(.ofCoordinator)
+            deadline = min(deadline, now + electionNanoseconds)
+        }
         let shards = Set(keys.all.lazy.map { [map = core.cluster.shardMap] in map.shard(of: $0.slot) })
+        guard !isOptional || finisher.silentGroup(among: shards) == nil else { return decline(origin) }
         queue.add(
             Job(
                 request: Array(inner),
                 item: request.item,
                 origin: origin,
                 keys: keys,
+                isOptional: isOptional,
                 seed: core.host.randomness.next(),
-                deadline: origin.deadline - margin,
-                lastDeadline: core.clock.monotonicNanoseconds + Self.timeoutsPerJobMax * timeoutNanoseconds,
+                deadline: deadline,
+                lastDeadline: now + Self.timeoutsPerJobMax * timeoutNanoseconds,
                 shards: shards
             )
         )
+    }
+
+    private var hasTimeToSpare: Bool {
+        guard case .running(let round) = phase, round.jobs.first?.runsAlone == true else { return queue.isShort }
+        return false
+    }
+
+    private func decline(_ origin: Origin) {
+        counters.declinedOptionalSequences += 1
+        origin.complete(.declined)
+    }
+
+    /// Ends a job that has had no effect.
+    private func refuse(_ job: Job, _ error: ServiceError) {
+        if job.isOptional { decline(job.origin) } else { job.origin.fail(error) }
+    }
+
+    /// Requeues the jobs of a round that was not decided; an optional sequence gets no second attempt.
+    private func retry(_ jobs: [Job]) {
+        queue.putBack(jobs.filter { !$0.isOptional })
+        for job in jobs where job.isOptional { decline(job.origin) }
     }
 
     package func tick(now: UInt64) {
         if lastRound != nil, !isLeading { lastRound = nil }
         guard !isIdle else { return }
         calls.review()
-        if case .running(let round) = phase {
-            let settings = core.settings.group
-            round.review(patienceNanoseconds: UInt64(settings.electionTicks) * settings.tickNanoseconds, now: now)
-        }
+        if case .running(let round) = phase { round.review(patienceNanoseconds: electionNanoseconds, now: now) }
         if case .running(let round) = phase, now >= lastSignOfLife + timeoutNanoseconds / 8 {
             lastSignOfLife = now
             for job in round.jobs { job.origin.sendSignOfLife() }
@@ -119,11 +152,11 @@ package final class Coordinator {
         for job in queue.take(where: { $0.deadline <= now }) {
             guard let group = finisher.silentGroup(among: job.shards) else {
                 let text = "the request across groups did not get its locks in time, so nothing was done; try again"
-                job.origin.fail(ServiceError(.overloaded, text))
+                refuse(job, ServiceError(.overloaded, text))
                 continue
             }
             let text = "group \(group) holds some of the keys and does not answer, so nothing was done; try again"
-            job.origin.fail(ServiceError(.noLeader, text))
+            refuse(job, ServiceError(.noLeader, text))
         }
     }
 
@@ -177,7 +210,7 @@ package final class Coordinator {
             case .success(let reply): lastRound = RoundID(generation: reply.version)
             case .failure(let error) where error.code == .timeout: break
             case .failure(let error):
-                for job in queue.take(where: { _ in true }) { job.origin.fail(error.withoutEffect) }
+                for job in queue.take(where: { _ in true }) { refuse(job, error.withoutEffect) }
             }
             core.turnEnd.ask()
         }
@@ -193,6 +226,7 @@ package final class Coordinator {
         case .committed(let result):
             counters.committedRounds += 1
             counters.jobs += UInt64(round.jobs.count)
+            counters.committedOptionalSequences += UInt64(round.jobs.count(where: \.isOptional))
             hints.update(with: result.usedPages)
             return finisher.commit(round, result)
         case .givenUp(let silent):
@@ -203,7 +237,7 @@ package final class Coordinator {
                 jobs[0].deadline = max(jobs[0].deadline, min(nextDeadline, jobs[0].lastDeadline))
                 jobs[0].origin.sendSignOfLife()
             }
-            queue.putBack(jobs)
+            retry(jobs)
         case .isolated(let count):
             finisher.abort(round)
             if round.work.excess != nil { hints = PageHints() }
@@ -213,16 +247,16 @@ package final class Coordinator {
                 (jobs[position].runsAlone, jobs[position].deadline) = (true, nextDeadline)
                 jobs[position].origin.sendSignOfLife()
             }
-            queue.putBack(jobs)
+            retry(jobs)
         case .closed(let generation):
             (lastRound, newestGeneration) = (nil, max(newestGeneration, generation))
             finisher.abort(round)
-            queue.putBack(round.jobs)
+            retry(round.jobs)
         case .failed(let error, let shard):
             finisher.abort(round)
             let isAffected = { (job: Job) in shard.map(job.shards.contains) ?? true }
-            queue.putBack(round.jobs.filter { !isAffected($0) })
-            for job in round.jobs where isAffected(job) { job.origin.fail(error) }
+            retry(round.jobs.filter { !isAffected($0) })
+            for job in round.jobs where isAffected(job) { refuse(job, error) }
         case .unknown(let error, let result):
             lastRound = nil
             for (job, outcome) in zip(round.jobs, result.outcomes) {

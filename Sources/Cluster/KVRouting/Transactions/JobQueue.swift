@@ -11,6 +11,8 @@ struct Job {
     let item: RequestBatch.Item
     let origin: Origin
     let keys: KnownKeys
+    /// Whether the job is a sequence that the groups can also run without the coordinator.
+    let isOptional: Bool
     let seed: UInt64
     /// The time at which the job fails if it is waiting for a round, in monotonic nanoseconds.
     var deadline: UInt64
@@ -41,6 +43,8 @@ struct JobQueue {
 
     var count: Int { jobs.count + skipped.count }
     var isFull: Bool { count >= Self.countMax || bytes >= Self.bytesMax }
+    /// Whether the next round probably has room for a further job.
+    var isShort: Bool { bytes <= Limit.coordinatorRoundBytes.value / 8 }
 
     mutating func add(_ job: Job) {
         jobs.append(job)

@@ -5,6 +5,8 @@ package struct TransactionCounters: Sendable, Equatable {
     package var committedRounds: UInt64 = 0
     /// The rounds that were given up, or whose outcome the coordinator did not learn.
     package var abandonedRounds: UInt64 = 0
+    package var committedOptionalSequences: UInt64 = 0
+    package var declinedOptionalSequences: UInt64 = 0
     package var passes: UInt64 = 0
     package var fetchedBytes: UInt64 = 0
 

@@ -10,6 +10,10 @@ package protocol ProgramKeys: AnyObject {
     ///
     /// The coordinator runs a program in several passes, and each pass must choose the same keys.
     var seed: UInt64? { get }
+    /// The requests of the transaction that contains the program, each prefixed with its length; nil if there is none.
+    var transaction: UnsafeRawBufferPointer? { get }
+    /// Whether a program that needs more than a short run must ask to be repeated instead.
+    var mustBeBrief: Bool { get }
     /// Runs `action`, such as an update of statistics, unless the coordinator discards the current pass.
     func unlessDiscarded(_ action: @escaping @Sendable () -> Void)
 
@@ -33,6 +37,8 @@ package protocol ProgramKeys: AnyObject {
 extension ProgramKeys {
     /// By default, a program runs once.
     package var seed: UInt64? { nil }
+    package var mustBeBrief: Bool { false }
+    package var transaction: UnsafeRawBufferPointer? { nil }
     package func unlessDiscarded(_ action: @escaping @Sendable () -> Void) { action() }
 
     package func serve(call: CollectionCall, _ body: (borrowing Reply) -> Void) { call.withEncoded { serve($0, body) } }

@@ -8,19 +8,19 @@ extension RequestBatch {
     /// Such a request runs in the leader executor, so it may be reordered relative to this client's other writes in
     /// flight.
     /// - Precondition: the request is a rename, a command on collections or a transaction.
-    package mutating func makeLastSpanSlots() {
-        wrapLast(.across, tag: nil) { _ in }
+    package mutating func makeLastSpanSlots(flags: RequestFlags = []) {
+        wrapLast(.across, flags: flags, tag: nil) { _ in }
         requireForLast(FeatureLevel.applications)
     }
 
     /// Joins `items[first...]` into one transaction, whatever their slots are.
     ///
     /// The items may include programs, transactions and requests that span slots.
-    package mutating func joinAcrossSlots(from first: Int, tag: UInt64) {
+    package mutating func joinAcrossSlots(from first: Int, flags: RequestFlags = [], tag: UInt64) {
         // Choose the request whose slot routes the transaction. Skip programs without keys, whose slot is arbitrary.
         let routed = items[first...].first { $0.operation != .program || bytes[Int($0.offset) + 4] != 0 }
         join(from: first, in: (routed ?? items[first]).slot, flags: [], tag: tag)
-        makeLastSpanSlots()
+        makeLastSpanSlots(flags: flags)
     }
 
     /// Like `joinAcrossSlots`, but each request must stay within one slot.

@@ -183,6 +183,10 @@ package struct RequestFlags: OptionSet, Sendable {
     ///
     /// The flag shares its bit with `blind`, so older releases accept it. It has no effect in the log.
     package static let triedFirst = RequestFlags(rawValue: 2)
+    /// The coordinator may decline this `sequence`, because its jobs have a better path than to come back one by one.
+    package static let optional = RequestFlags(rawValue: 2)
+    /// In this `across` request, only the first call of each script has the source; the leader must support level 14.
+    package static let sharesSources = RequestFlags(rawValue: 2)
     /// The request ends with `StringRules`, and may store its string in pages.
     package static let paged = RequestFlags(rawValue: 8)
     /// The request's value is an `UploadedValue`.

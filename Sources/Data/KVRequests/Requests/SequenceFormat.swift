@@ -15,6 +15,11 @@ package enum SequenceEnd: Int64, Sendable {
     case declined = 2
 }
 
+extension Reply {
+    /// The reply to a sequence of which no job has run.
+    package static var declined: Reply { Reply(.done, integer: SequenceEnd.declined.rawValue) }
+}
+
 extension RequestBatch {
     /// Adds one command's requests as a job for `joinAsSequence`; several requests become a transaction.
     ///
@@ -32,10 +37,10 @@ extension RequestBatch {
     }
 
     /// Joins all jobs into one sequence, which is routed like the first of them.
-    package mutating func joinAsSequence() {
+    package mutating func joinAsSequence(flags: RequestFlags = []) {
         let (body, slot) = (transactionBody(items[...]), items[0].slot)
         removeAll()
-        add(.sequence, [], .empty, slot, tag: 0) { $0 += body }
+        add(.sequence, flags, .empty, slot, tag: 0) { $0 += body }
     }
 }
 
@@ -43,8 +48,30 @@ extension Request {
     /// Whether an encoded request is a sequence, for a group or for the coordinator.
     @inline(__always)
     package static func isSequence(_ bytes: UnsafeRawBufferPointer, _ operation: Operation) -> Bool {
-        operation == .sequence
-            || (operation == .coordinated && inner(ofCoordinated: bytes).first == Operation.sequence.rawValue)
+        flags(ofWrapped: .sequence, in: bytes, operation) != nil
+    }
+
+    /// Whether an encoded request is a sequence that the coordinator may decline.
+    package static func isOptional(_ bytes: UnsafeRawBufferPointer, _ operation: Operation) -> Bool {
+        flags(ofWrapped: .sequence, in: bytes, operation)?.contains(.optional) == true
+    }
+
+    /// Whether an encoded request is a transaction whose scripts share their sources.
+    @inline(__always)
+    package static func sharesSources(_ bytes: UnsafeRawBufferPointer, _ operation: Operation) -> Bool {
+        flags(ofWrapped: .across, in: bytes, operation)?.contains(.sharesSources) == true
+    }
+
+    /// The flags of a request, or of the request inside a `coordinated` one; nil unless its operation is `wanted`.
+    @inline(__always)
+    private static func flags(
+        ofWrapped wanted: Operation,
+        in bytes: UnsafeRawBufferPointer,
+        _ operation: Operation
+    ) -> RequestFlags? {
+        guard operation == wanted || operation == .coordinated else { return nil }
+        let request = operation == wanted ? bytes : inner(ofCoordinated: bytes)
+        return request.count > 1 && request[0] == wanted.rawValue ? RequestFlags(rawValue: request[1]) : nil
     }
 
     /// Skips the header and the empty key.

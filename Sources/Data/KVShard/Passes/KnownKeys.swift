@@ -11,6 +11,9 @@ package struct KnownKeys: Sendable {
         try? add(Request(request, from: .logged), runner)
     }
 
+    /// Adds a slot of which no key is read.
+    package mutating func add(_ slot: Slot) { all.append((slot, nil)) }
+
     private mutating func add(_ request: Request, _ runner: (any ProgramRunner)?) throws {
         switch request.body {
         case .across(let inner): try add(Request(inner, from: .logged), runner)
@@ -29,7 +32,7 @@ package struct KnownKeys: Sendable {
                 add(request.key)
                 if let upload = request.upload { add(upload.key) }
             } else {
-                all.append((request.slot, nil))
+                add(request.slot)
             }
         }
     }

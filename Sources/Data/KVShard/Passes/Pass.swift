@@ -12,6 +12,7 @@ final class Pass {
     /// The number of passes that run without `ReplyGuesses`; most rounds end by then, and so avoid the cost of
     /// guessing.
     private static let plainPassesMax = 4
+    private static let sequencePassesMax = 8
 
     let work: RoundWork
     private(set) var isDry = false
@@ -50,18 +51,23 @@ final class Pass {
         beginRequest()
     }
 
-    /// Begins the next request of a sequence, or returns false if the sequence must stop before it.
+    /// Begins the next request of a sequence; returns nil unless the sequence must stop before it.
     ///
     /// Each request could need passes of its own. After the plain passes, a sequence therefore ends with the request
-    /// that missed first.
-    func beginSequenced(at position: Int) -> Bool {
-        if work.passCount > Self.plainPassesMax {
-            guard position <= work.sequenceEnds[jobSeed] ?? 0 else { return false }
-        } else if !isDry {
-            work.sequenceEnds[jobSeed] = position
+    /// that missed first. Listings wait for a sequence, so that request must later continue on its own.
+    func beginSequenced(at position: Int) -> SequenceEnd? {
+        let missed = work.passCount > Self.plainPassesMax ? work.sequenceEnds[jobSeed] ?? 0 : .max
+        if work.passCount > Self.sequencePassesMax {
+            // The passes may have been those of an earlier job of the round.
+            guard work.sequenceEnds[jobSeed] != nil else { return .resumable }
+            // Earlier requests can begin to miss too, because time passes.
+            if work.passCount > Self.sequencePassesMax + 1 { return .declined }
+            if position == missed { return .nextRunsAlone }
         }
+        guard position <= missed else { return .resumable }
+        if work.passCount <= Self.plainPassesMax, !isDry { work.sequenceEnds[jobSeed] = position }
         beginRequest()
-        return true
+        return nil
     }
 
     private func beginRequest() {

@@ -21,6 +21,10 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     package var plantedBugs: PlantedBugs = []
     /// Whether a program has asked its caller to send it again.
     private(set) var mustRepeat = false
+    // SAFETY: set only while `transact` runs, whose caller keeps the bytes alive.
+    package private(set) var transaction: UnsafeRawBufferPointer?
+    /// True in a sequence at the coordinator, which holds the locks of all its jobs.
+    package private(set) var mustBeBrief = false
     private let trial: GroupTrial<Store>
     private let runner: (any ProgramRunner)?
     private let millisecondsAhead: UInt64
@@ -50,6 +54,8 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         guard bytes.first == Operation.sequence.rawValue,
             case .sequence(let jobs) = try? Request(bytes, from: .logged).body
         else { return run(bytes) }
+        mustBeBrief = trial.pass != nil
+        defer { mustBeBrief = false }
         var sequence = SequenceRun(self, trial)
         let reply = sequence.run(jobs, now: now)
         (afterCommit, unlessDiscarded) = (sequence.afterCommit, sequence.unlessDiscarded)
@@ -241,6 +247,8 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             parts.append((request, bytes))
         }
         trial.allowCommands(count: parts.count, bytes: encoded.count)
+        let outer = exchange(&transaction, with: encoded)
+        defer { transaction = outer }
         for (position, part) in parts.enumerated() where part.request.operation == .check {
             var holds = false
             trial.run(part.bytes) { holds = $0.outcome == .done }

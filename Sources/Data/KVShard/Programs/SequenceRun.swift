@@ -40,7 +40,7 @@ struct SequenceRun<Store: RowStore> {
         let reservedBytes = max(Self.replyCountMin, jobs.count) * ReplyBudget.chargedBytesMin
         let roundBytes: Limit = trial.pass == nil ? .executorRoundBytes : .coordinatorRoundBytes
         for (position, bytes) in jobs.enumerated() {
-            guard trial.pass?.beginSequenced(at: position) != false else { break }
+            if let end = trial.pass?.beginSequenced(at: position) { return end }
             let end = runOne(bytes, at: position)
             let skips = end == .nextRunsAlone && job.plantedBugs.contains(.runsPastStoppedJob)
             // A dry run is discarded, and continues only to find further misses.

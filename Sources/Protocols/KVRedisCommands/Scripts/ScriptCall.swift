@@ -66,15 +66,17 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
     var holdsCommands: Bool { busy.threshold != nil }
 
     /// The script as a job of a sequence; nil if it must run on its own.
-    private(set) lazy var sequencedRequest: RequestBatch? = makeSequencedRequest()
+    private(set) lazy var sequencedRequest: RequestBatch? = makeSequencedRequest(withSource: false)
 
-    private func makeSequencedRequest() -> RequestBatch? {
+    func makeSequencedRequest(withSource: Bool) -> RequestBatch? {
         guard order.words.keyCount > 0, isUpgraded, !prefersHere, room.shortfall(of: AnswerRoom.freeBytes) == nil else {
             return nil
         }
         var batch = RequestBatch()
         // A refused script gets its error on the ordinary path.
-        do { try encode(for: nil, withSource: false, answerBytesMax: AnswerRoom.freeBytes, into: &batch) } catch {
+        do {
+            try encode(for: nil, withSource: withSource, answerBytesMax: AnswerRoom.freeBytes, into: &batch)
+        } catch {
             return nil
         }
         return batch

@@ -93,11 +93,13 @@ struct ScriptLauncher: CommandHandlers {
 
     /// Adds a script to the transaction that EXEC is building; it will run at the leader.
     func addToTransaction(_ order: ScriptOrder) throws(RESPError) {
-        // Always include the source, because the leader cannot ask for it in the middle of a transaction.
-        let first = order.storedKeys.first
-        var program: [UInt8] = []
-        try self.program(order).append(to: &program, withSource: true)
-        try requireRoom(forProgramOf: program.count)
+        var (first, program): ([UInt8]?, [UInt8]) = (nil, [])
+        order.visitStoredKeys(first: 1) { first = Array($0) }
+        // The leader cannot ask for a source in the middle of a transaction, so the script's first call has it.
+        try session.destination.addScript(order.script) { isShared throws(RESPError) in
+            try self.program(order).append(to: &program, withSource: !isShared)
+            try requireRoom(forProgramOf: program.count)
+        }
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.convert = { answer, output, _ in
             output.writeBytes(session.tracking.extractReply(in: answer.value ?? [], to: order))

@@ -1,4 +1,5 @@
 import KVBase
+import KVRequests
 import KVScript
 import KVService
 
@@ -96,8 +97,14 @@ struct ScriptProgram {
 
     /// Decodes a program and caches its script; returns nil if the source is neither included nor cached.
     ///
+    /// An earlier program of `transaction` may have the source, even if the cache has dropped it since.
+    ///
     /// - Throws: a `DecodingError`, or a `RESPError` if the script's shebang line is invalid.
-    init?(_ bytes: UnsafeRawBufferPointer, _ cache: ScriptCache) throws {
+    init?(
+        _ bytes: UnsafeRawBufferPointer,
+        _ cache: ScriptCache,
+        transaction: @autoclosure () -> UnsafeRawBufferPointer? = nil
+    ) throws {
         var reader = ByteReader(bytes)
         let flags = Flags(rawValue: try reader.readByte())
         // Before feature level 5, this byte held the digest's length. An invalid database number therefore indicates an
@@ -118,8 +125,9 @@ struct ScriptProgram {
         if let known = cache.find(digest: digestBytes) {
             script = known
         } else {
-            guard flags.contains(.hasSource) else { return nil }
-            script = try CachedScript(Array(source), isLibrary: function != nil)
+            let found = flags.contains(.hasSource) ? source : try Self.source(of: digestBytes, in: transaction())
+            guard let found else { return nil }
+            script = try CachedScript(Array(found), isLibrary: function != nil)
             cache.keep(script)
         }
         order = ScriptOrder(
@@ -136,6 +144,26 @@ struct ScriptProgram {
         )
         user = name.map { Principal($0, credentialVersion: credentialVersion) }
         isBrief = flags.contains(.brief)
+    }
+
+    /// Finds the source that belongs to a digest among the programs of a transaction.
+    private static func source(
+        of digest: UnsafeRawBufferPointer,
+        in transaction: UnsafeRawBufferPointer?
+    ) throws -> UnsafeRawBufferPointer? {
+        var requests = ByteReader(transaction ?? .empty)
+        while !requests.isAtEnd {
+            guard case .program(let code) = try Request(requests.readLengthPrefixed(), from: .logged).body else {
+                continue
+            }
+            var reader = ByteReader(code)
+            let flags = Flags(rawValue: try reader.readByte())
+            _ = try reader.readByte()
+            if flags.contains(.hasSource), try reader.readLengthPrefixed().elementsEqual(digest) {
+                return try reader.readLengthPrefixed()
+            }
+        }
+        return nil
     }
 
     /// Decodes only the stored keys of a program.

@@ -44,7 +44,7 @@ final class ScriptRunner: ProgramRunner {
 
     func run(_ bytes: UnsafeRawBufferPointer, on keys: any ProgramKeys) -> ProgramOutcome {
         do {
-            guard let program = try ScriptProgram(bytes, scripts) else {
+            guard let program = try ScriptProgram(bytes, scripts, transaction: keys.transaction) else {
                 return ProgramOutcome(askingToRepeat: [])
             }
             switch run(program, on: keys) {
@@ -53,6 +53,7 @@ final class ScriptRunner: ProgramRunner {
             case .answer(let answer, let actions):
                 return ProgramOutcome(answer: answer, isCommitted: true, afterCommit: actions)
             case .failure(let line): return Self.failure(line)
+            case .exhausted where keys.mustBeBrief: return ProgramOutcome(askingToRepeat: [])
             case .exhausted(let line), .refused(let line): return ProgramOutcome(refusal: ServiceError(line: line))
             case .interrupted(.undone(let error)): return ProgramOutcome(refusal: error)
             case .interrupted: return Self.failure(RESPError.crossSlot.text)
@@ -95,17 +96,20 @@ final class ScriptRunner: ProgramRunner {
         }
         let translator = takeTranslator(for: program.user)
         let (session, seed) = (translator.session, keys.seed)
-        // Do not reuse the session after a pass at the coordinator, because it keeps that pass's clock and seed.
-        defer { if seed == nil { idleTranslators.withLock { $0.append(translator) } } }
+        defer {
+            if seed != nil { session.destination.setPass(nil) }
+            idleTranslators.withLock { $0.append(translator) }
+        }
         let view = LeaderKeys(keys, session.service, program.order)
-        if let seed { session.destination.beginPass(PassInputs(time: view.time, seed: seed)) }
-        let limits = program.isBrief ? shared.scriptSettings.brief : shared.scriptSettings.full
+        if let seed { session.destination.setPass(PassInputs(time: view.time, seed: seed)) }
+        let limits = program.isBrief || keys.mustBeBrief ? shared.scriptSettings.brief : shared.scriptSettings.full
         let host = ScriptHost(program.order, session, translator.buffers, view, limits)
         host.traces = ScriptTraces()
         let outcome = host.run(scripts.engine, seed: seed ?? nextSeed())
         switch outcome {
-        // In the next two cases the run will be repeated, so its statistics and `ScriptTraces` are dropped.
+        // In the next three cases the run will be repeated, so its statistics and `ScriptTraces` are dropped.
         case .answer(let answer, _) where answer.count > program.answerBytesMax ?? .max: return outcome
+        case .exhausted where keys.mustBeBrief: return outcome
         case .interrupted(.undone(let error)):
             if let level = ScriptUpgrade.level(askedBy: error) {
                 keys.unlessDiscarded { [shared, eventLoop = loop.eventLoop] in

@@ -27,6 +27,8 @@ enum SessionCount: String, CaseIterable {
     case inputHeld = "reads of a socket held back"
     case socketFull = "full sockets"
     case acrossGroups = "requests at the coordinator"
+    case optionalSequence = "optional sequences at the coordinator"
+    case writeInRound = "plain writes in rounds of the leader executor"
     case spreadCollection = "collections spread over pages"
     case explained = "histories that the model explains"
     /// Not required, and a batch fails if too many of its runs end like this.

@@ -136,6 +136,8 @@ struct SessionPlan: Sendable {
     }
 
     func shrink(_ settings: inout RESPSettings) {
+        // The clients' pipelines are short.
+        if !seed.isMultiple(of: 3) { settings.pipelineWaitsMax = 2 }
         guard !shrinksLimits else { return }
         let random = SeededRandomness(seed: ~seed)
         if random.chance(0.15) { (settings.queuedBytesMax, settings.argumentBytesMax) = (12 << 10, 12 << 10) }

@@ -172,6 +172,8 @@ final class SessionWorkload: @unchecked Sendable {
             stage.count(.parts, times: measurements.groups.reduce(0) { $0 + Int($1.writeParts) })
             stage.count(.diskRead, times: Int(measurements.storage.cacheMisses))
             stage.count(.acrossGroups, times: Int(measurements.transactions.jobs))
+            stage.count(.optionalSequence, times: Int(measurements.transactions.committedOptionalSequences))
+            stage.count(.writeInRound, times: measurements.groups.reduce(0) { $0 + Int($1.plainWritesInRounds) })
         }
         for reads in stage.cluster.live.compactMap({ $0.node?.directReads }) {
             stage.count(stage.plan.hasOwnLoop ? .directReadOnLoop : .directReadAtHome, times: Int(reads.answered))

@@ -15,16 +15,15 @@ import Testing
 
     @Test func `with one group, any pipeline waits for a few round trips`() throws {
         let redis = try ScriptedRedis()
-        let shapes = try shapesForAnyGroups(redis) + shapesForOneGroup(redis)
-        try check(shapes, on: redis, leaderMax: 3, followerMax: 6)
+        try check(shapes(redis) + shapesThatKeepOrderAcrossGroups(redis), on: redis, leaderMax: 3, followerMax: 6)
     }
 
-    @Test func `with three groups, so does a pipeline that is divided by group or goes to the coordinator`() throws {
+    @Test func `with three groups, any pipeline waits for a few more`() throws {
         let redis = try ScriptedRedis(isDivided: true)
-        try check(shapesForAnyGroups(redis), on: redis, leaderMax: 15, followerMax: 20)
+        try check(shapes(redis) + shapesThatKeepOrderAcrossGroups(redis), on: redis, leaderMax: 15, followerMax: 20)
     }
 
-    private func shapesForAnyGroups(_ redis: ScriptedRedis) throws -> [Shape] {
+    private func shapes(_ redis: ScriptedRedis) throws -> [Shape] {
         // In `ShortForm`, `^7e` is a tilde.
         let job = try redis.load(
             """
@@ -54,8 +53,8 @@ import Testing
         ]
     }
 
-    /// These commands keep their order across groups, so each change of group would end a sequence.
-    private func shapesForOneGroup(_ redis: ScriptedRedis) throws -> [Shape] {
+    /// Without the coordinator, each change of group would cost a commit.
+    private func shapesThatKeepOrderAcrossGroups(_ redis: ScriptedRedis) throws -> [Shape] {
         let limit = try redis.load(
             "local n = redis.call('incr', KEYS[1]) if n == 1 then redis.call('expire', KEYS[1], 600) end return n"
         )

@@ -112,20 +112,6 @@ import Testing
         #expect(stored == (commits ? "5" : "1"))
     }
 
-    @Test func `pipelined scripts on one key work while the group of shard 0 is down`() throws {
-        let redis = try ScriptedRedis(isDivided: true)
-        let increment = try loadIncrement(redis)
-        for node in redis.placed.running { redis.placed.deafen(node, to: GroupID(1), for: .seconds(60)) }
-        try redis.placed.run(for: .seconds(1))
-        let countBefore = redis.sequencedCount
-        let replies = try redis.ask(["c", "c", "c", "d", "d", "c", "d"].map { "\(increment) \($0)" }, at: follower)
-        let expected = [1, 2, 3, 1, 2, 4, 3].map { RedisReply.integer($0) }
-        #expect(replies == expected)
-        #expect(redis.sequencedCount > countBefore)
-        let inShardZero = try redis.ask(["GET b"], at: follower)[0]
-        #expect(inShardZero.isRefusal, "\(inShardZero)")
-    }
-
     @Test func `transactions across groups run as one job of the coordinator`() throws {
         let redis = try ScriptedRedis(isDivided: true)
         let commands: [String] = (1...20).flatMap { _ in ["MULTI", "INCR c", "INCR d", "EXEC"] }
@@ -135,6 +121,22 @@ import Testing
         let measurements: NodeMeasurements = try redis.placed.ask(leader) { $0.measure(completion: $1) }
         #expect(measurements.transactions.jobs == 1)
         #expect(redis.sequencedCount == 20)
+    }
+
+    @Test(arguments: [13, 14]) func `a transaction carries each script's source once, unless a node is older`(
+        level: UInt32
+    ) throws {
+        let redis = try ScriptedRedis { if $0.node == NodeID(3) { $0.featureLevel = level } }
+        let padding = String(repeating: "x", count: 5_000)
+        let increment = try redis.load("return redis.call('incr', KEYS[1]) -- \(padding)") + " 1 n"
+        var forwardedBytes = 0
+        redis.placed.hold { held in
+            if case .requests(let requests) = held.message { forwardedBytes += requests.payload.count }
+            return false
+        }
+        let replies = try redis.ask(["MULTI"] + Array(repeating: increment, count: 10) + ["EXEC"], at: follower)
+        #expect(replies.last?.elements == integers(1...10))
+        #expect(forwardedBytes / padding.count == (level == 14 ? 1 : 10))
     }
 
     @Test func `no sequence is sent until the last node of level 13 is upgraded`() throws {

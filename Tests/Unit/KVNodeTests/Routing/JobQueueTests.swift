@@ -16,6 +16,7 @@ import Testing
             item: batch.items[0],
             origin: Origin(sink: GatheringSink(count: 1) { _ in }, tag: number, deadline: number),
             keys: KnownKeys(UnsafeRawBufferPointer(start: nil, count: 0), nil),
+            isOptional: false,
             seed: number,
             deadline: number,
             lastDeadline: number,

@@ -74,6 +74,36 @@ import Testing
         #expect(bytes.prefix(7).withUnsafeBytes(runner.declaredKeys).isEmpty)
     }
 
+    @Test func `find a source in their transaction after the cache has dropped it`() throws {
+        func program(_ source: String, withSource: Bool) throws -> [UInt8] {
+            let order = ScriptOrder(
+                script: try CachedScript(Array(source.utf8)),
+                words: .init(keys: [], arguments: []),
+                isReadOnly: false,
+                database: .first,
+                isRESP3: false,
+                isOfOneSlot: false
+            )
+            var bytes: [UInt8] = []
+            ScriptProgram(order, user: nil, isBrief: false).append(to: &bytes, withSource: withSource)
+            return bytes
+        }
+        var transaction: [UInt8] = []
+        for source in ["return 1", "return 2"] {
+            var batch = RequestBatch()
+            batch.program(try program(source, withSource: true), key: .empty, tag: 0)
+            transaction.append(lengthPrefixed: batch.bytes)
+        }
+        let found: [[UInt8]?] = try ["return 2", "return 3"].map { source in
+            try program(source, withSource: false).withUnsafeBytes { bytes in
+                try transaction.withUnsafeBytes { all in
+                    try ScriptProgram(bytes, ScriptCache(), transaction: all)?.order.script.source
+                }
+            }
+        }
+        #expect(found == [Array("return 2".utf8), nil])
+    }
+
     @Test func `are remembered for ten seconds, and only so many`() {
         let scripts = SpanningScripts()
         let calls = (0...SpanningScripts.countMax).map {

@@ -43,7 +43,36 @@ private struct Joiner: ProgramRunner {
     }
 }
 
+/// Follows a chain of keys, each of which names the next; every link costs a pass.
+private struct ChainFollower: ProgramRunner {
+    func run(_ program: UnsafeRawBufferPointer, on keys: any ProgramKeys) -> ProgramOutcome {
+        var (next, steps): ([UInt8]?, Int) = (Array("link:0".utf8), 0)
+        while steps < 100, let key = next.take() {
+            var read = RequestBatch()
+            key.withUnsafeBytes { read.get($0, tag: 0) }
+            read.bytes.withUnsafeBytes { keys.serve($0) { next = $0.value.map(Array.init) } }
+            steps += 1
+        }
+        return ProgramOutcome(answer: [], isCommitted: true)
+    }
+}
+
 @Suite struct `a dry run` {
+    @Test func `does not keep a sequence's locks for a job that needs many passes`() throws {
+        let shards = RoundBench()
+        for number in 0..<30 { try shards.write { $0.put("link:\(number)", "link:\(number + 1)") } }
+        let sequence = RequestBatch {
+            $0.increment("{a}n")
+            $0.program([], key: .empty, tag: 0)
+            $0.increment("{a}n")
+            $0.joinAsSequence()
+        }
+        let reply = try #require(try shards.coordinate([sequence], runner: ChainFollower())[0])
+        #expect(reply.integer == SequenceEnd.nextRunsAlone.rawValue)
+        #expect(shards.passCount == 9)
+        #expect(try shards.write { $0.increment("{a}n") }.reply.integer == 2)
+    }
+
     @Test func `finds many keys of a script that stops at an absent key`() throws {
         let shards = RoundBench()
         for number in 0..<200 { try shards.write { $0.put("key:\(number)", "\(number)") } }

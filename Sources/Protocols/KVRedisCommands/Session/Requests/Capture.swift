@@ -32,6 +32,10 @@ final class Capture {
     var onlyReads = false
     /// Whether one of the commands is known to use several groups.
     var spansGroups = false
+    /// The digests of the scripts whose sources the requests carry.
+    var scripts: Set<String> = []
+    /// Whether a script relies on the source of an earlier call.
+    var sharesSources = false
     /// An error that is not a command's own; if it is set, none of the requests may be submitted.
     private(set) var refusal: RESPError?
     /// The closures to run after the commands have taken effect.

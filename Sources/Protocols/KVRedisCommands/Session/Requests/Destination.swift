@@ -104,6 +104,13 @@ struct Destination: SessionPart {
     /// Sends the transaction that is being captured straight to the coordinator.
     func noteSeveralGroups() { state.capture?.spansGroups = true }
 
+    /// Adds a script to the transaction; `add` is told whether an earlier call already has the source.
+    func addScript(_ script: CachedScript, _ add: (_ isShared: Bool) throws(RESPError) -> Void) throws(RESPError) {
+        let isShared = state.capture?.scripts.contains(script.digest) == true && service.shardLayout.hasSequences
+        try add(isShared)
+        if isShared { state.capture?.sharesSources = true } else { state.capture?.scripts.insert(script.digest) }
+    }
+
     /// Returns the seed for a command's random choices.
     func nextSeed() -> UInt64 { state.pass?.nextSeed() ?? shared.settings.random() }
 
@@ -116,8 +123,8 @@ struct Destination: SessionPart {
         state.capture?.noteTime()
     }
 
-    /// Makes `nextSeed` and `time` repeatable.
-    func beginPass(_ inputs: PassInputs) { state.pass = inputs }
+    /// Makes `nextSeed` and `time` repeatable; nil ends that.
+    func setPass(_ inputs: PassInputs?) { state.pass = inputs }
 
     /// Whether the reply to the current command may be a long string in parts.
     var takesStringInParts: Bool { state.capture == nil }
@@ -233,7 +240,7 @@ struct Destination: SessionPart {
             if route == .tried {
                 batch.joinForExecutor(from: first, tag: tag)
             } else {
-                batch.joinAcrossSlots(from: first, tag: tag)
+                batch.joinAcrossSlots(from: first, flags: capture.sharesSources ? .sharesSources : [], tag: tag)
             }
             if isLong { batch.requireForLast(FeatureLevel.largeWrites) }
             if isCoordinated { batch.coordinateLast() }

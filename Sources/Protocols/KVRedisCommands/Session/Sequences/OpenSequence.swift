@@ -7,11 +7,11 @@ import KVTelemetry
 struct OpenSequence: SessionPart {
     let session: RedisSession
     let commands: [WaitingCommand]
-    let isCoordinated: Bool
+    let target: SequencePlan.Target
     let plantedBugs: PlantedBugs
 
     func send() {
-        var (batch, jobs) = (RequestBatch(), [Int]())
+        var (batch, jobs, sources) = (RequestBatch(), [Int](), SentSources())
         for (position, command) in commands.enumerated() {
             switch command.work {
             case .requests(let requests, _):
@@ -19,13 +19,15 @@ struct OpenSequence: SessionPart {
                 if requests.items[0].redirects { batch.redirects = true }
             case .script(let call):
                 guard let request = call.sequencedRequest else { preconditionFailure("the plan has a lone script") }
-                batch.addJob(request)
+                // On their ordinary paths, scripts would bring their sources only to the groups' leaders.
+                let isNew = target != .groups && sources.admit(call.order.script)
+                batch.addJob(isNew ? call.makeSequencedRequest(withSource: true) ?? request : request)
             case .message, .error, .unresolvedScript: continue
             }
             jobs.append(position)
         }
-        batch.joinAsSequence()
-        if isCoordinated { batch.coordinateLast() }
+        batch.joinAsSequence(flags: target == .coordinatorIfFree ? .optional : [])
+        if target != .groups { batch.coordinateLast() }
         if plantedBugs.contains(.publishesBeforeCommit) { publishMessages(among: commands[...]) }
         session.pipeline.gather(batch, from: service) { [jobs] result in
             guard !session.isClosed else { return }
@@ -51,7 +53,7 @@ struct OpenSequence: SessionPart {
             let text = "the leader's answer cannot be decoded; read the keys before retrying"
             return fail(jobs.filter { $0 >= next }, with: ServiceError(.unknownOutcome, text))
         }
-        if end == .declined { for command in commands { command.mayJoin = false } }
+        if end == .declined, target != .coordinatorIfFree { for command in commands { command.mayJoin = false } }
         if end == .nextRunsAlone, count < jobs.count {
             let stopped = commands[jobs[count]]
             stopped.mayJoin = false
@@ -59,12 +61,12 @@ struct OpenSequence: SessionPart {
         }
         (count == jobs.count ? shared.sequences.complete : shared.sequences.stopped).add()
         shared.sequences.commands.add(UInt64(count))
-        session.sequencer.endSequence(sent: jobs.count, answered: count)
+        session.sequencer.endSequence(to: target, sent: jobs.count, answered: count)
     }
 
     private func fail(_ jobs: [Int], with error: ServiceError) {
         guard !leavesOrdinaryPaths(error) else {
-            return receive(OwnedReply(.done, integer: SequenceEnd.declined.rawValue), jobs: jobs)
+            return receive(OwnedReply(copying: .declined), jobs: jobs)
         }
         // Reads that no write of the sequence follows can be repeated.
         let jobs = jobs.prefix(jobs.lastIndex { commands[$0].requestKind != .read }.map { $0 + 1 } ?? 0)
@@ -79,7 +81,7 @@ struct OpenSequence: SessionPart {
             answer(command, with: .failed(error))
         }
         shared.sequences.failed.add()
-        session.sequencer.endSequence(sent: jobs.count, answered: jobs.count)
+        session.sequencer.endSequence(to: target, sent: jobs.count, answered: jobs.count)
     }
 
     /// Whether the error proves that nothing was done, and need not apply to every command.
@@ -87,7 +89,7 @@ struct OpenSequence: SessionPart {
         switch error.code {
         case .notLeader, .moving, .overloaded, .diskFull, .tooLarge, .permissionDenied, .unauthenticated: true
         // In one group, each command would wait just as long for the same error.
-        case .noLeader, .unavailable, .timeout: isCoordinated
+        case .noLeader, .unavailable, .timeout: target != .groups
         default: plantedBugs.contains(.resendsUnknownSequence)
         }
     }
@@ -117,4 +119,19 @@ struct OpenSequence: SessionPart {
     }
 
     private static let incomplete = ServiceError(.internalError, "the leader's answer is incomplete")
+}
+
+/// The scripts whose sources a sequence carries.
+private struct SentSources {
+    private var scripts: Set<ObjectIdentifier> = []
+    private var byteCount = 0
+
+    /// Adds a script, unless it is there already or the sources would be too long together.
+    mutating func admit(_ script: CachedScript) -> Bool {
+        guard byteCount + script.source.count <= CachedScript.bytesMax,
+            scripts.insert(ObjectIdentifier(script)).inserted
+        else { return false }
+        byteCount += script.source.count
+        return true
+    }
 }

@@ -33,15 +33,37 @@ struct SequencePlan: Equatable {
         var poppedSlot: Slot?
     }
 
+    enum Target {
+        case groups
+        case coordinator
+        /// The coordinator gets commands that do not need it, and may decline them.
+        case coordinatorIfFree
+    }
+
+    /// How many commands decide whether the coordinator is worth its cost.
+    private static let lookAheadCount = 64
+    private static let coordinatorCommits = 3
+
     /// The positions of each sequence's commands; the sequences are sent together.
     private(set) var parts: [[Int]] = []
-    let isCoordinated: Bool
+    let target: Target
 
     /// Returns nil if no sequence would save a wait; `job` returns nil for a command that cannot join one.
-    init?(count: Int, _ job: (Int) -> Job?) {
+    ///
+    /// If the next commands would wait more than `waitsMax` times, the coordinator gets all of them.
+    init?(count: Int, waitsMax: Int? = nil, _ job: (Int) -> Job?) {
         let jobs = Self.prefix(count: count, job)
+        if let waitsMax, jobs.count < min(count, Self.lookAheadCount) {
+            // Do not lock more slots than a round should.
+            let countMax = min(count, Limit.coordinatorRoundSlots.builtIn)
+            let all = Self.prefix(count: countMax, inAnyPlace: true, job)
+            if Self.waits(of: Array(all.prefix(Self.lookAheadCount))) > waitsMax {
+                (parts, target) = ([Array(all.indices)], .coordinatorIfFree)
+                return
+            }
+        }
         guard Self.savesWaits(jobs) else { return nil }
-        isCoordinated = jobs[0].place == .coordinator
+        target = jobs[0].place == .coordinator ? .coordinator : .groups
         guard jobs.allSatisfy(\.mayOvertake) else {
             parts = [Array(jobs.indices)]
             return
@@ -56,19 +78,18 @@ struct SequencePlan: Equatable {
     }
 
     /// The first commands that can travel together.
-    private static func prefix(count: Int, _ job: (Int) -> Job?) -> [Job] {
-        guard let first = job(0), first.place != .scattered else { return [] }
+    private static func prefix(count: Int, inAnyPlace: Bool = false, _ job: (Int) -> Job?) -> [Job] {
+        guard let first = job(0), inAnyPlace ? first.kind != .message : first.place != .scattered else { return [] }
         var (jobs, runStart) = ([first], 0)
         var (hasOnePlace, isDivisible) = (true, first.mayOvertake)
         var (hasRead, hasMessage) = (first.kind == .read, first.publishesHere)
         while jobs.count < count, let next = job(jobs.count), !(hasMessage && next.mayPublishAtLeader) {
-            // A write of one group never goes to the coordinator. Listings ignore locks, and could see it out of order.
             let followsFirst = next.kind == .message || (next.kind == .read && first.place == .coordinator)
             hasOnePlace = hasOnePlace && (followsFirst || next.place == first.place)
             // A read may stop its part and turn out to be long. If it is then cut off, the later replies are lost.
             isDivisible = isDivisible && next.mayOvertake && !(hasRead && next.mayReturnRemoved)
             (hasRead, hasMessage) = (hasRead || next.kind == .read, hasMessage || next.publishesHere)
-            guard hasOnePlace || isDivisible else { break }
+            guard inAnyPlace || hasOnePlace || isDivisible else { break }
             // Only on its ordinary path does a push serve the blocked clients before the next command runs.
             if let slot = next.poppedSlot, let push = jobs.firstIndex(where: { $0.pushedSlot == slot }) {
                 return Array(jobs[..<push])
@@ -78,6 +99,18 @@ struct SequencePlan: Equatable {
             guard Limit.sequencedRun.admits(jobs.count - runStart) else { return Array(jobs[..<runStart]) }
         }
         return jobs
+    }
+
+    /// How often the commands wait for other nodes if only those that need the coordinator go there.
+    private static func waits(of jobs: [Job]) -> Int {
+        var (rest, waits) = (jobs[...], 0)
+        while let first = rest.first {
+            let sequence = prefix(count: rest.count) { rest[rest.startIndex + $0] }
+            let batchCount = first.kind == .alone ? 1 : rest.prefix { $0.kind == first.kind }.count
+            rest = rest.dropFirst(savesWaits(sequence) ? sequence.count : batchCount)
+            if first.kind != .message { waits += first.place == .coordinator ? coordinatorCommits : 1 }
+        }
+        return waits
     }
 
     private static func savesWaits(_ jobs: [Job]) -> Bool {

@@ -109,14 +109,16 @@ struct Sequencer: SessionPart {
     private func sendSequences() -> Bool {
         let (layout, commands) = (service.shardLayout, waiting)
         let count = min(commands.count, session.sequencerState.pace.lengthMax)
-        guard layout.hasSequences, let plan = SequencePlan(count: count, { commands[$0].job(in: layout, of: session) })
+        let waitsMax = mayBeOptional(in: layout) ? shared.settings.pipelineWaitsMax : nil
+        guard layout.hasSequences,
+            let plan = SequencePlan(count: count, waitsMax: waitsMax, { commands[$0].job(in: layout, of: session) })
         else { return false }
         session.sequencerState.openSequenceCount = plan.parts.count
         for part in plan.parts {
             let sequence = OpenSequence(
                 session: session,
                 commands: part.map { commands[$0] },
-                isCoordinated: plan.isCoordinated,
+                target: plan.target,
                 plantedBugs: layout.plantedBugs
             )
             sequence.send()
@@ -124,10 +126,20 @@ struct Sequencer: SessionPart {
         return true
     }
 
+    /// A pipeline must neither raise the feature level, nor bypass the redirections of Redis Cluster.
+    private func mayBeOptional(in layout: ShardLayout) -> Bool {
+        layout.coordinates && session.sequencerState.pace.mayBeOptional && !shared.settings.isRedirecting
+            && service.featureLevel >= FeatureLevel.transactions
+    }
+
     /// Removes the commands that a sequence has answered; the counts are those of its jobs.
-    func endSequence(sent: Int, answered: Int) {
+    func endSequence(to target: SequencePlan.Target, sent: Int, answered: Int) {
         guard !session.isClosed else { return }
-        session.sequencerState.pace.noteSequence(sent: sent, answered: answered)
+        if target == .coordinatorIfFree, let waitsMax = shared.settings.pipelineWaitsMax {
+            session.sequencerState.pace.noteOptionalSequence(sent: sent, answered: answered, waitsMax: waitsMax)
+        } else {
+            session.sequencerState.pace.noteSequence(sent: sent, answered: answered)
+        }
         session.sequencerState.openSequenceCount -= 1
         let rest = waiting.filter { !$0.isAnswered }
         session.sequencerState.waiting = rest
