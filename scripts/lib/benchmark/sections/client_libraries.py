@@ -21,7 +21,8 @@ TITLES = {
 
 def run_program(environment: Environment, package: str, program: str, target: Target, seconds: float) -> Run:
     install_package(environment, package)
-    return Run(float(output_of(environment.folder / "bin/python3", APPS / program, target.leader, seconds)))
+    rate = float(output_of(environment.folder / "bin/python3", APPS / program, target.leader, seconds))
+    return Run(rate, round(rate * seconds))
 
 
 def clients(bed: Testbed, plan: Plan) -> Figures:
