@@ -6,6 +6,8 @@
 ///    commute with those, so they can wait. This is a partial-order reduction with stubborn sets.
 /// 2. If a read has the right reply now, it happens now.
 /// 3. An event with an unknown outcome is tried only after nearby orders without it have failed.
+///
+/// One early mistake can use up all steps. The search then starts again, with another meaning of "nearby".
 struct OrderSearch {
     struct Event {
         var model: ModelEvent
@@ -60,9 +62,21 @@ struct OrderSearch {
         let fingerprint: Int
     }
 
+    /// Decides only the order in which an attempt tries the prefixes, so every attempt's verdict is valid.
+    private struct Prices {
+        /// How many certain events the search takes back before it tries one more uncertain event.
+        var uncertainCost = 6
+        /// Whether older uncertain events cost more, because they seldom happen late.
+        var growWithAge = true
+    }
+
+    /// The steps of each attempt.
     private static let stepsMax = 60_000
-    /// How many certain events the search takes back before it tries one more uncertain event.
-    private static let uncertainCost = 6
+    private static let attempts: [Prices] = [
+        Prices(), Prices(uncertainCost: 20, growWithAge: false), Prices(uncertainCost: 2, growWithAge: false),
+        Prices(uncertainCost: 10, growWithAge: false), Prices(uncertainCost: 60, growWithAge: false),
+        Prices(uncertainCost: 0, growWithAge: false), Prices(uncertainCost: 14),
+    ]
 
     /// The certain events in the order of their answers, followed by the uncertain events.
     private let events: [Event]
@@ -74,6 +88,7 @@ struct OrderSearch {
     /// The prefixes to extend, by score; each may come with an uncertain event that is to be tried first.
     private var open: [Int: [(prefix: Prefix, event: Int?)]] = [:]
     private var visited: [Position: [UInt128]] = [:]
+    private var prices = Prices()
 
     init(_ history: [Event]) {
         let certain = history.filter(\.isCertain).sorted { ($0.answered, $0.request) < ($1.answered, $1.request) }
@@ -89,6 +104,16 @@ struct OrderSearch {
     }
 
     mutating func run(from state: ModelState) -> Verdict {
+        var verdict = attempt(from: state, at: Self.attempts[0])
+        for prices in Self.attempts.dropFirst() {
+            guard case .undecided = verdict else { break }
+            verdict = attempt(from: state, at: prices)
+        }
+        return verdict
+    }
+
+    private mutating func attempt(from state: ModelState, at prices: Prices) -> Verdict {
+        (self.prices, open, visited) = (prices, [:], [:])
         var furthest = Prefix(state: state)
         add(furthest)
         for _ in 0..<Self.stepsMax {
@@ -170,11 +195,12 @@ struct OrderSearch {
 
     private func bit(of uncertain: Int) -> UInt128 { 1 << UInt128(uncertain - certainCount) }
 
-    /// The price of trying an uncertain event, which grows with its age: such events seldom happen late.
+    /// The price of trying an uncertain event.
     private func cost(of uncertain: Int, after prefix: Prefix) -> Int {
+        guard prices.growWithAge else { return prices.uncertainCost }
         let ended = events[uncertain].answered
         let age = (0..<prefix.next).reversed().prefix { events[$0].answered > ended }.count
-        return Self.uncertainCost + age / 2
+        return prices.uncertainCost + age / 2
     }
 
     private func extensions(of prefix: Prefix, by event: Int) -> [Prefix] {
@@ -188,7 +214,7 @@ struct OrderSearch {
                 (next.next, next.early) = (next.next + 1, Array(next.early.dropFirst()))
             }
         } else {
-            next.score -= Self.uncertainCost
+            next.score -= prices.uncertainCost
             next.spent |= bit(of: event)
             // An earlier write that has not happened yet would now be overtaken.
             for other in certainCount..<event
