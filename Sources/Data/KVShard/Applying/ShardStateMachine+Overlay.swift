@@ -37,7 +37,10 @@ extension ShardStateMachine {
     }
 
     /// Starts executing the next entry speculatively; `endTrials` must have ended the previous entry.
-    func continueTrials(_ stamp: EntryStamp) {
+    ///
+    /// The store must have all entries up to `applied`.
+    func continueTrials(_ stamp: EntryStamp, applied: LogIndex) {
+        computed.removeAll { $0.index <= applied }
         (entry.mark.appliedIndex, entry.mark.loggedTime) = (stamp.index, max(mark.loggedTime, stamp.time))
         roundStart = RoundStart(of: &entry)
         hasReadUnknownKey = false

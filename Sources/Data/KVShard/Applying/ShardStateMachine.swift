@@ -29,7 +29,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// The entry that is being applied, or else the last one.
     var entry: StagedEntry
 
-    /// The changes that this node's leader executor has computed for coming entries, oldest first.
+    /// The changes that this node's leader executor has computed for entries that the store may lack, oldest first.
     var computed: [ComputedChanges] = []
     package internal(set) var etcd: ShardEtcd?
     package var longPages = LongPages()

@@ -15,7 +15,9 @@ package final class ComputedChanges: Sendable {
     fileprivate let start: TabletMark
     /// The kinds of events that `changes` holds.
     fileprivate let demand: EventDemand
-    fileprivate let changes: EntryChanges
+    let changes: EntryChanges
+
+    var index: LogIndex { start.appliedIndex }
 
     @inline(__always)
     fileprivate init(endingTrialsOf entry: inout StagedEntry, start: TabletMark) {
@@ -34,6 +36,7 @@ extension ShardStateMachine {
         guard start != entry.mark else { return nil }
         let changes = ComputedChanges(endingTrialsOf: &entry, start: start)
         mark = entry.mark
+        computed.append(changes)
         return changes
     }
 
@@ -49,7 +52,7 @@ extension ShardStateMachine {
     /// If the shard's state or the wanted events differ from those that the overlay had, the commands run as usual.
     @inline(never)
     func stageComputedChanges(in payload: UnsafeRawBufferPointer) {
-        defer { computed.removeAll { [index = entry.mark.appliedIndex] in $0.start.appliedIndex <= index } }
+        defer { computed.removeAll { [index = entry.mark.appliedIndex] in $0.index <= index } }
         guard let found = computed.first(where: { $0.start == entry.mark && $0.demand == entry.demand }) else { return }
         entry.adopt(found.changes)
         // Keep the `advanceTime` commands: they serve as placeholders whose replies the clients are waiting for.

@@ -26,7 +26,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     /// True in a sequence at the coordinator, which holds the locks of all its jobs.
     package private(set) var mustBeBrief = false
     private let trial: GroupTrial<Store>
-    private let runner: (any ProgramRunner)?
+    let runner: (any ProgramRunner)?
     private let millisecondsAhead: UInt64
     private let shortage: DiskShortage?
     /// The effect of the commands that changed something; nil unless a disk is full.

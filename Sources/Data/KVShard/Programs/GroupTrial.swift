@@ -7,7 +7,7 @@ import KVRequests
 /// The overlays hold every row that the round's log entry changes. The next round can therefore reuse them before that
 /// entry is applied.
 ///
-/// SAFETY: the overlays keep views into `copies`, which are freed only with this object.
+/// SAFETY: the overlays keep views into `copies`, which is replaced only together with those views.
 package final class GroupTrial<Store: RowStore> {
     /// A write request that will be logged in this round's entry.
     package struct Write {
@@ -31,6 +31,8 @@ package final class GroupTrial<Store: RowStore> {
     package private(set) var stamp: EntryStamp
     private var demand: EventDemand = []
     private var hasEnded = false
+    /// Whether the overlays come from an earlier round.
+    private var isContinued = false
     /// Whether the next round needs a new trial, because an overlay was lost or the shard map may be out of date.
     private var isSpent = false
     /// Whether a job of this round has been rolled back.
@@ -58,6 +60,8 @@ package final class GroupTrial<Store: RowStore> {
     /// The overlays that a rollback has returned to the start of the round; they lack the round's remaining writes.
     private var rewound = Overlays<Store>()
     private var copies = RequestArena()
+    /// The `fullness` at which the next round first drops the rows of applied entries.
+    private var fullnessToDrop = 0.0
     /// The value of `writtenBytes` when the current job started.
     private var jobStart = 0
     /// The limit on the current job's encoded writes.
@@ -90,13 +94,22 @@ package final class GroupTrial<Store: RowStore> {
     // MARK: Rounds
 
     package var canContinue: Bool {
-        !isSpent && !needsParts
-            && Limit.continuedTrialBytes.admits(overlays.all.reduce(copies.byteCount) { $0 + $1.trialBytes })
-            && overlays.all.reduce(0) { $0 + $1.entry.known.count } <= Self.continuedRowsMax
+        !isSpent && !needsParts && Limit.continuedTrialBytes.admits(byteCount) && rowCount <= Self.continuedRowsMax
     }
 
     /// Whether freeing the trial may take milliseconds.
-    package var isLarge: Bool { overlays.all.reduce(copies.byteCount) { $0 + $1.trialBytes } > 8 << 20 }
+    package var isLarge: Bool { byteCount > 8 << 20 }
+
+    private var byteCount: Int { overlays.all.reduce(copies.byteCount) { $0 + $1.trialBytes } }
+    var rowCount: Int { overlays.all.reduce(0) { $0 + $1.entry.known.count } }
+
+    /// The used share of the nearer of the two limits on continuing.
+    private var fullness: Double {
+        max(
+            Double(byteCount) / Double(Limit.continuedTrialBytes.value),
+            Double(rowCount) / Double(Self.continuedRowsMax)
+        )
+    }
 
     /// Whether the round's results may rely on the expiry of a key or field that was still there at `time`.
     package func mayHaveSeenExpiry(after time: UInt64) -> Bool {
@@ -132,14 +145,28 @@ package final class GroupTrial<Store: RowStore> {
     /// Starts another round on the same overlays.
     ///
     /// Its log entry must directly follow the previous round's entry, or take its place if that round wrote nothing.
-    package func continueRound(_ next: EntryStamp) {
+    /// The stores must have all entries up to `applied`.
+    package func continueRound(_ next: EntryStamp, applied: LogIndex) {
         precondition(
             hasEnded && !isSpent && (next.index == stamp.index + 1 || next.index == stamp.index && writes.isEmpty),
             "the overlays do not have the state before this entry"
         )
         (stamp, hasUndone, hasEnded, writtenBytes) = (next, false, false, 0)
         writes.removeAll(keepingCapacity: true)
-        for overlay in overlays.all { overlay.continueTrials(next) }
+        for overlay in overlays.all { overlay.continueTrials(next, applied: applied) }
+        isContinued = true
+    }
+
+    /// Frees the rows of applied entries if that is due; call it on the worker, before a round's first job.
+    ///
+    /// This copies the other rows. It is due once the overlays have grown fourfold, or halfway to their limits.
+    package func dropAppliedRows() {
+        guard isContinued, fullness >= fullnessToDrop, overlays.all.allSatisfy(\.canDropAppliedRows) else { return }
+        var keys = RequestArena()
+        for overlay in overlays.all { overlay.dropAppliedRows(copyingKeysTo: &keys) }
+        copies = keys
+        let remaining = fullness
+        fullnessToDrop = min(4 * remaining, (1 + remaining) / 2)
     }
 
     /// Splits the collected writes into parts for logging, and frees the overlays.
@@ -259,6 +286,12 @@ package final class GroupTrial<Store: RowStore> {
         spend(overlay.trialWork - workBefore)
         overlays.add(overlay)
         return overlay
+    }
+
+    /// The store that has a key's row; nil if the key belongs to another group.
+    func store(of key: UnsafeRawBufferPointer) -> Store? {
+        let shard = locate(Slot(key: key)).shard
+        return overlays[shard]?.store ?? seed(shard)?.store
     }
 
     private func makeOverlay(of shard: ShardID, _ epoch: Epoch) throws(ServiceError) -> ShardStateMachine<Store> {

@@ -39,7 +39,9 @@ struct SequenceRun<Store: RowStore> {
         // The connection's pipeline window has reserved this much for the replies.
         let reservedBytes = max(Self.replyCountMin, jobs.count) * ReplyBudget.chargedBytesMin
         let roundBytes: Limit = trial.pass == nil ? .executorRoundBytes : .coordinatorRoundBytes
+        var prefetch = DeclaredKeyPrefetch(trial, job.runner)
         for (position, bytes) in jobs.enumerated() {
+            prefetch.prepare(position, of: jobs.count) { $1(jobs[$0]) }
             if let end = trial.pass?.beginSequenced(at: position) { return end }
             let end = runOne(bytes, at: position)
             let skips = end == .nextRunsAlone && job.plantedBugs.contains(.runsPastStoppedJob)

@@ -64,6 +64,9 @@ package protocol RowStore: AnyObject, Sendable {
     /// Hints that the row with this key is read soon, together with rows of other stores.
     func announceRead(_ key: UnsafeRawBufferPointer, to prefetch: inout ReadPrefetch)
 
+    /// Like `announceRead`, but thread-safe.
+    func announceReadOnWorker(_ key: UnsafeRawBufferPointer, to prefetch: inout ReadPrefetch)
+
     /// Caches a value, or removes it from the cache if `value` is nil.
     ///
     /// Home scheduler only.
@@ -137,6 +140,8 @@ extension RowStore {
     package func announceReads(_ prefix: UInt8, _ keys: [UnsafeRawBufferPointer]) {}
 
     package func announceRead(_ key: UnsafeRawBufferPointer, to prefetch: inout ReadPrefetch) {}
+
+    package func announceReadOnWorker(_ key: UnsafeRawBufferPointer, to prefetch: inout ReadPrefetch) {}
 
     package func remember(_ value: [UInt8]?, as key: RememberedKey) {}
 

@@ -56,6 +56,11 @@ extension Tablet {
         prefetch.add(ByteView(key), in: active)
     }
 
+    /// Like `announceRead`, but thread-safe, which costs a lock.
+    package func announceReadOnWorker(_ key: UnsafeRawBufferPointer, to prefetch: inout ReadPrefetch) {
+        prefetch.add(ByteView(key), in: currentView.active)
+    }
+
     @inline(never)
     private func search<R>(
         _ version: Version,

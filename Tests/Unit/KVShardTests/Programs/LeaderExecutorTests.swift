@@ -16,9 +16,10 @@ extension RequestBatch {
 }
 
 extension GroupTrial {
-    fileprivate func continueWithNextEntry() {
+    fileprivate func continueWithNextEntry(applied: LogIndex = 0) {
         _ = endRound()
-        continueRound(EntryStamp(index: stamp.index + 1, term: stamp.term, time: stamp.time))
+        continueRound(EntryStamp(index: stamp.index + 1, term: stamp.term, time: stamp.time), applied: applied)
+        dropAppliedRows()
     }
 }
 
@@ -320,10 +321,28 @@ private final class ExecutorHarness {
             unapplied.append(payload)
             if unapplied.count > lag { try harness.bench.apply(unapplied.removeFirst()) }
             try #require(trial.canContinue)
-            trial.continueWithNextEntry()
+            trial.continueWithNextEntry(applied: harness.bench.index)
         }
         for payload in unapplied { try harness.bench.apply(payload) }
         #expect(harness.stores.map(\.rows) == other.stores.map(\.rows))
+    }
+
+    @Test(arguments: [1, 3]) func `a series of rounds keeps only the rows of its latest entries`(lag: Int) throws {
+        let trial = harness.makeTrial()
+        var unapplied: [[UInt8]] = []
+        for round in 0..<150 {
+            var payload: [UInt8] = []
+            // Each key changes in four successive rounds, and then never again.
+            for number in 5 * round..<5 * round + 20 {
+                let ran = harness.decide(on: trial) { $0.increment("{\(["a", "b"][number % 2])}\(number)") }
+                try #require(ran.answer.get().integer == Int64(round - max(0, number / 5 - 3) + 1))
+                payload = ran.payload
+            }
+            unapplied.append(payload)
+            if unapplied.count > lag { try harness.bench.apply(unapplied.removeFirst()) }
+            try #require(trial.canContinue && trial.rowCount < 200)
+            trial.continueWithNextEntry(applied: harness.bench.index)
+        }
     }
 
     @Test(arguments: [true, false])
@@ -393,7 +412,9 @@ private final class ExecutorHarness {
         for _ in 0..<120 {
             time += UInt64(below(3))
             if let last = trial, last.canContinue, below(6) > 0 {
-                last.continueRound(EntryStamp(index: last.stamp.index + 1, term: 3, time: time))
+                let stamp = EntryStamp(index: last.stamp.index + 1, term: 3, time: time)
+                last.continueRound(stamp, applied: harness.bench.index)
+                last.dropAppliedRows()
             } else {
                 while !unapplied.isEmpty { try applyOldest() }
                 harness.bench.time = time

@@ -96,7 +96,8 @@ struct SequenceRunTests {
         let trial = makeTrial()
         let first = try run(on: trial) { $0.append("b", "1") }
         _ = trial.endRound()
-        trial.continueRound(EntryStamp(index: bench.index + 2, term: 3, time: bench.time))
+        trial.continueRound(EntryStamp(index: bench.index + 2, term: 3, time: bench.time), applied: bench.index)
+        trial.dropAppliedRows()
         let second = try run(on: trial) {
             $0.append("b", "2")
             $0.delete("c", .none, .returnPrevious)

@@ -104,6 +104,7 @@ final class ExecutorRound: @unchecked Sendable {
     ///
     /// At least one request runs.
     func run(_ runner: (any ProgramRunner)?, _ clock: some Clock, plantedBugs: PlantedBugs = []) {
+        trial.dropAppliedRows()
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
         runPrograms(runner, clock, until: end, plantedBugs: plantedBugs)
         // Behind a slow program, the plain writes may be about to time out, which would void the round.
@@ -126,7 +127,9 @@ final class ExecutorRound: @unchecked Sendable {
         outcomes.reserveCapacity(programs.count)
         let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead, shortage: shortage)
         job.plantedBugs = plantedBugs
-        for program in programs {
+        var prefetch = DeclaredKeyPrefetch(trial, runner)
+        for (position, program) in programs.enumerated() {
+            prefetch.prepare(position, of: programs.count) { programs[$0].bytes.withUnsafeBytes($1) }
             let writeCount = trial.writes.count
             let answer = program.bytes.withUnsafeBytes { job.run(submitted: $0) { clock.monotonicNanoseconds } }
             // Never report a request that can be a retry as having no effect, because an earlier attempt may have had one.

@@ -55,7 +55,7 @@ extension LeaderTerm {
         }
         let stamp = EntryStamp(index: group.core.log.lastIndex + 1, term: number, time: group.logTime)
         executor.lastTrial = nil
-        continued?.continueRound(stamp)
+        continued?.continueRound(stamp, applied: applied)
         let plainWrites = takesPlainWrites ? proposals.lendOldest() : nil
         if let plainWrites { plainWriteCredit.spend(on: plainWrites) }
         plainWriteCredit.earn(programs: programs.count)
