@@ -50,7 +50,8 @@ package final class SocketTurns: @unchecked Sendable {
     }
 
     private func resumeAfterPoll(on loop: any EventLoop) {
-        signal = signal ?? PollSignal(on: loop) { [weak self] in self?.resume(on: loop) }
+        // A weak reference would slow down the retain of this object for every task.
+        signal = signal ?? PollSignal(on: loop) { Self.current.currentValue?.resume(on: loop) }
         if signal?.raise() == true { return }
         // Without a signal, a pause also lets the loop poll.
         loop.scheduleTask(in: .milliseconds(1)) { self.resume(on: loop) }

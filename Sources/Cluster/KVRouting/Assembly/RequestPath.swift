@@ -9,6 +9,7 @@ package struct RequestPath {
     package let memory: MemoryGate?
     package let parking: RequestParking
     package let router: Router
+    private let routerOwner: WeakRouter.Owner
     package let turnRouter: TurnRouter
     package let roundCalls: RoundCalls
     package let coordinator: Coordinator
@@ -31,6 +32,7 @@ package struct RequestPath {
         memory = core.host.replyBudget.map { MemoryGate($0, core.environment) }
         parking = RequestParking(core)
         router = Router(core, memory, parking)
+        routerOwner = WeakRouter.Owner(router)
         turnRouter = TurnRouter(router)
         roundCalls = RoundCalls(core, router)
         coordinator = Coordinator(core, router, roundCalls)

@@ -16,7 +16,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
     /// The pause before the reads are regrouped and retried, if two nodes disagree about a shard's owner.
     private static let retryNanoseconds: UInt64 = 5_000_000
 
-    private weak var router: Router?
+    private let weakRouter: WeakRouter
     /// The batch that holds the encoded bytes of the joined reads.
     private let batch: RequestBatch
     private let reads: ArraySlice<RequestBatch.Item>
@@ -74,7 +74,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
         _ router: Router
     ) {
         (self.reads, unanswered, self.batch, self.sink, self.deadline) = (reads, reads, batch, sink, deadline)
-        self.router = router
+        weakRouter = router.weakSelf
     }
 
     private func begin(at router: Router) {
@@ -95,7 +95,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
             if let read = unanswered.popFirst() { sink.complete(read.tag, answer, readAt: position) }
         }
         guard let next = unanswered.first else { return }
-        guard decoded != nil, unanswered.count < before, reply.integer != 0, let router else {
+        guard decoded != nil, unanswered.count < before, reply.integer != 0, let router = weakRouter.value else {
             return fail(ServiceError(.internalError, "the answer to a read of several keys is incomplete"))
         }
         var request = RequestBatch()
@@ -112,11 +112,11 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
 
     private func divideAgain() {
         let moved = ServiceError(.moving, "a shard has moved to another group during the read; try again")
-        guard let router, router.core.clock.monotonicNanoseconds < deadline, unanswered.count == reads.count else {
-            return fail(moved)
-        }
+        guard let router = weakRouter.value, router.core.clock.monotonicNanoseconds < deadline,
+            unanswered.count == reads.count
+        else { return fail(moved) }
         _ = router.core.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in
-            guard let router = self.router else { return fail(moved) }
+            guard let router = weakRouter.value else { return fail(moved) }
             Self.route(reads, of: batch, to: sink, deadline: deadline, at: router)
         }
     }

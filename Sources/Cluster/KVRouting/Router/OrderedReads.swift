@@ -13,7 +13,7 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
     private typealias Reads = ArraySlice<RequestBatch.Item>
     private typealias Answer = (result: Result<OwnedReply, ServiceError>, position: ReadPosition?)
 
-    private weak var router: Router?
+    private let weakRouter: WeakRouter
     /// The batch that holds the encoded bytes of the reads.
     private let batch: RequestBatch
     private let sink: any ReplySink
@@ -70,7 +70,7 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
         (self.sent, self.unsent, self.batch, self.sink, next) = (sent, unsent, batch, sink, sent.startIndex)
         number =
             router.core.controller.hasFurtherGroups ? max(1, UInt32(truncatingIfNeeded: router.takeArrivals(1))) : nil
-        self.router = router
+        weakRouter = router.weakSelf
     }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) { complete(tag, reply, readAt: nil) }
@@ -125,7 +125,7 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
     private func handOver(countMax: Int) {
         (isOver, early) = (true, [:])
         let rest = sent[next...] + unsent
-        guard let router else {
+        guard let router = weakRouter.value else {
             for read in rest { sink.complete(read.tag, .failed(ServiceError(.unavailable, "the node has stopped"))) }
             return
         }

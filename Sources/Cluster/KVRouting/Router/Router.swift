@@ -27,6 +27,8 @@ package final class Router: @unchecked Sendable {
     package var slotLoad = SlotLoad()
     private(set) var proxies: OutgoingProxies
     var gate = FeatureGate()
+    /// Use this instead of `weak`.
+    var weakSelf = WeakRouter()
     /// The sequence number to store in the next request's `Origin.arrival`.
     private var nextArrival: UInt64 = 0
 

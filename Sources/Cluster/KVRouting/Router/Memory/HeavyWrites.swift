@@ -70,8 +70,8 @@ final class HeavyWrites {
                 )
                 let claim = MemoryQueue.Claim(kind: .write, bytes: bytes, sink: sink, tag: tag)
                 guard let charge = paid ?? gate.grant(claim) else {
-                    return gate.wait(claim) { [unowned self, unowned gate, weak router] charge in
-                        if let router { proceed(sink, paid: charge, gate, at: router) }
+                    return gate.wait(claim) { [unowned self, unowned gate, weakRouter = router.weakSelf] charge in
+                        if let router = weakRouter.value { proceed(sink, paid: charge, gate, at: router) }
                     }
                 }
                 sink.keep(charge, for: tag)

@@ -139,10 +139,10 @@ package final class MemoryGate: @unchecked Sendable {
         }
         let client = Self.client(sink, tag)
         let claim = MemoryQueue.Claim(kind: .read, bytes: replyBytes, sink: client.sink, tag: client.tag)
-        wait(claim) { [unowned self, weak router] charge in
+        wait(claim) { [unowned self, weakRouter = router.weakSelf] charge in
             release(bytes: request.count)
             let paid = PaidRead(sink, charge, self)
-            guard let router, client.sink.demand(for: client.tag, bytes: 0) != .gone else {
+            guard let router = weakRouter.value, client.sink.demand(for: client.tag, bytes: 0) != .gone else {
                 return paid.complete(tag, .failed(ServiceError(.unavailable, "the connection has closed")))
             }
             let deadline = router.core.requestDeadline
