@@ -59,7 +59,8 @@ extension Schema {
             \.respLimits.coordinatesPipelines,
             "true",
             "Lets a pipeline that would wait for many commits in several groups run at the coordinator, which needs "
-                + "three. Its slots are locked meanwhile, and stay locked if shard 0's group then loses its majority."
+                + "three commits. The pipeline's slots are locked meanwhile, and stay locked if shard 0's group then "
+                + "loses its majority."
         ),
         .optionalAddress("resp_cluster.listen", \.respCluster.listen, "The listener is off.", listen),
         .advertise("resp_cluster.advertise", \.respCluster.advertise, insteadOf: "resp_cluster.listen"),

@@ -58,7 +58,8 @@ extension Metric {
         "kv_sequences_total",
         .counter,
         labels: [.transport, .outcome],
-        help: "Parts of pipelines that were sent to a leader as one request: complete, stopped early or failed."
+        help: "Sequences, which carry the waiting commands of a Redis pipeline as one request, by outcome: complete, "
+            + "stopped or failed. The rest of a stopped sequence is sent again, so stopping is not an error."
     )
     package static let sequencedCommandsTotal = Metric(
         "kv_sequenced_commands_total",

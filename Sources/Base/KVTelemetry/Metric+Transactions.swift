@@ -4,7 +4,7 @@ extension Metric {
     package static let transactionJobsTotal = Metric(
         "kv_transaction_jobs_total",
         .counter,
-        help: "Requests across groups in the rounds that this node committed as the coordinator."
+        help: "Requests across groups that this node committed as the coordinator; a sequence counts as one."
     )
     package static let transactionJobsWaiting = Metric(
         "kv_transaction_jobs_waiting",

@@ -1,4 +1,6 @@
+import KVBase
 import KVRedisFormat
+import KVRequests
 import KVScript
 
 @testable import KVRedisCommands
@@ -12,7 +14,39 @@ enum ScriptTargets {
         FuzzTarget(name: "function-payload", seeds: { payloads }, run: restore),
         FuzzTarget(name: "script-reads", seeds: { [ScriptReads([[1], [2, 3]]).prepended(to: [0x5f])] }, run: split),
         FuzzTarget(name: "stored-scripts", seeds: { stored }, run: readStored),
+        FuzzTarget(name: "script-transaction", seeds: { [transaction] }, run: readPrograms),
     ]
+
+    /// Two calls of one script, of which only the first has the source.
+    private static var transaction: [UInt8] {
+        guard let script = try? CachedScript(Array("return 1".utf8)) else { return [] }
+        let order = ScriptOrder(
+            script: script,
+            words: ScriptWords(keys: [[1], [2, 3]], arguments: [[4]]),
+            isReadOnly: false,
+            database: .first,
+            isRESP3: false,
+            isOfOneSlot: false
+        )
+        var requests: [UInt8] = []
+        for hasSource in [true, false] {
+            var (program, batch) = ([UInt8](), RequestBatch())
+            ScriptProgram(order, user: nil, isBrief: false).append(to: &program, withSource: hasSource)
+            batch.program(program, key: .empty, tag: 0)
+            requests.append(lengthPrefixed: batch.bytes)
+        }
+        return requests
+    }
+
+    private static func readPrograms(_ transaction: UnsafeRawBufferPointer) {
+        var requests = ByteReader(transaction)
+        while let request = try? Request(requests.readLengthPrefixed(), from: .logged) {
+            guard case .program(let code) = request.body else { continue }
+            let declared = try? ScriptProgram.storedKeys(in: code)
+            guard let program = try? ScriptProgram(code, ScriptCache(), transaction: transaction) else { continue }
+            require(declared == program.order.storedKeys, "a script's keys depend on how they are decoded")
+        }
+    }
 
     private static var stored: [[UInt8]] {
         [ScriptSummary(flushedAt: 1, size: 300).encoded, ScriptBucket(flushedAt: 1, sources: ["ab": [1, 2]]).encoded]

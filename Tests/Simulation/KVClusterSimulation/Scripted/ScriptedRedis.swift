@@ -37,7 +37,11 @@ final class ScriptedRedis {
     private let metrics = MetricRegistry(countsRequests: false)
     private var connections: [Connection] = []
 
-    init(isDivided: Bool = false, configure: (inout NodeSettings) -> Void = { _ in }) throws {
+    init(
+        isDivided: Bool = false,
+        coordinatesPipelines: Bool = true,
+        configure: (inout NodeSettings) -> Void = { _ in }
+    ) throws {
         var options = SimulationOptions()
         options.faults = []
         placed = try ScriptedCluster(seed: 1, options) { settings in
@@ -63,7 +67,7 @@ final class ScriptedRedis {
                 nil,
                 cluster.logger(of: host),
                 metrics: metrics
-            )
+            ) { if !coordinatesPipelines { $0.pipelineWaitsMax = nil } }
             guard let listener = host.listener else { throw SimulationViolation("liveness", "node \(host.id) is down") }
             connections.append(Connection(to: listener))
         }

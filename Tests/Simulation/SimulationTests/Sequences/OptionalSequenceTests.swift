@@ -14,6 +14,8 @@ import Testing
 
 /// Checks pipelines of one-key scripts that alternate between the groups 2 and 3, and so are offered to the coordinator.
 @Suite struct OptionalSequenceTests {
+    private static let source = "return redis.call('incr', KEYS[1])"
+
     private let leader = ScriptedRedis.leader
     private let follower = ScriptedRedis.follower
     private let redis: ScriptedRedis
@@ -22,7 +24,7 @@ import Testing
 
     init() throws {
         redis = try ScriptedRedis(isDivided: true)
-        let increment = try redis.load("return redis.call('incr', KEYS[1])")
+        let increment = try redis.load(Self.source)
         pipeline = (0..<10).flatMap { _ in ["\(increment) 1 d", "\(increment) 1 c"] }
         // Renew the lease of the loaded scripts, so that the pipeline needs no read.
         try redis.ask(["\(increment) 1 c", "DEL c"], at: follower)
@@ -33,15 +35,13 @@ import Testing
         return measurements.transactions
     }
 
-    private static func isFinish(_ message: PeerMessage) -> Bool {
+    /// Whether a message has a wanted command of the coordinator.
+    private static func has(_ message: PeerMessage, command isWanted: (RoundCommand) -> Bool) -> Bool {
         guard case .requests(let requests) = message else { return false }
         var batch = RequestBatch()
         _ = try? requests.payload.withUnsafeBytes { try ProxyFormat.decodeRequests($0, into: &batch) }
         return batch.items.contains { item in
-            batch.withRequest(item) { bytes in
-                guard let command = RoundCommand(request: bytes), case .finish = command.step else { return false }
-                return true
-            }
+            batch.withRequest(item) { RoundCommand(request: $0).map(isWanted) == true }
         }
     }
 
@@ -56,7 +56,7 @@ import Testing
     @Test func `a listing does not miss an earlier script's key after a later one was visible`() throws {
         try redis.placed.lead(GroupID(3), at: NodeID(3))
         try redis.placed.run(for: .milliseconds(100))
-        redis.placed.hold { Self.isFinish($0.message) }
+        redis.placed.hold { Self.has($0.message) { if case .finish = $0.step { true } else { false } } }
         redis.send(pipeline, at: follower)
         try redis.placed.run(for: .milliseconds(25))
         // A stale listing shows that the round is half applied.
@@ -72,6 +72,32 @@ import Testing
         let replies = try redis.ask(pipeline + ["\(long) 1 c", "GET c"], at: follower)
         #expect(replies[20] == .integer(11) && replies[21].text == "11")
         #expect(redis.sequencedCount == 20)
+    }
+
+    @Test func `a busy coordinator declines them, and they run at their groups`() throws {
+        let third = NodeID(3)
+        try redis.placed.lead(GroupID(3), at: third)
+        try redis.placed.run(for: .milliseconds(100))
+        redis.placed.hold { Self.has($0.message) { _ in true } }
+        // The first request's round stalls, so the second fills the queue.
+        for (node, value) in [(leader, "short"), (third, String(repeating: "x", count: 70_000))] {
+            redis.send(["MULTI", "SET c{c} \(value)", "SET d{d} 1", "EXEC"], at: node)
+            try redis.placed.run(for: .milliseconds(10))
+        }
+        redis.send(pipeline, at: follower)
+        try redis.placed.run(for: .milliseconds(10))
+        #expect(try counters().declinedOptionalSequences == 1)
+        redis.placed.release()
+        #expect(try redis.replies(at: follower) == expected)
+        for node in [leader, third] { #expect(try redis.replies(at: node)[3].elements?.count == 2) }
+    }
+
+    @Test func `the setting keeps them away from the coordinator`() throws {
+        let apart = try ScriptedRedis(isDivided: true, coordinatesPipelines: false)
+        _ = try apart.load(Self.source)
+        #expect(try apart.ask(pipeline, at: follower) == expected)
+        let measurements: NodeMeasurements = try apart.placed.ask(leader) { $0.measure(completion: $1) }
+        #expect(measurements.transactions == TransactionCounters())
     }
 
     /// Without a pause, the coordinator still believes that it leads.

@@ -24,7 +24,8 @@ final class SimulatedRedisListener: @unchecked Sendable {
         of cluster: SimulatedCluster,
         _ plan: SessionPlan?,
         _ logger: Logger,
-        metrics: MetricRegistry? = nil
+        metrics: MetricRegistry? = nil,
+        configure: (inout RESPSettings) -> Void = { _ in }
     ) {
         guard let node = host.node, let home = host.home, let domain = host.domain else { return nil }
         let random = cluster.world.randomness.split()
@@ -40,6 +41,7 @@ final class SimulatedRedisListener: @unchecked Sendable {
         settings.slowLogMicrosecondsDefault = -1
         settings.scripts.millisecondsMax = 3_600_000
         plan?.shrink(&settings)
+        configure(&settings)
         self.domain = domain
         loop = SimulatedEventLoop(scheduler, host.clock)
         self.settings = settings
