@@ -109,6 +109,7 @@ struct EtcdGatewayTests {
             (post("/v3/auth/user/add", "{}"), 501, "kvctl user"),
             (post("/v3alpha/maintenance/status", ""), 200, "3.6.0"),
             ("GET /health HTTP/1.1\r\n\r\n", 503, "NO LEADER"), ("GET /livez HTTP/1.1\r\n\r\n", 200, "ok"),
+            ("OPTIONS /health HTTP/1.1\r\n\r\n", 503, "NO LEADER"), ("OPTIONS /livez HTTP/1.1\r\n\r\n", 200, "ok"),
             ("GET /health?serializable=true HTTP/1.1\r\n\r\n", 200, #""health":"true""#),
         ] {
             let answer = try Client(bench, request).read()

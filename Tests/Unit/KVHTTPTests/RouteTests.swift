@@ -156,8 +156,10 @@ import Testing
     @Test func `health follows the node, life does not`() async throws {
         try await HTTPHarness.run { http async throws in
             for path in ["/livez", "/readyz", "/healthz"] { #expect(try await http.send(.get, path).status == 200) }
+            #expect(try await http.send(.options, "/readyz").status == 200)
             http.service.setReady(false)
             #expect(try await http.send(.get, "/livez").status == 200)
+            #expect(try await http.send(.options, "/readyz").status == 503)
             for path in ["/readyz", "/healthz"] {
                 let answer = try await http.send(.get, path)
                 #expect(answer.status == 503)

@@ -71,7 +71,8 @@ final class GatewayConnection: ChannelInboundHandler, TimedConnection, @unchecke
 
     private func route(_ head: HTTPRequestHead) {
         let parts = head.uri.prefix { $0 != "?" }.split(separator: "/", maxSplits: 1)
-        if head.method == .GET || head.method == .HEAD,
+        // HAProxy's health check sends OPTIONS by default.
+        if [.GET, .HEAD, .OPTIONS].contains(head.method),
             let probe = parts.first.flatMap({ GatewayProbe(rawValue: String($0)) })
         {
             return probe.answer(head.uri, client.server.keyspace) { [self, loop = client.loop] status, text in

@@ -74,7 +74,9 @@ struct Responder: HTTPResponder {
         // A HEAD request is served as a GET without the body. Keys are the exception: they have their own HEAD route,
         // which avoids reading the value.
         let isHead = request.method == .head && !path.hasPrefix("/v1/kv/")
-        let routed = isHead ? request.asking(.get) : request
+        // HAProxy's health check sends OPTIONS by default.
+        let isProbe = request.method == .options && Endpoint.openPaths.contains(path)
+        let routed = isHead || isProbe ? request.asking(.get) : request
         var call = HTTPCall(server: server, request: routed, target: target, requestID: requestID, channel: channel)
         call.opened = opened
         try await logIn(&call, session, path: path)
