@@ -77,7 +77,7 @@ let libraries = [
     Library(
         "apple/swift-nio",
         "2.101.2",
-        ["NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix", "NIOTLS"]
+        ["NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix"]
     ),
     Library("apple/swift-nio-extras", "1.35.2", ["NIOHTTPTypes", "NIOHTTPTypesHTTP1"]),
     Library("apple/swift-nio-http2", "1.46.0", ["NIOHPACK", "NIOHTTP2"]),
@@ -125,13 +125,15 @@ let tree: [[Module]] = [
         "Sources/Base",
         Module("KVBase", .library, ["CCRC32C"] + (sanitizesThreads ? ["CMutexEvents"] : [])),
         Module("KVConfiguration", .library, ["CLibYAML", "KVBase"]),
+        Module("KVDialing", .library, ["NIOCore", "NIOPosix"]),
         Module("KVDigest", .library, ["CDigest"]),
         Module("KVEnvironment", .library),
         Module("KVJSON", .library, ["KVBase"]),
         Module("KVPosix", .library, ["CMemory", "KVBase", "KVEnvironment"]),
         Module("KVTelemetry", .library, ["KVBase", "Logging"]),
+        Module("KVTrust", .library, ["NIOSSL"]),
         Module("KVListening", .library, ["KVTelemetry", "Logging", "NIOCore", "NIOPosix"]),
-        Module("KVSockets", .library, ["CEpoll", "KVListening", "NIOCore", "NIOPosix"])
+        Module("KVSockets", .library, ["CEpoll", "KVDialing", "KVListening", "NIOCore", "NIOPosix"])
     ),
     folder(
         "Sources/Storage",
@@ -198,7 +200,10 @@ let tree: [[Module]] = [
         Module(
             "KVObjectStore",
             .library,
-            ["CCipher", "KVBase", "KVDigest", "AsyncHTTPClient", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL"]
+            [
+                "CCipher", "KVBase", "KVDigest", "KVTrust", "AsyncHTTPClient", "NIOCore", "NIOHTTP1", "NIOPosix",
+                "NIOSSL",
+            ]
         ),
         Module(
             "KVBackup",
@@ -294,7 +299,7 @@ let tree: [[Module]] = [
         Module(
             "KVTLS",
             .library,
-            ["CTLS", "KVListening", "KVSockets", "Logging", "NIOCore", "NIOPosix", "NIOSSL", "NIOTLS"]
+            ["CTLS", "KVListening", "KVSockets", "KVTrust", "Logging", "NIOCore", "NIOPosix", "NIOSSL"]
         )
     ),
     folder(
@@ -303,8 +308,8 @@ let tree: [[Module]] = [
             "KVClient",
             .library,
             [
-                "KVAdminModel", "KVBase", "KVJSON", "KVRESPReader", "AsyncHTTPClient", "NIOCore", "NIOPosix", "NIOSSL",
-                "SystemPackage",
+                "KVAdminModel", "KVBase", "KVDialing", "KVJSON", "KVRESPReader", "KVTrust", "AsyncHTTPClient",
+                "NIOCore", "NIOPosix", "NIOSSL", "SystemPackage",
             ]
         )
     ),
@@ -346,8 +351,8 @@ let tree: [[Module]] = [
             [
                 "KVArchive", "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVController", "KVEnvironment",
                 "KVEtcd", "KVEtcdSnapshot", "KVInspection", "KVObjectStore", "KVPlacement", "KVPosix", "KVRESPReader",
-                "KVRedisFormat", "KVRestore", "KVSetup", "ArgumentParser", "AsyncHTTPClient", "NIOCore", "NIOEmbedded",
-                "NIOSSL", "SystemPackage",
+                "KVRedisFormat", "KVRestore", "KVSetup", "KVTrust", "ArgumentParser", "AsyncHTTPClient", "NIOCore",
+                "NIOEmbedded", "NIOSSL", "SystemPackage",
             ]
         ),
         Module(
@@ -357,9 +362,9 @@ let tree: [[Module]] = [
                 "CMalloc", "KVAccess", "KVAdminHTTP", "KVAdminModel", "KVArchive", "KVBase", "KVConfiguration",
                 "KVEnvironment", "KVEtcd", "KVEtcdServer", "KVGRPC", "KVHTTP", "KVJSON", "KVListening", "KVNode",
                 "KVNodeCore", "KVOperations", "KVPeer", "KVPosix", "KVRESP", "KVRedisCommands", "KVReplication",
-                "KVRequests", "KVRouting", "KVService", "KVTLS", "KVTelemetry", "KVTransport", "ArgumentParser",
-                "AsyncHTTPClient", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL", "ServiceLifecycle",
-                "UnixSignals",
+                "KVRequests", "KVRouting", "KVService", "KVTLS", "KVTelemetry", "KVTransport", "KVTrust",
+                "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
+                "ServiceLifecycle", "UnixSignals",
             ]
         ),
         Module("sstdump", .executable, ["KVBase", "KVInspection", "KVOfflineTool", "KVPosix", "ArgumentParser"]),
@@ -438,6 +443,7 @@ let tree: [[Module]] = [
                 "KVTestSupport", "kvctl", "ArgumentParser",
             ]
         ),
+        Module("KVDialingTests", .test, ["KVDialing", "NIOCore", "NIOPosix"]),
         Module("KVDigestTests", .test, ["KVDigest"]),
         Module(
             "KVEtcdSnapshotTests",
@@ -573,8 +579,8 @@ let tree: [[Module]] = [
             "KVTLSTests",
             .test,
             [
-                "KVFakeStream", "KVSockets", "KVTLS", "KVTestSupport", "Logging", "NIOCore", "NIOEmbedded", "NIOPosix",
-                "NIOSSL",
+                "KVFakeStream", "KVSockets", "KVTLS", "KVTestSupport", "KVTrust", "Logging", "NIOCore", "NIOEmbedded",
+                "NIOPosix", "NIOSSL",
             ]
         ),
         Module("KVTelemetryTests", .test, ["KVBase", "KVTelemetry", "KVTestSupport", "Logging"]),

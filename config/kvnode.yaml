@@ -117,8 +117,9 @@ resp:
   # serves the reads itself, and also stops forwarding the lease reads of HTTP and gRPC.
   # Takes true or false. Environment: KVNODE_RESP_LEASE_READS.
   lease_reads: false
-  # Lets a pipeline that would wait for many commits in several groups run at the coordinator, which needs
-  # three. Its slots are locked meanwhile, and stay locked if shard 0's group then loses its majority.
+  # Lets a pipeline that would wait for many commits in several groups run at the coordinator, which needs three
+  # commits. The pipeline's slots are locked meanwhile, and stay locked if shard 0's group then loses its
+  # majority.
   # Takes true or false. Environment: KVNODE_RESP_COORDINATE_PIPELINES.
   coordinate_pipelines: true
 
@@ -295,6 +296,10 @@ tls:
   # How often the TLS files are checked for changes. If the new files are valid, new connections use them.
   # Takes a duration from 100ms to 1h. Environment: KVNODE_TLS_RELOAD_INTERVAL.
   reload_interval: 10s
+  # Refuses the ciphers of TLS 1.2 that lack forward secrecy. If this is off, the node warns when a client uses
+  # one. 'kvctl init' turns it on.
+  # Takes true or false. Environment: KVNODE_TLS_REQUIRE_FORWARD_SECRECY.
+  require_forward_secrecy: false
 
 # Authentication. See 'kvctl user' and docs/operations/security.md.
 auth:

@@ -43,6 +43,7 @@ struct Security: Service {
                 clientHosts: listeners.compactMap { $0?.advertised.host },
                 peerHost: tls.isOnPeer ? configuration.peer.advertised.host : nil
             ),
+            requiresForwardSecrecy: tls.requiresForwardSecrecy,
             logger: log
         )
         for defect in contexts.defects {

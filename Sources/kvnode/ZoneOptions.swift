@@ -4,6 +4,7 @@ import FoundationEssentials
 import KVBase
 import KVEnvironment
 import KVPosix
+import KVTrust
 import NIOCore
 import NIOHTTP1
 import NIOSSL
@@ -99,7 +100,7 @@ struct ZoneOptions: ParsableArguments {
     private static func get(_ url: String) async throws -> (status: UInt, body: Data) {
         var request = HTTPClientRequest(url: url)
         request.headers.add(name: "Authorization", value: "Bearer " + (try firstLine(of: account + "/token")))
-        var tls = TLSConfiguration.makeClientConfiguration()
+        var tls = TLSConfiguration.outgoing
         tls.trustRoots = .file(account + "/ca.crt")
         var options = HTTPClient.Configuration()
         options.tlsConfiguration = tls

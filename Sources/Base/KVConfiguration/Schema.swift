@@ -147,6 +147,13 @@ enum Schema {
             "How often the TLS files are checked for changes. If the new files are valid, new connections use them."
         ),
         .flag(
+            "tls.require_forward_secrecy",
+            \.tls.requiresForwardSecrecy,
+            "false",
+            "Refuses the ciphers of TLS 1.2 that lack forward secrecy. If this is off, the node warns when a client uses "
+                + "one. 'kvctl init' turns it on."
+        ),
+        .flag(
             "auth.required",
             \.authentication.isRequired,
             "false",

@@ -15,7 +15,7 @@ package final class ClientNotices: Sendable {
     /// Logs `text`, unless it was logged within the last minute.
     ///
     /// Each distinct `text` stays in memory, so it must come from a fixed set; `error` may vary.
-    package func log(_ text: String, from client: SocketAddress?, error: String? = nil) {
+    package func log(_ text: String, from client: SocketAddress?, error: String? = nil, level: Logger.Level = .notice) {
         let now = NIODeadline.now()
         let isDue = loggedAt.withLock { loggedAt in
             if let last = loggedAt[text], now - last < Self.silence { return false }
@@ -25,6 +25,6 @@ package final class ClientNotices: Sendable {
         guard isDue else { return }
         var metadata = Logger.Metadata.keys([.address: client?.ipAddress ?? "?"])
         metadata[LogKey.error.rawValue] = error.map { .string($0) }
-        logger.notice("\(text)", metadata: metadata)
+        logger.log(level: level, "\(text)", metadata: metadata)
     }
 }

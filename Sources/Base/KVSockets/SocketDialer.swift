@@ -1,9 +1,10 @@
 import Glibc
+import KVDialing
 import KVListening
 package import NIOCore
 import NIOPosix
 
-/// Opens TCP connections; SwiftNIO resolves the name and tries its addresses, and then gives up the socket.
+/// Opens TCP connections with `Dialer`, and takes their sockets from SwiftNIO.
 package enum SocketDialer {
     /// Calls `completion` on `loop`; it must open or close the stream.
     package static func dial(
@@ -14,12 +15,9 @@ package enum SocketDialer {
         completion: @escaping @Sendable (Result<any ByteStream, any Error>) -> Void
     ) {
         SocketSet.of(loop).flatMap { set in
-            ClientBootstrap(group: loop)
-                .connectTimeout(timeout)
-                .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-                .channelOption(.autoRead, value: false)
-                .connect(host: host, port: port)
-                .and(value: set)
+            Dialer.connect(host: host, port: port, timeout: timeout, on: loop) {
+                $0.channelOption(.autoRead, value: false)
+            }.and(value: set)
         }.whenComplete { connected in
             completion(connected.flatMap { channel, set in Result { try takeSocket(of: channel, into: set) } })
         }

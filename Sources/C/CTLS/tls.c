@@ -55,13 +55,20 @@ static bool add_key(SSL_CTX *context, const uint8_t *bytes, size_t count) {
 
 kv_tls_context *kv_tls_context_new(const char *ciphers, const uint8_t *chain, size_t chain_count, const uint8_t *key,
                                    size_t key_count) {
-    // NIOSSL offers the same groups on the other listeners.
     static const uint16_t groups[] = {SSL_GROUP_X25519_MLKEM768, SSL_GROUP_X25519, SSL_GROUP_SECP256R1,
-                                      SSL_GROUP_SECP384R1};
+                                      SSL_GROUP_SECP384R1, SSL_GROUP_SECP521R1};
+    // BoringSSL's default list lacks Ed25519 and P-521. KVTrust has the same list for clients.
+    static const uint16_t signatures[] = {
+        SSL_SIGN_ECDSA_SECP256R1_SHA256, SSL_SIGN_RSA_PSS_RSAE_SHA256, SSL_SIGN_RSA_PKCS1_SHA256,
+        SSL_SIGN_ECDSA_SECP384R1_SHA384, SSL_SIGN_RSA_PSS_RSAE_SHA384, SSL_SIGN_RSA_PKCS1_SHA384,
+        SSL_SIGN_ECDSA_SECP521R1_SHA512, SSL_SIGN_RSA_PSS_RSAE_SHA512, SSL_SIGN_RSA_PKCS1_SHA512,
+        SSL_SIGN_ED25519,                SSL_SIGN_RSA_PKCS1_SHA1,
+    };
     SSL_CTX *context = SSL_CTX_new(TLS_method());
     if (context && SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) &&
         SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) && SSL_CTX_set_cipher_list(context, ciphers) &&
         SSL_CTX_set1_group_ids(context, groups, sizeof groups / sizeof *groups) &&
+        SSL_CTX_set_verify_algorithm_prefs(context, signatures, sizeof signatures / sizeof *signatures) &&
         add_certificates(context, chain, chain_count, false) && add_key(context, key, key_count)) {
         return (kv_tls_context *)context;
     }
@@ -73,8 +80,25 @@ kv_tls_context *kv_tls_context_new(const char *ciphers, const uint8_t *chain, si
 bool kv_tls_context_require(kv_tls_context *opaque, const uint8_t *authorities, size_t count) {
     SSL_CTX *context = (SSL_CTX *)opaque;
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
-    return X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_TRUSTED_FIRST) &&
+    // A resumed session skips the check of the certificate, which may have expired since.
+    SSL_CTX_set_options(context, SSL_OP_NO_TICKET);
+    SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+    unsigned long flags = X509_V_FLAG_TRUSTED_FIRST | X509_V_FLAG_PARTIAL_CHAIN;
+    return X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), flags) &&
            (count == 0 || add_certificates(context, authorities, count, true));
+}
+
+// `own` is a list of protocols in the format of ALPN, as a C string.
+static int choose_protocol(SSL *ssl, const uint8_t **chosen, uint8_t *chosen_count, const uint8_t *offered,
+                           unsigned offered_count, void *own) {
+    // The order of the first list decides.
+    int outcome = SSL_select_next_proto((uint8_t **)chosen, chosen_count, own, (unsigned)strlen(own), offered,
+                                        offered_count);
+    return outcome == OPENSSL_NPN_NEGOTIATED ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_NOACK;
+}
+
+void kv_tls_context_offer_http2(kv_tls_context *context, bool prefers_http1) {
+    SSL_CTX_set_alpn_select_cb((SSL_CTX *)context, choose_protocol, prefers_http1 ? "\10http/1.1\2h2" : "\2h2");
 }
 
 void kv_tls_context_free(kv_tls_context *context) { SSL_CTX_free((SSL_CTX *)context); }
@@ -228,6 +252,11 @@ void kv_tls_drop_pending_output(kv_tls *session) {
 const char *kv_tls_failure(const kv_tls *session) {
     const char *name = session->error ? ERR_reason_error_string(session->error) : NULL;
     return name ? name : "UNKNOWN_ERROR";
+}
+
+bool kv_tls_has_forward_secrecy(const kv_tls *session) {
+    const SSL_CIPHER *cipher = SSL_get_current_cipher(session->ssl);
+    return cipher && SSL_CIPHER_get_kx_nid(cipher) != NID_kx_rsa;
 }
 
 kv_tls_bytes kv_tls_peer_certificate(const kv_tls *session) {

@@ -62,10 +62,15 @@ struct CertificateFacts: Equatable {
 
 extension CertificateFacts {
     /// Explains a failed handshake between nodes; `other` describes the peer's certificate, if it sent one.
-    static func explain(_ error: any Error, own: CertificateFacts, other: CertificateFacts?, at now: Int64) -> String {
+    static func explain(
+        _ error: SessionError,
+        own: CertificateFacts,
+        other: CertificateFacts?,
+        at now: Int64
+    ) -> String {
         if let fault = own.fault(of: "this node's certificate", at: now) { return "TLS: \(fault)" }
         if let fault = other?.fault(of: "the other node's certificate", at: now) { return "TLS: \(fault)" }
-        guard let name = HandshakeFailure.failed(error).code else { return "TLS: \(error)" }
+        guard let name = error.code else { return "TLS: \(error)" }
         let advice =
             switch name {
             case "WRONG_VERSION_NUMBER": "the other node does not use TLS: peer.tls must be the same on all nodes"

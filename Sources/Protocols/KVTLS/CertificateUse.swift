@@ -37,6 +37,9 @@ package struct CertificateUse: Sendable {
                 isolatesNode: peerHost != nil
             )
         }
-        return lackingHosts + lackingUsages
+        let wrongName = peerHost.flatMap { DialedHost($0).fault }.map {
+            CertificateDefect(text: $0, isolatesNode: true)
+        }
+        return [wrongName].compactMap { $0 } + lackingHosts + lackingUsages
     }
 }

@@ -1,16 +1,10 @@
 enum HandshakeFailure {
     case plaintext
     case timedOut
-    case failed(any Error)
+    case failed(SessionError)
 
     /// BoringSSL's name for the error, such as `TLSV1_ALERT_UNKNOWN_CA`.
-    var code: String? {
-        guard case .failed(let error) = self else { return nil }
-        if let error = error as? SessionError { return error.code }
-        let text = "\(error)"
-        guard let marker = text.firstRange(of: "OPENSSL_internal:") else { return nil }
-        return String(text[marker.upperBound...].prefix { $0.isLetter || $0.isNumber || $0 == "_" })
-    }
+    var code: String? { if case .failed(let error) = self { error.code } else { nil } }
 
     /// One of a few fixed texts for operators.
     var cause: String {
@@ -18,7 +12,10 @@ enum HandshakeFailure {
         case (.plaintext, _): "the client sent plaintext; have it connect with TLS"
         case (.timedOut, _): "the client did not finish in time; check the network"
         case (_, nil): "the client disconnected; check that it trusts this node's certificate"
-        case (_, "PEER_DID_NOT_RETURN_A_CERTIFICATE"): "the client sent no certificate; give it one from etcd.client_ca"
+        case (_, "PEER_DID_NOT_RETURN_A_CERTIFICATE"):
+            "the client sent no certificate; give it one from etcd.client_ca, with an RSA, ECDSA or Ed25519 key"
+        case (_, "NO_SHARED_CIPHER"):
+            "the client has no cipher that suits this node's key and tls.require_forward_secrecy; allow it ECDHE"
         case (_, "CERTIFICATE_VERIFY_FAILED"):
             "the client's certificate was refused; it must come from etcd.client_ca, be valid now, and allow clientAuth"
         case (_, "TLSV1_ALERT_UNKNOWN_CA"), (_, "SSLV3_ALERT_BAD_CERTIFICATE"), (_, "SSLV3_ALERT_CERTIFICATE_UNKNOWN"),

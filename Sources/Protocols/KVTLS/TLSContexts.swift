@@ -17,11 +17,10 @@ import Synchronization
 /// TLS 1.2 and 1.3 are supported, and BoringSSL refuses renegotiation. Thread-safe.
 package final class TLSContexts: Sendable {
     private struct Contexts {
-        var clients: NIOSSLContext
+        var clients: ContextHandle
         /// For clients that negotiate HTTP/2 through ALPN.
-        var http2Clients: NIOSSLContext
-        var etcdClients: NIOSSLContext
-        var clientStreams: ContextHandle
+        var http2Clients: ContextHandle
+        var etcdClients: ContextHandle
         /// For both directions; without `tls.ca`, it trusts no node.
         var peers: ContextHandle
         var expiry: CertificateExpiry
@@ -41,6 +40,7 @@ package final class TLSContexts: Sendable {
     private let files: TLSFiles
     private let node: UInt64?
     private let use: CertificateUse
+    private let requiresForwardSecrecy: Bool
     private let state: Mutex<State>
     private let logger: Logger
     private let notices: ClientNotices
@@ -55,17 +55,19 @@ package final class TLSContexts: Sendable {
         _ files: TLSFiles,
         node: UInt64? = nil,
         use: CertificateUse = CertificateUse(),
+        requiresForwardSecrecy: Bool = false,
         handshakeTimeout: TimeAmount = .seconds(10),
         logger: Logger
     ) throws(TLSError) {
         self.files = files
         self.node = node
         self.use = use
+        self.requiresForwardSecrecy = requiresForwardSecrecy
         self.logger = logger
         notices = ClientNotices(logger)
         self.handshakeTimeout = handshakeTimeout
         let read = try Self.read(files)
-        let contexts = try Self.contexts(files, read)
+        let contexts = try Self.contexts(files, read, requiresForwardSecrecy: requiresForwardSecrecy)
         state = Mutex(State(contexts: contexts, read: read, defects: Self.defects(of: contexts, files, node, use)))
     }
 
@@ -82,7 +84,7 @@ package final class TLSContexts: Sendable {
                     return state.read != read
                 })
             else { return false }
-            let contexts = try Self.contexts(files, read)
+            let contexts = try Self.contexts(files, read, requiresForwardSecrecy: requiresForwardSecrecy)
             try requireValid(contexts.expiry)
             let found = Self.defects(of: contexts, files, node, use)
             if let new = found.first(where: { !defects.contains($0) }) { throw TLSError(new.text) }
@@ -158,36 +160,39 @@ package final class TLSContexts: Sendable {
     ///
     /// Call this on the channel's event loop, before adding other handlers.
     package func secureClients(_ channel: any Channel) throws {
-        let context = state.withLock { $0.contexts.clients }
-        try accept(NIOSSLServerHandler(context: context), on: channel)
+        try secure(channel, state.withLock { $0.contexts.clients })
     }
 
     /// Adds TLS to a client's connection, and negotiates HTTP/2.
     ///
     /// Call this on the channel's event loop, before adding other handlers.
     package func secureHTTP2Clients(_ channel: any Channel) throws {
-        let context = state.withLock { $0.contexts.http2Clients }
-        try accept(NIOSSLServerHandler(context: context), on: channel)
+        try secure(channel, state.withLock { $0.contexts.http2Clients })
     }
 
     /// Adds TLS to a connection of the listener `etcd`; the client needs a certificate if `clientAuthority` is set.
     ///
     /// Call this on the channel's event loop, before adding other handlers.
     package func secureEtcdClients(_ channel: any Channel) throws {
-        let context = state.withLock { $0.contexts.etcdClients }
-        try accept(NIOSSLServerHandler(context: context), on: channel)
+        try secure(channel, state.withLock { $0.contexts.etcdClients })
     }
 
     /// The common name in a client's verified certificate; call this on the channel's event loop, after the handshake.
     package func certifiedName(_ channel: any Channel) -> String? {
-        (try? channel.pipeline.syncOperations.nioSSL_peerCertificate()).flatMap { CertificateSubject($0)?.commonName }
+        let handler = try? channel.pipeline.syncOperations.handler(type: SecuredChannel.self)
+        return handler?.peerCertificate.flatMap { CertificateSubject($0)?.commonName }
+    }
+
+    private func secure(_ channel: any Channel, _ context: ContextHandle) throws {
+        let handler = SecuredChannel { SecuredStream($0, with: .client, context, of: self) }
+        try channel.pipeline.syncOperations.addHandler(handler)
     }
 
     // MARK: Streams
 
     /// Adds TLS to a client's stream that is not open yet; call this on its event loop.
     package func secureClient(_ stream: any ByteStream) -> any ByteStream {
-        SecuredStream(stream, with: .client, state.withLock { $0.contexts.clientStreams }, of: self)
+        SecuredStream(stream, with: .client, state.withLock { $0.contexts.clients }, of: self)
     }
 
     /// Adds mutual TLS to an incoming peer's stream that is not open yet; call this on its event loop.
@@ -222,17 +227,16 @@ package final class TLSContexts: Sendable {
 
     // MARK: Handshakes
 
-    private func accept(_ handler: NIOSSLServerHandler, on channel: any Channel) throws {
-        // Read the addresses now, because a closed channel no longer has them.
-        let (client, listener) = (channel.remoteAddress, channel.localAddress)
-        let firstBytes = FirstBytes { [self] in report(.plaintext, from: client, to: listener) }
-        let watch = HandshakeWatch(handshakeTimeout, firstBytes) { [self] in report($0, from: client, to: listener) }
-        try channel.pipeline.syncOperations.addHandlers([firstBytes, handler, watch])
-    }
-
     func report(_ failure: HandshakeFailure, from client: SocketAddress?, to listener: SocketAddress?) {
         let text = "a TLS handshake failed on port \(listener?.port ?? 0): \(failure.cause)"
         notices.log(text, from: client, error: failure.code)
+    }
+
+    func warnOfOldCipher(from client: SocketAddress?, to listener: SocketAddress?) {
+        let text =
+            "a client on port \(listener?.port ?? 0) uses a cipher without forward secrecy, so a stolen key would reveal"
+            + " its recorded traffic; allow it ECDHE, and then set tls.require_forward_secrecy"
+        notices.log(text, from: client, level: .warning)
     }
 
     /// Why a connection to or from another node failed, in words for an operator.
@@ -266,29 +270,20 @@ package final class TLSContexts: Sendable {
         return contents
     }
 
-    private static func contexts(_ files: TLSFiles, _ read: [[UInt8]]) throws(TLSError) -> Contexts {
+    private static func contexts(
+        _ files: TLSFiles,
+        _ read: [[UInt8]],
+        requiresForwardSecrecy: Bool
+    ) throws(TLSError) -> Contexts {
         let chain = try certificates(read[0], files.certificate)
-        let key: NIOSSLPrivateKey
         guard let own = expiry(of: chain, files.certificate) else {
             throw TLSError("\(files.certificate) holds no certificate")
         }
         do {
-            key = try NIOSSLPrivateKey(bytes: read[1], format: .pem)
+            _ = try NIOSSLPrivateKey(bytes: read[1], format: .pem)
         } catch {
             throw TLSError("\(files.key) holds no private key: \(error)")
         }
-        let clients = TLSConfiguration.makeServerConfiguration(
-            certificateChain: chain.map { .certificate($0) },
-            privateKey: .privateKey(key)
-        )
-        var http2Clients = clients
-        http2Clients.applicationProtocols = ["h2"]
-        var etcdClients = clients
-        // Prefer HTTP/1.1, the only protocol that the JSON gateway speaks. Its clients may offer both protocols,
-        // whereas gRPC clients offer only h2.
-        etcdClients.applicationProtocols = ["http/1.1", "h2"]
-        // A pooled HTTP/1 client does not answer close_notify, and would delay the node's stop by the default of 5 s.
-        etcdClients.shutdownTimeout = .seconds(1)
         let roots = try files.authority.map { path throws(TLSError) in try certificates(read[2], path) } ?? []
         var expiries = [own, files.authority.flatMap { expiry(of: roots, $0) }]
         if let path = files.clientAuthority, let text = read.last {
@@ -299,31 +294,32 @@ package final class TLSContexts: Sendable {
                         + "create a separate CA for clients"
                 )
             }
-            etcdClients.trustRoots = .certificates(clientRoots)
-            etcdClients.certificateVerification = .noHostnameVerification
             expiries.append(expiry(of: clientRoots, path))
         }
+        func context(_ offer: ContextHandle.Offer, trusting authorities: [UInt8]?) throws(TLSError) -> ContextHandle {
+            let made = ContextHandle(
+                chain: read[0],
+                key: read[1],
+                authorities: authorities,
+                offer: offer,
+                requiresForwardSecrecy: requiresForwardSecrecy
+            )
+            if let made { return made }
+            throw TLSError(
+                "\(files.certificate) and \(files.key) do not match, or the key is not RSA, ECDSA or Ed25519"
+            )
+        }
         return Contexts(
-            clients: try context(clients, files),
-            http2Clients: try context(http2Clients, files),
-            etcdClients: try context(etcdClients, files),
-            clientStreams: try streamContext(read, authorities: nil, files),
-            peers: try streamContext(read, authorities: files.authority == nil ? [] : read[2], files),
+            clients: try context(.nothing, trusting: nil),
+            http2Clients: try context(.http2, trusting: nil),
+            // The JSON gateway speaks only HTTP/1.1. Its clients may offer both protocols, whereas gRPC clients offer
+            // only HTTP/2.
+            etcdClients: try context(.http1OrHTTP2, trusting: files.clientAuthority == nil ? nil : read.last),
+            peers: try context(.nothing, trusting: files.authority == nil ? [] : read[2]),
             expiry: expiries.compactMap { $0 }.min { $0.ends < $1.ends } ?? own,
             own: CertificateFacts(chain[0]),
             certificate: chain[0]
         )
-    }
-
-    private static func streamContext(
-        _ read: [[UInt8]],
-        authorities: [UInt8]?,
-        _ files: TLSFiles
-    ) throws(TLSError) -> ContextHandle {
-        guard let context = ContextHandle(chain: read[0], key: read[1], authorities: authorities) else {
-            throw TLSError("\(files.certificate) and \(files.key) cannot be used for TLS; issue a new certificate")
-        }
-        return context
     }
 
     private static func certificates(_ text: [UInt8], _ path: String) throws(TLSError) -> [NIOSSLCertificate] {
@@ -340,16 +336,6 @@ package final class TLSContexts: Sendable {
     private static func expiry(of certificates: [NIOSSLCertificate], _ path: String) -> CertificateExpiry? {
         certificates.min { $0.notValidAfter < $1.notValidAfter }.map {
             CertificateExpiry(path: path, begins: Int64($0.notValidBefore), ends: Int64($0.notValidAfter))
-        }
-    }
-
-    private static func context(_ given: TLSConfiguration, _ files: TLSFiles) throws(TLSError) -> NIOSSLContext {
-        var configuration = given
-        configuration.minimumTLSVersion = .tlsv12
-        do {
-            return try NIOSSLContext(configuration: configuration)
-        } catch {
-            throw TLSError("\(files.certificate) and \(files.key) do not match: \(error)")
         }
     }
 }

@@ -1,3 +1,4 @@
+import KVTrust
 package import NIOCore
 import NIOPosix
 import NIOSSL
@@ -15,7 +16,7 @@ package enum TLSExchange {
         bytesMax: Int,
         timeout: TimeAmount
     ) throws -> [UInt8] {
-        var configuration = TLSConfiguration.makeClientConfiguration()
+        var configuration = TLSConfiguration.outgoing
         configuration.certificateVerification = .none
         let context = try NIOSSLContext(configuration: configuration)
         let loop = MultiThreadedEventLoopGroup.singleton.next()

@@ -55,6 +55,10 @@ package struct Host: Codable, Equatable, Sendable {
                     + " [fd00::1]:6401, then options such as ,zone=a"
             )
         }
+        // TLS libraries refuse such a name even if the certificate has it. Stored plans may still contain one.
+        guard !address.contains("_") else {
+            throw SetupError("TLS allows no underscore in the host name '\(address)'; use a hyphen, or an IP address")
+        }
         for option in parts.dropFirst() { try take(option) }
         try check()
     }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import KVTrust
 import NIOSSL
 
 /// The TLS settings for the source of an import, from `--from-ca`, `--from-cert` and `--from-key`.
@@ -8,8 +9,7 @@ struct SourceTLS {
 
     /// Loads the PEM files; without `authorityFile`, the system's authorities are trusted.
     init(authorityFile: String?, certificateFile: String?, keyFile: String?) throws {
-        var configuration = TLSConfiguration.makeClientConfiguration()
-        configuration.minimumTLSVersion = .tlsv12
+        var configuration = TLSConfiguration.outgoing
         if let authorityFile { configuration.trustRoots = .certificates(try Self.certificates(in: authorityFile)) }
         if let certificateFile {
             configuration.certificateChain = try Self.certificates(in: certificateFile).map { .certificate($0) }

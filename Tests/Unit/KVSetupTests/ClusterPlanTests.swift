@@ -65,6 +65,11 @@ struct ClusterPlanTests {
         #expect(refusal { try plan("kv1,etcd=8080") }.contains("the etcd port of node 1"))
     }
 
+    @Test func `a new cluster requires forward secrecy, unless that is turned off`() throws {
+        #expect(try loaded(plan("kv1"), 1).tls.requiresForwardSecrecy)
+        #expect(try !loaded(plan("kv1", settings: ["tls.require_forward_secrecy=false"]), 1).tls.requiresForwardSecrecy)
+    }
+
     @Test func `more settings reach every node`() throws {
         let node = try loaded(plan("kv1", settings: ["cluster.shards=64", "log.retain.entries=5000"]), 1)
         #expect(node.cluster.shards == 64 && node.cluster.name == "shop")
@@ -126,7 +131,9 @@ struct ClusterPlanTests {
             "isFounder":true,"isInstance":false,"isRemoved":false}]}
             """
         let expected = try plan("kv1,zone=a,http=443")
-        #expect(try ClusterPlan(decoding: Array(text.utf8)) == expected)
+        let withDefaults = text.replacing("{}", with: #"{"tls.require_forward_secrecy":"true"}"#)
+        #expect(try ClusterPlan(decoding: Array(withDefaults.utf8)) == expected)
+        #expect(try !loaded(ClusterPlan(decoding: Array(text.utf8)), 1).tls.requiresForwardSecrecy)
         #expect(try ClusterPlan(decoding: expected.encoded()) == expected)
         for (old, new, cause) in [
             (#""format":1"#, #""format":2"#, "format 2"), (#""folder":"kv1""#, #""folder":"../x""#, "cannot name"),

@@ -38,7 +38,7 @@ struct HostTests {
         ("kv1:65000", "the http port would be 66680"), ("kv1,peer=0", "the peer port would be 0"),
         ("kv1,http=x", "not a port"), ("kv1,zone=", "not a zone"), ("kv1,listen=kv1", "not an IP address"),
         ("kv1,alias=lb:443", "without a port"), ("kv1,alias=KV-node-2", "act as another node"),
-        ("kv1,alias=*.10.0.0.1", "not a host name"),
+        ("kv1,alias=*.10.0.0.1", "not a host name"), ("kv_1", "no underscore"), ("kv_1.net:6401", "no underscore"),
     ]) func `a wrong host is refused with the cause`(_ text: String, _ cause: String) {
         #expect(refusal { try Host(text) }.contains(cause))
     }

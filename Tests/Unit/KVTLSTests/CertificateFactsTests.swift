@@ -30,19 +30,12 @@ import Testing
         for count in 0..<whole.count { _ = CertificateFacts.missingUsages(Array(whole.prefix(count))) }
     }
 
-    private struct Failure: Error, CustomStringConvertible {
-        var description: String
-        init(_ name: String) {
-            description = "sslError([Error: 1 error:10:SSL routines:OPENSSL_internal:\(name) at x:1])"
-        }
-    }
-
     @Test func `an operator hears what is wrong with which certificate`() {
         let good = CertificateFacts(begins: 100, ends: 200)
         let early = CertificateFacts(begins: 160, ends: 200)
         let serverOnly = CertificateFacts(begins: 100, ends: 200, missingUsages: ["clientAuth"])
         func text(_ name: String, _ own: CertificateFacts, _ other: CertificateFacts? = nil) -> String {
-            CertificateFacts.explain(Failure(name), own: own, other: other, at: 150)
+            CertificateFacts.explain(SessionError(code: name), own: own, other: other, at: 150)
         }
         #expect(
             text("CERTIFICATE_VERIFY_FAILED", good, early).contains("the other node's certificate is not valid before")

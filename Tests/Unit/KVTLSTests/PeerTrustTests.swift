@@ -15,7 +15,7 @@ extension Certificates {
     }
 
     /// Issues `name.pem` with extensions in the syntax of openssl, and appends the issuer unless that is the CA.
-    fileprivate func issue(
+    func issue(
         _ name: String,
         subject: String = "/CN=node",
         _ extensions: [String] = ["subjectAltName=IP:127.0.0.1"],
@@ -169,7 +169,8 @@ extension Certificates {
             let (address, isAccepted) = (DialedHost(host).name == nil ? host : "192.0.2.1", accepted.contains(host))
             let wire = try Wire(from: one, to: other, host: host, address: address).settle()
             #expect(wire.texts == (isAccepted ? ["hello", "hello"] : ["", ""]), "\(host)")
-            #expect(isAccepted || wire.dialer.failure?.contains("certificate lacks \(host)") == true, "\(host)")
+            let cause = host.contains { "_*".contains($0) } ? "no certificate can cover" : "certificate lacks"
+            #expect(isAccepted || wire.dialer.failure?.contains("\(cause) \(host)") == true, "\(host)")
             #expect(try olderNodeAccepts(other, host, address, certificates.path("ca.pem")) == isAccepted, "\(host)")
         }
     }

@@ -11,7 +11,7 @@ import Testing
 
 private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 
-private struct StreamedLog: LogHandler {
+struct StreamedLog: LogHandler {
     let lines: AsyncStream<String>.Continuation
     var metadata: Logger.Metadata = [:]
     var logLevel = Logger.Level.notice

@@ -51,6 +51,8 @@ tls:
   days: 365
   # More names and addresses that clients use, such as those of a load balancer.
   extraHosts: []
+  # Refuses the old ciphers that lack forward secrecy. Until you turn this on, nodes warn when a client uses one.
+  requireForwardSecrecy: false
   # A Secret with tls.crt, tls.key and ca.crt.
   existingSecret: ""
   # An issuer of cert-manager that supplies ca.crt, such as {name: kv-ca, kind: Issuer}.

@@ -38,7 +38,12 @@ kv_tls_context *kv_tls_context_new(const char *ciphers, const uint8_t *chain, si
                                    size_t key_count);
 
 /// Makes sessions require a certificate from one of the CAs in PEM. Without any CA, every handshake fails.
+///
+/// Each CA is trusted by itself, even an intermediate one. Such sessions are never resumed.
 bool kv_tls_context_require(kv_tls_context *context, const uint8_t *authorities, size_t count);
+
+/// Makes accepted sessions choose HTTP/2 through ALPN; with `prefers_http1`, only if the client lacks HTTP/1.1.
+void kv_tls_context_offer_http2(kv_tls_context *context, bool prefers_http1);
 
 /// The context lives on until its last session is freed.
 void kv_tls_context_free(kv_tls_context *context);
@@ -67,6 +72,9 @@ void kv_tls_drop_pending_output(kv_tls *session);
 
 /// BoringSSL's name for the failure, such as TLSV1_ALERT_UNKNOWN_CA.
 const char *kv_tls_failure(const kv_tls *session);
+
+/// Whether a later theft of the private key leaves this session secret. Call it after the handshake.
+bool kv_tls_has_forward_secrecy(const kv_tls *session);
 
 /// The other side's certificate in DER, or no bytes. It is verified only if the handshake is done.
 kv_tls_bytes kv_tls_peer_certificate(const kv_tls *session);

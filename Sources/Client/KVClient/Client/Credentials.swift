@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import KVTrust
 import NIOCore
 import NIOSSL
 
@@ -39,8 +40,7 @@ public struct ClientTLS: Sendable {
     /// Trusts the authorities in a PEM file, or the system's authorities by default.
     /// - Throws: `.invalidArgument` if the file cannot be used.
     public init(authorityFile: String? = nil) throws(ClientError) {
-        var configuration = TLSConfiguration.makeClientConfiguration()
-        configuration.minimumTLSVersion = .tlsv12
+        var configuration = TLSConfiguration.outgoing
         do {
             if let authorityFile {
                 let bytes = Array(try Data(contentsOf: URL(fileURLWithPath: authorityFile)))

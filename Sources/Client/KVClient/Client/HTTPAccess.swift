@@ -21,13 +21,13 @@ final class HTTPAccess: Sendable {
     private let timeout: Duration
     /// How long to wait for one node if another could serve the request.
     let attemptTimeout: Duration
-    private let client: HTTPClient
+    private let clients: HTTPClients
     private let scheme: String
     private let authorization: String?
     private let health = Mutex(EndpointHealth())
     private let members = Mutex(MemberRoutes())
 
-    /// Creates the HTTP client, which opens up to `connectionsMax` connections to each node.
+    /// Creates the HTTP clients, which open up to `connectionsMax` connections to each node.
     ///
     /// If all of them are busy, further requests wait for a free connection until their own timeout.
     init(_ configuration: KVClient.Configuration, connectionsMax: Int = 16) {
@@ -43,20 +43,10 @@ final class HTTPAccess: Sendable {
         scheme = configuration.tls == nil ? "http" : "https"
         authorization = configuration.credentials?.httpAuthorization
         if let tls = configuration.tls { options.tlsConfiguration = tls.configuration }
-        client = HTTPClient(eventLoopGroupProvider: .singleton, configuration: options)
+        clients = HTTPClients(options)
     }
 
-    /// Shuts the client down, because `HTTPClient` traps if it is released without a shutdown.
-    ///
-    /// If the client was already shut down, the resulting error is ignored.
-    deinit {
-        client.shutdown { _ in }
-    }
-
-    func shutdown() async {
-        // This fails only if the client is already shut down.
-        try? await client.shutdown()
-    }
+    func shutdown() async { await clients.shutdown() }
 
     /// Sends a GET to one node, and reads the whole response within `limit`.
     func fetch(_ path: String, from endpoint: Endpoint, within limit: Duration) async throws(ClientError) -> Answer {
@@ -178,7 +168,7 @@ final class HTTPAccess: Sendable {
             if let authorization { request.headers.add(name: "Authorization", value: authorization) }
             for (name, value) in headers { request.headers.add(name: name, value: value) }
             if let body { request.body = .bytes(body) }
-            return try await exchange(request, within: limit)
+            return try await exchange(request, with: clients.client(for: endpoint.host), within: limit)
         } catch let error as HTTPClientError {
             switch error {
             case .alreadyShutdown: throw .closed
@@ -207,11 +197,15 @@ final class HTTPAccess: Sendable {
     /// Applies the timeout to the whole response, because AsyncHTTPClient's deadline covers only the headers.
     ///
     /// A long response gains time as it arrives.
-    private func exchange(_ request: HTTPClientRequest, within limit: Duration) async throws -> Answer {
+    private func exchange(
+        _ request: HTTPClientRequest,
+        with client: HTTPClient,
+        within limit: Duration
+    ) async throws -> Answer {
         let (began, received) = (ContinuousClock.now, ByteCounter())
         return try await withThrowingTaskGroup(of: Answer.self) { group in
             group.addTask {
-                let response = try await self.start(request, deadline: .now() + TimeAmount(limit))
+                let response = try await self.start(request, with: client, deadline: .now() + TimeAmount(limit))
                 var body: [UInt8] = []
                 for try await piece in response.body {
                     guard body.count + piece.readableBytes <= ClientLimits.httpBodyBytesMax else {
@@ -237,7 +231,11 @@ final class HTTPAccess: Sendable {
     }
 
     /// Sends a request as soon as a connection is free, and returns when the head of the response has arrived.
-    private func start(_ request: HTTPClientRequest, deadline: NIODeadline) async throws -> HTTPClientResponse {
+    private func start(
+        _ request: HTTPClientRequest,
+        with client: HTTPClient,
+        deadline: NIODeadline
+    ) async throws -> HTTPClientResponse {
         while true {
             do {
                 return try await client.execute(request, deadline: deadline)

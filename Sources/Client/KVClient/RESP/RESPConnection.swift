@@ -1,4 +1,5 @@
 import Glibc
+import KVDialing
 public import NIOCore
 import NIOPosix
 import NIOSSL
@@ -73,16 +74,15 @@ public final class RESPConnection: Sendable {
         }
     }
 
-    /// Connects; the future fails with NIO's original error.
+    /// Connects; the future fails with the error of `Dialer`.
     static func start(
         to endpoint: Endpoint,
         options: Options,
         on group: any EventLoopGroup
     ) -> EventLoopFuture<RESPConnection> {
-        ClientBootstrap(group: group)
-            .connectTimeout(TimeAmount(options.connectTimeout))
-            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .channelInitializer { channel in
+        let timeout = TimeAmount(options.connectTimeout)
+        return Dialer.connect(host: endpoint.host, port: endpoint.port, timeout: timeout, on: group.next()) {
+            $0.channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     if let tls = options.tls {
                         try channel.pipeline.syncOperations.addHandler(tls.handler(for: endpoint.host))
@@ -92,13 +92,13 @@ public final class RESPConnection: Sendable {
                     )
                 }
             }
-            .connect(host: endpoint.host, port: endpoint.port)
-            .flatMap { channel in
-                channel.pipeline.handler(type: RESPClientHandler.self).map {
-                    RESPConnection(endpoint: endpoint, channel: channel, handler: $0)
-                }
+        }
+        .flatMap { channel in
+            channel.pipeline.handler(type: RESPClientHandler.self).map {
+                RESPConnection(endpoint: endpoint, channel: channel, handler: $0)
             }
-            .flatMap { connection in connection.introduce(options) }
+        }
+        .flatMap { connection in connection.introduce(options) }
     }
 
     /// Logs in, or fails with the node's error.
@@ -186,7 +186,7 @@ public final class RESPConnection: Sendable {
         switch error {
         case let error as NIOConnectionError:
             if let first = error.connectionErrors.first { return reason(first.error) }
-            return "the host name does not resolve"
+            return NameError.unknownName.description
         case let error as IOError: return String(cString: strerror(error.errnoCode))
         case let error as ChannelError:
             if case .connectTimeout(let time) = error {

@@ -1,6 +1,7 @@
 import AsyncHTTPClient
 import Glibc
 import KVBase
+import KVTrust
 import NIOCore
 import NIOHTTP1
 import NIOPosix
@@ -24,8 +25,7 @@ final class S3Transport: Sendable {
         // A redirect would send the data and the session token to a host that the operator has not named.
         options.redirectConfiguration = .disallow
         options.httpVersion = .http1Only
-        var tls = TLSConfiguration.makeClientConfiguration()
-        tls.minimumTLSVersion = .tlsv12
+        var tls = TLSConfiguration.outgoing
         if let caFile {
             let text = SavedText.utf8(try await FileTransfer.readSettings(caFile).bytes)
             guard !text.isEmpty, let roots = try? NIOSSLCertificate.fromPEMBytes(text), !roots.isEmpty else {

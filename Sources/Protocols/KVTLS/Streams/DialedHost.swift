@@ -15,11 +15,17 @@ struct DialedHost {
         name = isAddress ? nil : host.hasSuffix(".") ? String(host.dropLast()) : host
     }
 
+    /// Why no certificate can cover the host, if that is so.
+    var fault: String? {
+        guard let name, !Self.isHostName(name) else { return nil }
+        return "no certificate can cover \(name): use an IP address, or a name of letters, digits, hyphens and dots"
+    }
+
     /// Whether the certificate has the host's name, or the address that the connection has reached.
     ///
     /// The common name counts only if the certificate has no alternative names of any type.
     func isCovered(by certificate: NIOSSLCertificate, commonName: [UInt8], at address: SocketAddress) -> Bool {
-        guard name.map(Self.isHostName) != false else { return false }
+        guard fault == nil else { return false }
         let alternatives = certificate._subjectAlternativeNames()
         guard !alternatives.isEmpty else { return matches(commonName) }
         return alternatives.contains {

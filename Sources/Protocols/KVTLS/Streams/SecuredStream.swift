@@ -125,6 +125,7 @@ final class SecuredStream: ByteStream {
         let status = session.shakeHands(&rest)
         guard status != .failed else { return failSession() }
         if status == .done, case .dialedPeer(let host) = role, !isCertified(as: host) {
+            if let fault = host.fault { return fail(TLSError("TLS: \(fault)")) }
             let name = host.name ?? remoteAddress?.ipAddress ?? "its address"
             let advice = "issue one with that host in its subjectAltName (docs/operations/security.md)"
             return fail(TLSError("TLS: the other node's certificate lacks \(name): \(advice)"))
@@ -133,6 +134,7 @@ final class SecuredStream: ByteStream {
         guard status == .done, stage == .handshaking else { return }
         stage = .established
         handshakeTimer.take()?.cancel()
+        if !session.hasForwardSecrecy { contexts.warnOfOldCipher(from: remoteAddress, to: localAddress) }
         if let held = heldOutput.take() { encrypt(held) }
         proceed(to: closing)
         if stage == .established { decrypt(rest) }

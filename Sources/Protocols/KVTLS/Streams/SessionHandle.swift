@@ -6,14 +6,23 @@ import NIOSSL
 ///
 /// SENDABLE: the context is not changed after `init`, and BoringSSL locks its session cache and ticket keys.
 final class ContextHandle: @unchecked Sendable {
+    /// The protocols that a listener chooses through ALPN, in its order of preference.
+    enum Offer {
+        case nothing
+        case http2
+        case http1OrHTTP2
+    }
+
     fileprivate let pointer: OpaquePointer
 
     /// Takes files in PEM, and returns nil if they are unusable.
     ///
     /// Unless `authorities` is nil, the other side needs a certificate from one of them.
-    init?(chain: [UInt8], key: [UInt8], authorities: [UInt8]?) {
-        guard let made = kv_tls_context_new(defaultCipherSuites, chain, chain.count, key, key.count) else { return nil }
+    init?(chain: [UInt8], key: [UInt8], authorities: [UInt8]?, offer: Offer, requiresForwardSecrecy: Bool) {
+        let ciphers = defaultCipherSuites + (requiresForwardSecrecy ? ":!kRSA" : "")
+        guard let made = kv_tls_context_new(ciphers, chain, chain.count, key, key.count) else { return nil }
         pointer = made
+        if offer != .nothing { kv_tls_context_offer_http2(made, offer == .http1OrHTTP2) }
         if let authorities, !kv_tls_context_require(made, authorities, authorities.count) { return nil }
     }
 
@@ -111,6 +120,9 @@ struct SessionHandle: ~Copyable {
     }
 
     var failure: SessionError { SessionError(code: String(cString: kv_tls_failure(pointer))) }
+
+    /// Whether a later theft of the private key leaves this session secret; valid after the handshake.
+    var hasForwardSecrecy: Bool { kv_tls_has_forward_secrecy(pointer) }
 
     /// The other side's certificate, which is verified only if the handshake is complete.
     var peerCertificate: NIOSSLCertificate? {
