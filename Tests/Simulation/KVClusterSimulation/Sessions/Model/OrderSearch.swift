@@ -68,14 +68,18 @@ struct OrderSearch {
         var uncertainCost = 6
         /// Whether older uncertain events cost more, because they seldom happen late.
         var growWithAge = true
+        /// The cost of an uncertain event once another of its pipeline has happened, as they often share a commit.
+        var companionCost: Int?
     }
 
     /// The steps of each attempt.
     private static let stepsMax = 60_000
     private static let attempts: [Prices] = [
-        Prices(), Prices(uncertainCost: 20, growWithAge: false), Prices(uncertainCost: 2, growWithAge: false),
-        Prices(uncertainCost: 10, growWithAge: false), Prices(uncertainCost: 60, growWithAge: false),
-        Prices(uncertainCost: 0, growWithAge: false), Prices(uncertainCost: 14),
+        Prices(), Prices(companionCost: -2), Prices(companionCost: 0),
+        Prices(uncertainCost: 20, growWithAge: false, companionCost: -2),
+        Prices(uncertainCost: 2, growWithAge: false, companionCost: 0),
+        Prices(uncertainCost: 60, growWithAge: false, companionCost: 0),
+        Prices(uncertainCost: 20, growWithAge: false), Prices(uncertainCost: 2, growWithAge: false),
     ]
 
     /// The certain events in the order of their answers, followed by the uncertain events.
@@ -83,6 +87,8 @@ struct OrderSearch {
     private let certainCount: Int
     /// For each event, the certain events that its connection puts first, or that name it as a follower.
     private let predecessors: [[Int]]
+    /// For each uncertain event, the bits of the others that were in flight with it on its connection.
+    private let companions: [UInt128]
     /// For each certain event, the later events that had arrived when it was answered.
     private var rivals: [[Int]?]
     /// The prefixes to extend, by score; each may come with an uncertain event that is to be tried first.
@@ -99,6 +105,15 @@ struct OrderSearch {
         predecessors = events.map { event in
             (byConnection[event.connection] ?? []).filter { certain[$0].isPipelined(before: event) }
                 + followed.filter { certain[$0].followers.contains(event.request) }
+        }
+        let uncertain = history.filter { !$0.isCertain }.prefix(UInt128.bitWidth)
+        companions = uncertain.map { event in
+            uncertain.indices.reduce(0) { bits, other in
+                let isTogether =
+                    uncertain[other].connection == event.connection && uncertain[other].answered > event.arrived
+                    && event.answered > uncertain[other].arrived
+                return isTogether ? bits | 1 << UInt128(other) : bits
+            }
         }
         rivals = Array(repeating: nil, count: certain.count)
     }
@@ -152,7 +167,8 @@ struct OrderSearch {
             }
             found += extended
         }
-        for event in candidates where event >= certainCount {
+        // The last event of a score is tried first, and a pipeline's later event would rule out its earlier ones.
+        for event in prices.companionCost == nil ? candidates : candidates.reversed() where event >= certainCount {
             open[prefix.score - cost(of: event, after: prefix), default: []].append((prefix, event))
         }
         for next in found.reversed() { add(next) }
@@ -195,8 +211,13 @@ struct OrderSearch {
 
     private func bit(of uncertain: Int) -> UInt128 { 1 << UInt128(uncertain - certainCount) }
 
+    private func discount(for uncertain: Int, after prefix: Prefix) -> Int? {
+        prefix.spent & companions[uncertain - certainCount] == 0 ? nil : prices.companionCost
+    }
+
     /// The price of trying an uncertain event.
     private func cost(of uncertain: Int, after prefix: Prefix) -> Int {
+        if let cost = discount(for: uncertain, after: prefix) { return cost }
         guard prices.growWithAge else { return prices.uncertainCost }
         let ended = events[uncertain].answered
         let age = (0..<prefix.next).reversed().prefix { events[$0].answered > ended }.count
@@ -214,7 +235,7 @@ struct OrderSearch {
                 (next.next, next.early) = (next.next + 1, Array(next.early.dropFirst()))
             }
         } else {
-            next.score -= prices.uncertainCost
+            next.score -= discount(for: event, after: prefix) ?? prices.uncertainCost
             next.spent |= bit(of: event)
             // An earlier write that has not happened yet would now be overtaken.
             for other in certainCount..<event
