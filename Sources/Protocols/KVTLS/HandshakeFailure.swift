@@ -14,8 +14,7 @@ enum HandshakeFailure {
         case (_, nil): "the client disconnected; check that it trusts this node's certificate"
         case (_, "PEER_DID_NOT_RETURN_A_CERTIFICATE"):
             "the client sent no certificate; give it one from etcd.client_ca, with an RSA, ECDSA or Ed25519 key"
-        case (_, "NO_SHARED_CIPHER"):
-            "the client has no cipher that suits this node's key and tls.require_forward_secrecy; allow it ECDHE"
+        case (_, "NO_SHARED_CIPHER"): "the client offers no cipher that this node accepts; enable ECDHE in the client"
         case (_, "CERTIFICATE_VERIFY_FAILED"):
             "the client's certificate was refused; it must come from etcd.client_ca, be valid now, and allow clientAuth"
         case (_, "TLSV1_ALERT_UNKNOWN_CA"), (_, "SSLV3_ALERT_BAD_CERTIFICATE"), (_, "SSLV3_ALERT_CERTIFICATE_UNKNOWN"),

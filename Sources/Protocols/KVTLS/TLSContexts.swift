@@ -235,7 +235,7 @@ package final class TLSContexts: Sendable {
     func warnOfOldCipher(from client: SocketAddress?, to listener: SocketAddress?) {
         let text =
             "a client on port \(listener?.port ?? 0) uses a cipher without forward secrecy, so a stolen key would reveal"
-            + " its recorded traffic; allow it ECDHE, and then set tls.require_forward_secrecy"
+            + " its recorded traffic; enable ECDHE in the client, and then set tls.require_forward_secrecy"
         notices.log(text, from: client, level: .warning)
     }
 

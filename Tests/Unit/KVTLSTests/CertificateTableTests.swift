@@ -165,7 +165,7 @@ private final class Accepted {
         for door in Door.allCases { #expect(try Accepted(at: door, of: node).hears(old) != isRequired, "\(door)") }
         sink.finish()
         let lines = await stream.reduce(into: []) { $0.append($1) }
-        let expected = isRequired ? "the client has no cipher" : "uses a cipher without forward secrecy"
+        let expected = isRequired ? "the client offers no cipher" : "uses a cipher without forward secrecy"
         #expect(!lines.isEmpty && lines.allSatisfy { $0.contains(expected) }, "\(lines)")
     }
 }

@@ -30,6 +30,15 @@ private final class Echo: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) { context.writeAndFlush(data, promise: nil) }
 }
 
+/// Echoes once, and closes while the socket is still being flushed.
+private final class LastEcho: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        context.writeAndFlush(data).assumeIsolated().whenComplete { _ in context.close(promise: nil) }
+    }
+}
+
 private final class StreamEcho: ByteStreamOwner {
     private let stream: any ByteStream
 
@@ -208,20 +217,30 @@ struct TLSContextsTests {
         defer { certificates.remove() }
         let contexts = try TLSContexts(certificates.files("n1"), logger: logger)
         let server = try await listen { try contexts.secureClients($0) }
+        let all = try await answer(of: server, to: text) { _ in }
+        try await server.close()
+        return all
+    }
+
+    /// Returns everything that a client receives until the connection closes.
+    private func answer(
+        of server: any Channel,
+        to text: String,
+        _ secure: @escaping @Sendable (any Channel) throws -> Void
+    ) async throws -> String {
         let channel = try await ClientBootstrap(group: group)
             .connect(host: "127.0.0.1", port: server.localAddress?.port ?? 0) { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
+                    try secure(channel)
+                    return try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
                 }
             }
-        let all = try await channel.executeThenClose { inbound, outbound in
+        return try await channel.executeThenClose { inbound, outbound in
             try await outbound.write(ByteBuffer(string: text))
             var all = ByteBuffer()
             for try await var part in inbound { all.writeBuffer(&part) }
-            return all
+            return String(buffer: all)
         }
-        try await server.close()
-        return String(buffer: all)
     }
 
     @Test func `who speaks in the clear is told in its own protocol that the port speaks TLS`() async throws {
@@ -244,6 +263,19 @@ struct TLSContextsTests {
         }
         let old = try client(certificates, .tlsv11)
         await #expect(throws: (any Error).self) { _ = try await call(server, old) }
+        try await server.close()
+    }
+
+    @Test func `a channel that closes after its answer ends TLS properly`() async throws {
+        let certificates = try await Certificates(["n1"])
+        defer { certificates.remove() }
+        let (node, secure) = (try certificates.contexts("n1"), try client(certificates))
+        let server = try await listen { channel in
+            try node.secureEtcdClients(channel)
+            try channel.pipeline.syncOperations.addHandler(LastEcho())
+        }
+        // Without `close_notify`, the client's stream throws.
+        #expect(try await answer(of: server, to: "hello", secure) == "hello")
         try await server.close()
     }
 

@@ -1,3 +1,4 @@
+import KVListening
 import KVSockets
 import NIOCore
 import NIOSSL
@@ -14,6 +15,9 @@ final class SecuredChannel: ChannelDuplexHandler {
     /// Shorter writes share a record.
     private static let gatheredBytesMax = 16 << 10
 
+    /// How long a close waits for the client to close too.
+    private static let lingerTime = TimeAmount.seconds(1)
+
     private let secure: (ChannelCarrier) -> SecuredStream
     /// Nil unless the handler is in an open channel.
     private var parts: (context: ChannelHandlerContext, carrier: ChannelCarrier, stream: SecuredStream)?
@@ -21,6 +25,7 @@ final class SecuredChannel: ChannelDuplexHandler {
     private var unflushed: [EventLoopPromise<Void>] = []
     /// The promises that succeed when the channel has closed.
     private var closing: [EventLoopPromise<Void>] = []
+    private var lingerTimer: ConnectionTimer?
     /// Whether plaintext has been passed on since the last `channelReadComplete`.
     private var hasDelivered = false
     /// Whether a handler has closed the input; further records are read and dropped.
@@ -48,6 +53,7 @@ final class SecuredChannel: ChannelDuplexHandler {
     private func end() {
         parts.take()?.carrier.end()
         gathered = nil
+        lingerTimer.take()?.cancel()
         for promise in exchange(&unflushed, with: []) { promise.fail(ChannelError.ioOnClosedChannel) }
         for promise in exchange(&closing, with: []) { promise.succeed() }
     }
@@ -101,7 +107,7 @@ final class SecuredChannel: ChannelDuplexHandler {
         switch mode {
         case .all:
             if let promise { closing.append(promise) }
-            parts.stream.close()
+            linger(context, parts.carrier, parts.stream)
         case .output:
             flush(context: context)
             parts.stream.closeOutput()
@@ -114,6 +120,18 @@ final class SecuredChannel: ChannelDuplexHandler {
             context.read()
             promise?.succeed()
         }
+    }
+
+    /// Ends the output, and drops input for a while; a close with unread input would discard the end of the output.
+    private func linger(_ context: ChannelHandlerContext, _ carrier: ChannelCarrier, _ stream: SecuredStream) {
+        guard lingerTimer == nil else { return }
+        isInputClosed = true
+        stream.closeOutput()
+        // During the handshake, there is no output to wait for.
+        guard carrier.outputEnd != nil else { return stream.close() }
+        guard parts != nil else { return }
+        lingerTimer = ConnectionTimer(on: context.eventLoop, in: Self.lingerTime) { carrier.close() }
+        context.read()
     }
 }
 
