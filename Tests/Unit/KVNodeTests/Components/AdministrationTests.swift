@@ -14,7 +14,7 @@ struct AdministrationTests {
 
     init() throws {
         bench = try ComponentBench()
-        let (core, router) = (bench.core, bench.makeRouter())
+        let (core, router) = (bench.core, bench.router)
         let reports = Reports(core, router)
         let quorum = QuorumCheck(core, ScanCursors(core, router), reports)
         let list = MemberList(core, reports)

@@ -16,6 +16,8 @@ struct ComponentBench {
     let transport = RecordingTransport()
     let core: NodeCore
     let parking: RequestParking
+    let router: Router
+    private let routerOwner: WeakRouter.Owner
 
     init() throws {
         let members = (1...3).map { NodeSettings.Member(id: NodeID($0), peerAddress: "node\($0):7400") }
@@ -38,10 +40,10 @@ struct ComponentBench {
         core = NodeCore(settings: settings, environment: environment, log: log, parts: parts)
         core.outbox.attach(transport)
         parking = RequestParking(core)
+        router = Router(core, nil, parking)
+        routerOwner = WeakRouter.Owner(router)
         core.cluster.followPlacements()
     }
-
-    func makeRouter() -> Router { Router(core, nil, parking) }
 
     func connect(_ node: NodeID) {
         var settings = core.settings

@@ -14,7 +14,7 @@ struct RouterTests {
 
     init() throws {
         bench = try ComponentBench()
-        router = bench.makeRouter()
+        router = bench.router
         var batch = RequestBatch()
         Array("key".utf8).withUnsafeBytes { batch.get($0, tag: 0) }
         router.submit(batch, to: GatheringSink(count: 1) { [reply] in reply.take($0[0]) })
@@ -63,7 +63,7 @@ struct OrderedReadsTests {
 
     init() throws {
         bench = try ComponentBench()
-        router = bench.makeRouter()
+        router = bench.router
         bench.elect(NodeID(2))
         var batch = RequestBatch()
         for tag: UInt64 in 0..<4 { Array("key".utf8).withUnsafeBytes { batch.get($0, tag: tag) } }

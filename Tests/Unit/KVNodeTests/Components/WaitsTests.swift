@@ -31,7 +31,7 @@ struct WaitsTests {
         )
         _ = try bench.core.controller.apply(entry, wantsReplies: false) { _, _ in }
         bench.core.cluster.noteFeatureLevel()
-        waits = Waits(bench.core, bench.makeRouter())
+        waits = Waits(bench.core, bench.router)
     }
 
     private func block(milliseconds: UInt64? = nil) -> Captured<OwnedReply?, ServiceError> {
