@@ -24,6 +24,7 @@ final class SessionWorkload: @unchecked Sendable {
     init(_ cluster: SimulatedCluster, _ plan: SessionPlan, report: @escaping (String, String) -> Void) {
         let stage = SessionStage(cluster, plan, report: report)
         self.stage = stage
+        cluster.network.reportsLossFirst = true
         let clientCount = plan.focus?.favourite != nil ? 5 : 2 + stage.random.below(4)
         clients = (0..<clientCount).map { _ in SessionClient(stage) }
         subscriber = plan.staysAtLowLevel ? nil : SessionSubscriber(stage)

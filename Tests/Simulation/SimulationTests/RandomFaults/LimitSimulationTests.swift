@@ -23,6 +23,10 @@ struct LimitSimulationTests {
         #expect(try Seeds.run([40_763], Self.options).ok > 0)
     }
 
+    @Test(.thorough) func `a node that restarts within two milliseconds is connected again`() throws {
+        #expect(try Seeds.run([520_358], Self.options).ok > 0)
+    }
+
     @Test func `a batch that has met no limit names them all`() {
         #expect(Set(SimulationTotals().missingOfLimits).isSuperset(of: Limit.allCases.map { "limit \($0)" }))
     }
