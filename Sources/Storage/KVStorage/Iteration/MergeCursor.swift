@@ -187,6 +187,26 @@ final class MergeCursor {
         replay(position)
     }
 
+    /// Like `next`, but may pass over older versions of the current key, so that overwrites do not slow down a scan.
+    @inline(__always)
+    func skipOlderVersions() throws(StorageError) {
+        let source = sources + Int(losers[0])
+        if direction == .forward, let list = source.pointee.list {
+            source.pointee.node = list.oldestVersion(of: source.pointee.node)
+        }
+        try next()
+    }
+
+    /// Like `previous`, but may pass over the current key's versions other than the newest one at or below `tag`.
+    @inline(__always)
+    func retreat(toVersionAtMost tag: UInt64) throws(StorageError) {
+        let position = Int(losers[0])
+        guard direction == .backward, let list = sources[position].list else { return try previous() }
+        sources[position].node = list.entry(before: sources[position].node, wanting: tag)
+        refresh(position)
+        replay(position)
+    }
+
     @inline(never)
     private func turnBlock(_ position: Int) throws(StorageError) {
         guard let run = sources[position].run?.takeUnretainedValue() else { return }

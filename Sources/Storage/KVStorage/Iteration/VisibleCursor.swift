@@ -86,7 +86,7 @@ final class VisibleCursor {
         if isForward {
             savedKey.removeAll()
             savedKey.append(merge.key)
-            try merge.next()
+            try merge.skipOlderVersions()
         } else {
             // The cursor was moving backward, so the merge cursor is before all versions of the current key
             // (`savedKey`). Seek past those versions.
@@ -115,7 +115,7 @@ final class VisibleCursor {
         while merge.isValid {
             let key = merge.key
             if isSkipping, compareBytes(key, savedKey.view) == 0 {
-                try merge.next()
+                try merge.skipOlderVersions()
                 continue
             }
             if let upper, upper.withView({ compareBytes(key, $0) }) >= 0 { break }
@@ -134,7 +134,7 @@ final class VisibleCursor {
             savedKey.append(key)
             isSkipping = true
             skippedDeletions &+= 1
-            try merge.next()
+            try merge.skipOlderVersions()
         }
         isValid = false
     }
@@ -156,7 +156,7 @@ final class VisibleCursor {
                         savedValue.append(merge.value)
                     }
                 }
-                try merge.previous()
+                try merge.retreat(toVersionAtMost: EntryTag.seek(sequence))
             }
             if isVisible {
                 isValid = true

@@ -167,6 +167,22 @@ struct KeyList {
         return anchor == Self.head ? 0 : anchor
     }
 
+    /// The anchor of a node's key, found in the same time however many versions the key has.
+    @inline(__always)
+    func oldestVersion(of node: UInt32) -> UInt32 {
+        guard !isAnchor(node) else { return node }
+        let older = link(node).pointee.load(ordering: .acquiring)
+        return isAnchor(older) ? older : anchor(of: key(node))
+    }
+
+    /// The key's newest version at or below `tag` if that is newer than `node`, or else the previous key's anchor.
+    func entry(before node: UInt32, wanting tag: UInt64) -> UInt32 {
+        let wanted = version(of: oldestVersion(of: node), atMost: tag)
+        if wanted != 0, self.tag(wanted) > self.tag(node) { return wanted }
+        let anchor = search(key(node), strictly: true).anchor
+        return anchor == Self.head ? 0 : anchor
+    }
+
     // MARK: Searching
 
     /// The first entry that is not before (key, tag); 0 if there is none.

@@ -24,6 +24,28 @@ struct KeyListTests {
         return (memtable, model)
     }
 
+    @Test func `a scan takes one step for each key, and two backwards, however many versions there are`() throws {
+        let (memtable, model) = Self.filled(keys: 5, entries: 2_000, seed: 3)
+        let (merge, limit) = (MergeCursor(memtables: [memtable], runs: []), EntryTag.seek(1_000))
+        let versions = (0..<5).map { number in model.filter { $0.key == Array("k\(number)".utf8) }.map(\.tag) }
+        var tags: [UInt64] = []
+        try merge.seekToFirst()
+        while merge.isValid {
+            tags.append(merge.tag)
+            try merge.skipOlderVersions()
+        }
+        #expect(tags == versions.map { $0[0] })
+        tags = []
+        try merge.seekToLast()
+        while merge.isValid {
+            tags.append(merge.tag)
+            try merge.retreat(toVersionAtMost: limit)
+        }
+        #expect(
+            tags == versions.reversed().flatMap { own in [own[own.count - 1]] + own.filter { $0 <= limit }.prefix(1) }
+        )
+    }
+
     private static func entry(_ list: KeyList, _ node: UInt32) -> Entry? {
         node == 0 ? nil : Entry(key: list.key(node).array, tag: list.tag(node))
     }
