@@ -29,4 +29,6 @@ package enum FeatureLevel {
     package static let longStrings: UInt8 = 13
     /// A node that supports this feature level accepts sequences; the cluster need not have activated the level.
     package static let sequences: UInt8 = 14
+    /// The feature level that introduces trimming in place, and etcd's deletions of over 100,000 keys.
+    package static let largeRemovals: UInt8 = 14
 }

@@ -93,7 +93,10 @@ enum KeyspaceTargets {
             .begin, .add(leases: [.init(id: 7, seconds: 5)], keys: [key]), .finish(sourceRevision: 9, keyCount: 1),
         ]
         let test = EtcdTransaction(if: [EtcdComparison(.everything, .version, .less, 9)], then: [.remove("b", to: "c")])
-        let ending: [EtcdCommand] = [.step(.transaction(test)), .expire(lease: 7, renewal: 1), .revoke(lease: 7)]
+        let ending: [EtcdCommand] = [
+            .step(.transaction(test)), .step(.set("c", lease: 7)), .deleteMany(.everything, bytesMax: 4_096),
+            .expire(lease: 7, renewal: 1), .revoke(lease: 7),
+        ]
         return [writes + reads, steps.map { EtcdCommand.importing(id: 1, $0) }].map { commands in
             (commands + ending).reduce(into: []) { $0.append(piece: encoded($1)) }
         }

@@ -42,6 +42,7 @@ import Testing
             (.importing(id: 9, .finish(sourceRevision: 5, keyCount: 1)), "07 09 02 05 01"),
             (.state, "08"), (.events(from: 2, keys), "09 02 0161 0162"), (.expire(lease: 7, renewal: 2), "0a 07 02"),
             (.collect(try EtcdGarbage(in: store.view(), below: 4, count: 9)), "0b 0100 0400 03  01 0161 0200 0300 01"),
+            (.deleteMany(keys, bytesMax: 300), "0c 0161 0162 ac02"),
         ]
         for (command, text) in cases {
             #expect(command.encoded == hex(text))

@@ -3,6 +3,7 @@ package import KVEtcd
 import KVNodeCore
 import KVReplication
 import KVRequests
+import KVShard
 
 /// Runs the commands of this node's clients in one etcd keyspace.
 ///
@@ -86,6 +87,15 @@ package final class KeyspaceServer: EtcdKeyspace, @unchecked Sendable {
                 awaitCollection(below: revision, from: EtcdPlace(0), since: link.now, completion)
             }
         case .timeToLive(let id, _): sender.submit(command) { [self] in addTimeLeft(of: id, to: $0, completion) }
+        case .step(.delete(let keys, returnsPrevious: false)) where !keys.isSingle:
+            // Only a deletion that is refused as a step may raise the feature level.
+            sender.submit(command) { [self] result in
+                guard case .failure(.refused(.transactionTooLarge)) = result else { return completion(result) }
+                let bytesMax = Int64(
+                    min(link.settings.group.atomicLimits.working.bytesMax, EtcdLimits.deletionBytesMax)
+                )
+                sender.submit(.deleteMany(keys, bytesMax: bytesMax), completion)
+            }
         default: sender.submit(command, completion)
         }
     }

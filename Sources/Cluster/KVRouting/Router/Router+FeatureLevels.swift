@@ -8,6 +8,7 @@ package import KVRequests
 
 extension Router {
     private static func features(ofLevel level: UInt8) -> String {
+        guard level < FeatureLevel.largeRemovals else { return "removals of this size" }
         guard level < FeatureLevel.longStrings else { return "strings of over 16 MiB" }
         guard level < FeatureLevel.etcd else { return "etcd keyspaces" }
         guard level < FeatureLevel.installations else { return "the commands of Redis 8 and Valkey 9" }

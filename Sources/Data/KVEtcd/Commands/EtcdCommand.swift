@@ -21,13 +21,15 @@ package enum EtcdCommand: Equatable, Sendable {
     /// Revokes a lease, unless it was renewed after the renewal with this number.
     case expire(lease: Int64, renewal: Int64)
     case collect(EtcdGarbage)
+    /// Deletes a range that is too large for a `step`, in one revision; `bytesMax` limits the memory that this takes.
+    case deleteMany(EtcdKeyRange, bytesMax: Int64)
 
     /// Whether the command goes through the log.
     package var isWrite: Bool {
         switch self {
         case .step(let step): step.hasPut || step.hasDelete
         case .timeToLive, .leases, .state, .events: false
-        case .compact, .grant, .renew, .revoke, .importing, .expire, .collect: true
+        case .compact, .grant, .renew, .revoke, .importing, .expire, .collect, .deleteMany: true
         }
     }
 

@@ -5,6 +5,7 @@ package import KVRequests
 
 private enum CommandKind: UInt8 {
     case step, compact, grant, renew, revoke, timeToLive, leases, importing, state, events, expire, collect
+    case deleteMany
 }
 
 private enum StepKind: UInt8 { case range, put, delete, transaction }
@@ -16,6 +17,7 @@ extension EtcdCommand {
     package func request(in slot: Slot, _ consistency: Consistency = .linearizable) -> RequestBatch {
         var batch = RequestBatch()
         batch.etcd(isWrite ? .etcdWrite : .etcdRead, slot, consistency, needsNoRoom: needsNoRoom, encode)
+        if case .deleteMany = self { batch.requireForLast(FeatureLevel.largeRemovals) }
         return batch
     }
 
@@ -45,6 +47,10 @@ extension EtcdCommand {
         case .collect(let garbage):
             begin(.collect)
             garbage.encode(into: &bytes)
+        case .deleteMany(let keys, let bytesMax):
+            begin(.deleteMany)
+            bytes.append(keys)
+            bytes.append(number: bytesMax)
         }
     }
 
@@ -65,6 +71,7 @@ extension EtcdCommand {
         case .events: .events(from: try reader.readNumber(), try reader.readKeys())
         case .expire: .expire(lease: try reader.readNumber(), renewal: try reader.readNumber())
         case .collect: .collect(try EtcdGarbage(&reader))
+        case .deleteMany: .deleteMany(try reader.readKeys(), bytesMax: try reader.readCount())
         }
     }
 }

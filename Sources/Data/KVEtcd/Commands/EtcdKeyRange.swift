@@ -33,6 +33,8 @@ package struct EtcdKeyRange: Hashable, Sendable {
         return end == [0] ? [] : zip(key, end).prefix { $0 == $1 }.map(\.0)
     }
 
+    func overlaps(_ other: EtcdKeyRange) -> Bool { contains(other.key) || other.contains(key) }
+
     /// The smallest range that contains both ranges.
     func hull(_ other: EtcdKeyRange) -> EtcdKeyRange {
         let first = key.lexicographicallyPrecedes(other.key) ? key : other.key

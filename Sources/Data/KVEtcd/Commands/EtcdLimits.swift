@@ -7,6 +7,10 @@ package struct EtcdLimits: Sendable {
     package static let changesMax = 100_000
     /// How many bytes one transaction may read and write.
     package static let workBytesMax = 64 << 20
+    /// The most memory that a `deleteMany` may take, so that its rows fit into one memtable.
+    package static let deletionBytesMax = 2 << 30
+    /// How many changes of one revision watches can receive.
+    package static let revisionEventsMax = 2 * changesMax
     /// The maximum total length of a lease's keys, limited because a revocation reads and writes them several times.
     package static let leaseKeyBytesMax = 16 << 20
     package static let leasesMax = 1_000_000

@@ -15,6 +15,10 @@ package final class EtcdWriter {
     private let initialState: EtcdState
     private var leaseChanges: [LeaseChange] = []
     private var entryBytes = 0
+    /// The rows of a `deleteMany`, which must be written after those of `finish`.
+    ///
+    /// They are not staged, so no further command can run in this entry.
+    package private(set) var deletion: RangeDeletion?
 
     package init(_ stored: any EtcdRowSource, slot: Slot, plantedBugs: PlantedBugs = []) throws {
         rows = StagedEtcdRows(over: stored, plantedBugs: plantedBugs)
@@ -24,7 +28,7 @@ package final class EtcdWriter {
     }
 
     /// Whether further commands must wait for another entry.
-    package var isFull: Bool { entryBytes >= Self.entryBytesMax }
+    package var isFull: Bool { entryBytes >= Self.entryBytesMax || deletion != nil }
 
     /// Stages a command's changes, or none if the result is a refusal.
     ///
@@ -74,6 +78,12 @@ package final class EtcdWriter {
                 try revoke(id)
             }
         case .collect(let garbage): garbage.remove(from: rows, view)
+        case .deleteMany(let keys, let bytesMax):
+            let found = try RangeDeletion(of: keys, bytesMax: bytesMax, view, rows)
+            if found.count > 0 { deletion = found }
+            var message: [UInt8] = []
+            message.append(field: 2, found.count)
+            return message
         case .timeToLive, .leases, .state, .events: throw DecodingError.misplacedCommand
         }
         return []

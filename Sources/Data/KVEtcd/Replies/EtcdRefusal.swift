@@ -7,7 +7,7 @@ package enum EtcdRefusal: UInt8, Error, Sendable, CaseIterable {
     case requestTooLarge, leaseNotFound, leaseExists, leaseTooLong
     // The following errors have no counterpart in etcd.
     case keyTooLong, transactionTooLarge, responseTooLarge, leaseFull, tooManyLeases
-    case importRunning, keyspaceInUse, importReplaced, importInconsistent
+    case importRunning, keyspaceInUse, importReplaced, importInconsistent, deletionTooLarge
 
     /// The error text, which must match etcd's exactly because clients compare it as a string.
     package var message: String {
@@ -28,6 +28,9 @@ package enum EtcdRefusal: UInt8, Error, Sendable, CaseIterable {
         case .transactionTooLarge:
             "kv: the request would change more than \(EtcdLimits.changesMax) keys or handle more than "
                 + "\(EtcdLimits.workBytesMax >> 20) MiB; nothing was changed; divide it into smaller ranges"
+        case .deletionTooLarge:
+            "kv: the range has more keys than memory.limit allows in one deletion; nothing was changed; "
+                + "divide it into smaller ranges"
         case .responseTooLarge: "kv: the response is too large; set a limit, and read the range in pages"
         case .leaseFull:
             "kv: a lease can have \(EtcdLimits.changesMax) keys, whose names can take "
@@ -47,7 +50,7 @@ package enum EtcdRefusal: UInt8, Error, Sendable, CaseIterable {
             .requestTooLarge, .keyTooLong, .importInconsistent:
             3
         case .leaseNotFound: 5
-        case .transactionTooLarge, .responseTooLarge, .leaseFull, .tooManyLeases: 8
+        case .transactionTooLarge, .responseTooLarge, .leaseFull, .tooManyLeases, .deletionTooLarge: 8
         case .leaseExists, .importRunning, .keyspaceInUse, .importReplaced: 9
         case .compacted, .futureRevision, .leaseTooLong: 11
         }

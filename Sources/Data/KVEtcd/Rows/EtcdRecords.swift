@@ -60,6 +60,15 @@ package struct EtcdChange: Equatable, Sendable {
         bytes += value
         return bytes
     }
+
+    /// Replaces `bytes` with the encoding of a deletion; `previous` is an encoded head.
+    static func write(deletionOf key: UnsafeRawBufferPointer, previous: UnsafeRawBufferPointer, to bytes: inout [UInt8])
+    {
+        bytes.removeAll(keepingCapacity: true)
+        bytes.append(flags: false, true)
+        bytes.append(lengthPrefixed: key)
+        bytes.append(contentsOf: previous)
+    }
 }
 
 extension EtcdChange {

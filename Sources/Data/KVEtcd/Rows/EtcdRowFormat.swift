@@ -51,14 +51,20 @@ package struct EtcdRowFormat: Sendable {
     }
 
     package func old(_ key: [UInt8], end: Int64) -> [UInt8] {
-        var row = start(.old, room: key.count + 10)
+        var row: [UInt8] = []
+        key.withUnsafeBytes { write(old: $0, end: end, to: &row) }
+        return row
+    }
+
+    /// Like `old`, but reuses `row`, which must be empty or the result of an earlier call.
+    func write(old key: UnsafeRawBufferPointer, end: Int64, to row: inout [UInt8]) {
+        if row.isEmpty { row = start(.old, room: key.count + 10) } else { row.removeSubrange(Self.headerBytes...) }
         for byte in key {
             row.append(byte)
             if byte == 0 { row.append(0xff) }
         }
         row.append(bigEndian: UInt16(0))
         row.append(bigEndian: end)
-        return row
     }
 
     package func change(_ place: EtcdPlace) -> [UInt8] {

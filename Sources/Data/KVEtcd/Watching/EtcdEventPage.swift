@@ -18,11 +18,16 @@ package struct EtcdEventPage: Sendable {
     /// The limit on the bytes read for one page, including the changes to keys outside the range.
     private static let readBytesMax = 8 << 20
 
+    /// A revision with this many changes is checked against `EtcdLimits.revisionEventsMax`.
+    private static let manyChanges: UInt32 = 1_024
+
     /// The last revision that the page covers; 0 if it covers none.
     package private(set) var through: Int64 = 0
     /// The first revision whose events are still stored.
     let oldest: Int64
     private(set) var events: [EtcdEvent] = []
+    /// Set if the page covers one revision that has deleted too many of these keys to have events.
+    private(set) var wipedKeys: EtcdKeyRange?
 
     /// Reads the events from revision `first` onwards.
     ///
@@ -37,6 +42,11 @@ package struct EtcdEventPage: Sendable {
             var firstChanges: [HashedBytes: EtcdChange] = [:]
             while let row = try view.rows.row(view.format.change(place)) {
                 place.position += 1
+                if place.position == Self.manyChanges, let wiped = try Self.keys(wipedBy: place.revision, view) {
+                    events.removeAll { $0.revision == place.revision }
+                    if place.revision == first { (through, wipedKeys) = (first, wiped) }
+                    return
+                }
                 readBytes += row.count
                 let change = try row.decoded(EtcdChange.init)
                 guard keys.contains(change.key) else { continue }
@@ -63,6 +73,20 @@ package struct EtcdEventPage: Sendable {
         }
     }
 
+    /// The keys of a revision that has too many changes; only a deletion can, and its changes are in key order.
+    private static func keys(wipedBy revision: Int64, _ view: EtcdView) throws -> EtcdKeyRange? {
+        func key(at position: UInt32) throws -> [UInt8]? {
+            try view.rows.row(view.format.change(EtcdPlace(revision, position)))?.decoded(EtcdChange.init).key
+        }
+        var (present, absent) = (UInt32(EtcdLimits.revisionEventsMax), UInt32.max)
+        guard var last = try key(at: present), let first = try key(at: 0) else { return nil }
+        while present + 1 < absent {
+            let middle = present + (absent - present) / 2
+            if let found = try key(at: middle) { (present, last) = (middle, found) } else { absent = middle }
+        }
+        return EtcdKeyRange(first, end: last + [0])
+    }
+
     func encode(into bytes: inout [UInt8]) {
         bytes.reserveCapacity(events.reduce(32) { $0 + $1.key.count + $1.message.count + 24 })
         bytes.append(numbers: through, oldest)
@@ -73,6 +97,7 @@ package struct EtcdEventPage: Sendable {
             bytes.append(lengthPrefixed: event.message)
             bytes.append(number: Int64(event.previousBytes))
         }
+        if let wipedKeys { bytes.append(wipedKeys) }
     }
 
     init(_ reader: inout ByteReader) throws {
@@ -84,5 +109,6 @@ package struct EtcdEventPage: Sendable {
             (event.message, event.previousBytes) = (try $0.readCopy(), Int(try $0.readCount()))
             return event
         }
+        if !reader.isAtEnd { wipedKeys = try reader.readKeys() }
     }
 }

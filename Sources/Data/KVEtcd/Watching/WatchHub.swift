@@ -170,6 +170,12 @@ package struct WatchHub {
         }
         guard page.through > revision else { return }
         let first = exchange(&revision, with: page.through) + 1
+        if page.wipedKeys != nil {
+            for (number, watch) in watches.ordered(by: { $0.key < $1.key })
+            where laggards[watch.stream]?.contains(number) != true && watch.next <= revision {
+                _ = deliver([], of: page, to: number)
+            }
+        }
         for (number, positions) in index.matches(in: page.events) {
             guard let watch = watches[number], laggards[watch.stream]?.contains(number) != true, watch.next <= revision
             else { continue }
@@ -214,6 +220,13 @@ package struct WatchHub {
             return false
         }
         let (options, last) = (watch.options, min(page.through, revision))
+        if let wiped = page.wipedKeys, watch.next <= last, last == page.through, !options.omitsDeletions,
+            wiped.overlaps(options.keys)
+        {
+            let reason = "kv: revision \(last) has deleted too many keys to send their events; list the keys again"
+            cancel(number, compacted: last + 1, reason: reason)
+            return true
+        }
         var events = positions.map { page.events[$0] }.filter {
             $0.revision >= watch.next && $0.revision <= last
                 && !($0.isDeletion ? options.omitsDeletions : options.omitsPuts)

@@ -65,11 +65,19 @@ extension ShardStateMachine {
 extension StagedEntry {
     @inline(never)
     mutating func writeEtcdRows() {
-        guard let (isCleared, writes, news) = etcdWriter.take()?.finish() else { return }
+        guard let writer = etcdWriter.take(), let (isCleared, writes, news) = writer.finish() else { return }
         if isCleared { mark.dropEtcdRows(in: &batch) }
         for row in writes {
             if let value = row.value { batch.put(row.key, value) } else { batch.delete(row.key) }
             hashLastRow(keyCount: row.key.count, valueCount: row.value?.count ?? 0)
+        }
+        if let deletion = writer.deletion {
+            batch.reserveCapacity(bytes: batch.bytes.count + deletion.rowBytes)
+            batch.deleteRange(deletion.liveRows.start, deletion.liveRows.end)
+            deletion.forEachRow { key, value in
+                if let value { batch.put(key, value) } else { batch.delete(key) }
+                hashLastRow(keyCount: key.count, valueCount: value?.count ?? 0)
+            }
         }
         mark.flags.insert(.holdsEtcd)
         etcdNews = news

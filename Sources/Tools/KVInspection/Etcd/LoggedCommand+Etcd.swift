@@ -31,6 +31,7 @@ extension LoggedCommand {
         case .revoke(let id): named("etcdRevoke", [("lease", .lease(id))])
         case .expire(let id, let renewal): named("etcdExpire", [("lease", .lease(id)), ("renewal", .signed(renewal))])
         case .collect: named("etcdCollect")
+        case .deleteMany(let keys, _): named("etcdDeleteMany", keys.details)
         case .importing(_, .begin): named("etcdImportBegin")
         case .importing(_, .cancel): named("etcdImportCancel")
         case .importing(_, .finish(let revision, let count)):

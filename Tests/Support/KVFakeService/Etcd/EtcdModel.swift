@@ -47,6 +47,7 @@ package struct EtcdModel: Sendable {
         case .step(let step):
             try check(step)
             return try run(step, &next)
+        case .deleteMany(let keys, _): return try run(.delete(keys, returnsPrevious: false), &next)
         case .compact(let number, _):
             guard number > compacted else { throw .compacted }
             guard number <= revision else { throw .futureRevision }

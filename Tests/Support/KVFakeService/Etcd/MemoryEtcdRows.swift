@@ -48,6 +48,11 @@ package final class MemoryEtcdRows: EtcdRowSource {
         guard let (isCleared, writes, _) = writer.finish() else { return value }
         if isCleared { rows = [:] }
         for write in writes { rows[write.key] = write.value }
+        if let deletion = writer.deletion {
+            let live = EtcdKeyRange(deletion.liveRows.start, end: deletion.liveRows.end)
+            rows = rows.filter { !live.contains($0.key) }
+            deletion.forEachRow { rows[Array($0)] = $1.map { Array($0) } }
+        }
         return value
     }
 
