@@ -1,6 +1,7 @@
 import KVBase
 import KVConfiguration
 import KVRESPReader
+import KVRequests
 import KVTransport
 import NIOCore
 
@@ -12,12 +13,31 @@ enum NetworkTargets {
     static let all = [
         FuzzTarget(name: "resp", seeds: NetworkSeeds.requests) { readRequests($0) },
         FuzzTarget(name: "resp-reply", seeds: replies) { readReplies(Array($0)) },
+        FuzzTarget(name: "scan-position", seeds: scanPositions) { readScanPosition(Array($0)) },
         FuzzTarget(name: "peer-frame", seeds: NetworkSeeds.frames) { readFrames($0) },
         FuzzTarget(name: "peer-message", seeds: NetworkSeeds.envelopes) { readEnvelope($0) },
         FuzzTarget(name: "yaml", seeds: NetworkSeeds.configurations) { readConfiguration($0) },
     ]
 
     // MARK: RESP
+
+    @Sendable private static func scanPositions() -> [[UInt8]] {
+        var (position, gaps) = (ScanPosition([1, 2, 0], SlotSet([3...9])), ScanGaps())
+        let plain = position.bytes
+        gaps.note(noKeysFrom: [9, 0], under: [])
+        gaps.note(noKeysFrom: [1, 7, 0], under: [1])
+        position.gaps = gaps
+        return [plain, position.bytes]
+    }
+
+    private static func readScanPosition(_ bytes: [UInt8]) {
+        var position = ScanPosition(bytes)
+        let key = position.key
+        guard let next = position.gaps?.skip(from: key) else { return }
+        require(!next.lexicographicallyPrecedes(key), "a scan goes backwards")
+        consume(position.gaps?.prefixToLookUp(afterPageFrom: key, to: next, under: []))
+        consume(position.bytes)
+    }
 
     @Sendable private static func replies() -> [[UInt8]] {
         ["+OK\r\n-ERR no\r\n:1\r\n_\r\n", "%1\r\n$1\r\na\r\n~2\r\n,1.5\r\n#t\r\n", "=6\r\ntxt:ab\r\n*-1\r\n"]

@@ -53,7 +53,12 @@ struct ScanCommands: CommandHandlers {
                 consistency: consistency,
                 slots: position.slots
             )
-            scanPage(request, in: database, options, sequence, after: cursor)
+            let gaps = position.gaps ?? (service.shardLayout.hasSequences ? ScanGaps() : nil)
+            ScanPageRun(session: session, request: request, database: database, sequence: sequence).read(gaps) {
+                rows,
+                next in
+                answer(rows.filter { options.accepts($0) }, next: next, after: cursor, sequence)
+            }
         }
         guard cursor != 0 else { return shared.findScanScope(of: info) { scan(ScanPosition([], $0)) } }
         service.scanPosition(cursor) { found in
@@ -61,26 +66,14 @@ struct ScanCommands: CommandHandlers {
         }
     }
 
-    /// Reads one page, and answers with its keys and the next cursor.
-    private func scanPage(
-        _ request: ScanRequest,
-        in database: Database,
-        _ options: ScanOptions,
-        _ sequence: UInt64,
-        after cursor: UInt64
-    ) {
-        service.scan(request, in: database) { result in
-            guard let page = session.replies.value(of: result, orFail: sequence) else { return }
-            // A page can be empty although more keys follow; the scan then resumes at the same key.
-            let position = ScanPosition(page.rows.last.map { $0.key + [0] } ?? request.start, request.slots)
-            let next = page.hasMore ? service.keepScanPosition(position.bytes, after: cursor) : 0
-            let rows = page.rows.filter { options.accepts($0) }
-            finish(sequence) { output, _ in
-                output.writeArrayHead(2)
-                output.writeBulk(String(next))
-                output.writeArrayHead(rows.count)
-                for row in rows { row.key.withUnsafeBytes { output.writeBulk($0) } }
-            }
+    /// Answers SCAN with a page's keys and the next cursor.
+    private func answer(_ rows: [ScanPage.Row], next: ScanPosition?, after cursor: UInt64, _ sequence: UInt64) {
+        let next = next.map { service.keepScanPosition($0.bytes, after: cursor) } ?? 0
+        finish(sequence) { output, _ in
+            output.writeArrayHead(2)
+            output.writeBulk(String(next))
+            output.writeArrayHead(rows.count)
+            for row in rows { row.key.withUnsafeBytes { output.writeBulk($0) } }
         }
     }
 
