@@ -8,6 +8,7 @@ package final class MemoryKeyspace: CollectionRows {
     package var pages: [PageKey: [UInt8]] = [:]
     package var context = CommandContext(time: 1_000_000)
     package var packedElementsMax: Int
+    package var trimsInPlace = false
     /// The outcome of the last command.
     package private(set) var last: CommandOutcome?
 
@@ -34,6 +35,7 @@ package final class MemoryKeyspace: CollectionRows {
     @discardableResult
     package func run(_ command: CollectionCommand, _ arguments: [[UInt8]]) throws -> CollectionResult {
         var batch = RequestBatch()
+        batch.trimsInPlace = trimsInPlace
         batch.collection(command, arguments, tag: 0, seed: context.secret, packedElementsMax: packedElementsMax)
         var outcome = try batch.bytes.withUnsafeBytes { bytes in
             let request = try Request(bytes)

@@ -35,7 +35,7 @@ final class CommandRun {
     /// Call it inside `outcome`, because the arguments count towards a limit.
     func turn(to request: CollectionRequest) throws {
         try workspace.spend(request.encodedArguments.count)
-        command = request.command
+        (command, workspace.trimsInPlace) = (request.command, request.trimsInPlace)
         try arguments.read(request.encodedArguments)
         millisecondsAhead = min(request.millisecondsAhead, 1 << 48)
         draws = Draws(

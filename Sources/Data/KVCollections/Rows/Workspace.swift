@@ -41,6 +41,8 @@ final class Workspace {
     private(set) var hasFoundDamage = false
     /// Whether a lookup that finds nothing also checks its bucket; writes skip that check, because most of theirs miss.
     var checksLookups = false
+    /// See `RequestFlags.trimsInPlace`.
+    var trimsInPlace = false
     private let rows: any CollectionRows
     private var heldBytes = 0
     /// Pages that were borrowed and returned without a change, such as the branches above a stream's state.

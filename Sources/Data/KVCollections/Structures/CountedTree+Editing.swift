@@ -33,6 +33,12 @@ extension CountedTree {
         while count > countAfter { try apply(.removeRun(count - countAfter), at: .rank(ranks.lowerBound), &space) }
     }
 
+    /// Removes a range of ranks, and reads only the leaves at its ends.
+    mutating func drop(_ ranks: Range<Int>, _ space: inout PageSpace) throws {
+        let countAfter = count - ranks.count
+        while count > countAfter { try apply(.dropRun(count - countAfter), at: .rank(ranks.lowerBound), &space) }
+    }
+
     /// Splits the root if it is too large.
     ///
     /// If the root has only one child, that child becomes the root.

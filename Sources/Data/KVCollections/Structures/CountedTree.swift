@@ -165,6 +165,33 @@ struct CountedTree {
         return true
     }
 
+    /// Passes the numbers of the pages below a branch to `body` while it returns true; no leaf is read.
+    @discardableResult
+    static func visitPages(
+        below branch: Page,
+        _ height: Int,
+        _ space: PageSpace,
+        _ body: (UInt64) throws -> Bool
+    ) throws -> Bool {
+        for cell in height > 0 ? try branch.cells() : [] {
+            let number = try Child(cell, of: branch).number
+            // Read the child first, because `body` may delete it.
+            let child = height > 1 ? try space.node(number) : Page()
+            guard try body(number), try visitPages(below: child, height - 1, space, body) else { return false }
+        }
+        return true
+    }
+
+    /// The number of pages below the root, or `limit` if there are more.
+    func pageCount(upTo limit: Int, _ space: PageSpace) throws -> Int {
+        var count = 0
+        try Self.visitPages(below: root, height, space) { _ in
+            count += 1
+            return count < limit
+        }
+        return min(count, limit)
+    }
+
     // MARK: Finding a place
 
     private static func step(in branch: Page, toRank rank: Int) throws -> Step {

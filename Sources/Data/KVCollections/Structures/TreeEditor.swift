@@ -14,6 +14,8 @@ struct TreeEditor {
         case remove(BytesView)
         /// Removes this many elements, or fewer if the leaf ends first.
         case removeRun(Int)
+        /// Like `removeRun`, but removes a whole subtree if one starts at the place and has at most this many elements.
+        case dropRun(Int)
         /// Removes an element of an ordered tree, and inserts another one in its own place.
         ///
         /// Only pages up to the common ancestor of the two leaves are rewritten.
@@ -54,12 +56,34 @@ struct TreeEditor {
         guard height > 0 else { return try Self.apply(change, at: place, inLeaf: &page) }
         let step = try CountedTree.descend(in: page, to: place)
         page.bookmarks.add(step.cell)
+        if case .dropRun(let wanted) = change, case .rank(step.skipped) = place, step.child.count <= wanted {
+            return try Self.drop(step, of: &page, height, space)
+        }
         guard case .replace(let old, let new) = change, try !Self.covers(step.cell, of: page, new) else {
             return try apply(change, at: place, below: step, of: &page, height, &space)
         }
         _ = try apply(.remove(old), at: place, below: step, of: &page, height, &space)
         _ = try apply(.insert(new), at: .element(new), in: &page, height, &space)
         return Edit(growth: 0)
+    }
+
+    /// Deletes a child of a branch with all pages below it.
+    @inline(never)
+    private static func drop(
+        _ step: CountedTree.Step,
+        of branch: inout Page,
+        _ height: Int,
+        _ space: PageSpace
+    ) throws -> Edit {
+        guard step.child.count > 0 else { throw DecodingError.inconsistent("too few elements") }
+        let child = height > 1 ? try space.node(step.child.number) : Page()
+        try CountedTree.visitPages(below: child, height - 1, space) { number in
+            try space.setNode(number, to: nil)
+            return true
+        }
+        try space.setNode(step.child.number, to: nil)
+        branch.remove(step.cell.range)
+        return Edit(growth: -step.child.count)
     }
 
     /// Whether an element belongs to the child that a branch's cell refers to.
@@ -85,7 +109,7 @@ struct TreeEditor {
             }
             leaf.remove(cell.range)
             return Edit(growth: -1)
-        case .removeRun(let wanted):
+        case .removeRun(let wanted), .dropRun(let wanted):
             var removed = 0
             let last = try leaf.first(from: offset) { _, _, _ in
                 removed += 1

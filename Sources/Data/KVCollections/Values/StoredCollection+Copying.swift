@@ -28,15 +28,11 @@ extension StoredCollection {
     /// Only branch pages are read, not leaves.
     private func treeNodes() throws -> [UInt64] {
         var numbers: [UInt64] = []
-        func visit(_ branch: Page, height: Int) throws {
-            for cell in try branch.cells() {
-                let number = try CountedTree.Child(cell, of: branch).number
-                try space.workspace.hold(0)
-                numbers.append(number)
-                if height > 1 { try visit(space.node(number), height: height - 1) }
-            }
+        try CountedTree.visitPages(below: tree.root, tree.height, space) { number in
+            try space.workspace.hold(0)
+            numbers.append(number)
+            return true
         }
-        if tree.height > 0 { try visit(tree.root, height: tree.height) }
         return numbers
     }
 }

@@ -142,9 +142,15 @@ extension StoredCollection {
     func remove(_ ranks: Range<Int>) throws {
         guard !ranks.isEmpty else { return }
         isChanged = true
-        // If the range covers almost the whole collection, it is cheaper to rebuild the collection from the other
-        // elements.
-        guard ranks.count <= max(1_024, 16 * (count - ranks.count)) else { return try keep(allBut: ranks) }
+        // If the range covers almost the whole collection, it is usually cheaper to rebuild the collection from the
+        // other elements.
+        let isNearlyAll = ranks.count > max(1_024, 16 * (count - ranks.count))
+        if ranks.count > 1_024, space.workspace.trimsInPlace, type != .sortedSet,
+            try !isNearlyAll || isCheaperToDrop(ranks)
+        {
+            return try tree.drop(ranks, &space)
+        }
+        guard !isNearlyAll else { return try keep(allBut: ranks) }
         if type == .sortedSet, space.isSpread {
             try tree.visit(ranks, space) { entry in
                 try table.set(entry.dropFirst(8), to: nil, space)
@@ -152,6 +158,20 @@ extension StoredCollection {
             }
         }
         try tree.remove(ranks, &space)
+    }
+
+    /// Whether deleting the pages of a range writes fewer bytes than copying the other elements.
+    private func isCheaperToDrop(_ ranks: Range<Int>) throws -> Bool {
+        let bytesMax = Limit.entryPageBytes.value / 4 * 3
+        var keptBytes = 0
+        for kept in [0..<ranks.lowerBound, ranks.upperBound..<count] {
+            try tree.visitViews(kept, isReversed: false, space) { element in
+                keptBytes += element.count
+                return keptBytes < bytesMax
+            }
+        }
+        let pagesMax = min(keptBytes, bytesMax) / CollectionFormat.rowOverheadBytes
+        return try tree.pageCount(upTo: pagesMax, space) < pagesMax
     }
 
     private func keep(allBut ranks: Range<Int>) throws {

@@ -6,6 +6,7 @@ import KVBase
 package struct CollectionCall {
     private let header: CollectionHeader
     private let slot: Slot
+    private let flags: RequestFlags
     private let encodedArguments: UnsafeRawBufferPointer
     package let key: UnsafeRawBufferPointer
 
@@ -17,7 +18,8 @@ package struct CollectionCall {
         count: Int,
         encodedArguments: UnsafeRawBufferPointer,
         seed: UInt64,
-        packedElementsMax: Int
+        packedElementsMax: Int,
+        trimsInPlace: Bool = false
     ) {
         var reader = ByteReader(encodedArguments)
         guard command.keyLayout == .first, !command.storesString, command.accepts(argumentCount: count),
@@ -25,6 +27,7 @@ package struct CollectionCall {
             let key = try? reader.readLengthPrefixed(), key.count <= Limits.keyBytesMax
         else { return nil }
         header = CollectionHeader(command, packedElementsMax: packedElementsMax, seed: seed)
+        flags = trimsInPlace && command.mayTrim ? .trimsInPlace : []
         (self.key, slot, self.encodedArguments) = (key, Slot(key: key), encodedArguments)
     }
 
@@ -46,7 +49,7 @@ package struct CollectionCall {
             target.copyMemory(from: source)
             return UnsafeRawBufferPointer(target)
         }
-        RequestHeader.store(operation, [], slot, in: bytes)
+        RequestHeader.store(operation, flags, slot, in: bytes)
         let keyStart = bytes.store(varint: UInt64(key.count), at: RequestHeader.byteCount)
         let argumentsStart = header.store(in: bytes, at: keyStart + key.count)
         return request(key: copy(key, to: keyStart), encodedArguments: copy(encodedArguments, to: argumentsStart))
@@ -63,20 +66,27 @@ package struct CollectionCall {
     private var operation: Operation { header.command.isWrite ? .collectionWrite : .collectionRead }
 
     private func request(key: UnsafeRawBufferPointer, encodedArguments: UnsafeRawBufferPointer) -> Request {
-        Request(operation, slot, key, .collection(CollectionRequest(header, encodedArguments)))
+        Request(operation, flags, slot, key, .collection(CollectionRequest(header, flags, encodedArguments)))
     }
 }
 
 extension CollectionRequest {
-    fileprivate init(_ header: CollectionHeader, _ encodedArguments: UnsafeRawBufferPointer) {
+    fileprivate init(_ header: CollectionHeader, _ flags: RequestFlags, _ encodedArguments: UnsafeRawBufferPointer) {
+        trimsInPlace = flags.contains(.trimsInPlace)
         (command, seed, self.encodedArguments, millisecondsAhead) = (header.command, header.seed, encodedArguments, 0)
         packedElementsMax = min(Int(header.packedElementsMax), CollectionLimits.packedElementsMax)
     }
 }
 
 extension Request {
-    fileprivate init(_ operation: Operation, _ slot: Slot, _ key: UnsafeRawBufferPointer, _ body: Body) {
-        (self.operation, flags, self.slot, self.key, self.body) = (operation, [], slot, key, body)
+    fileprivate init(
+        _ operation: Operation,
+        _ flags: RequestFlags,
+        _ slot: Slot,
+        _ key: UnsafeRawBufferPointer,
+        _ body: Body
+    ) {
+        (self.operation, self.flags, self.slot, self.key, self.body) = (operation, flags, slot, key, body)
         strings = nil
     }
 }

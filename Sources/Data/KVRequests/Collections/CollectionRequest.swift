@@ -42,10 +42,13 @@ package struct CollectionRequest {
     /// How far logged time is ahead of real time; this is added to Unix times in the arguments.
     package let millisecondsAhead: UInt64
     package let seed: UInt64
+    /// See `RequestFlags.trimsInPlace`.
+    package let trimsInPlace: Bool
     /// The arguments after the command's name, each with its length before it.
     package let encodedArguments: UnsafeRawBufferPointer
 
-    init(_ reader: inout ByteReader) throws(DecodingError) {
+    init(_ reader: inout ByteReader, _ flags: RequestFlags) throws(DecodingError) {
+        trimsInPlace = flags.contains(.trimsInPlace)
         let start = reader.offset
         let number = try reader.readByte()
         guard let command = CollectionCommand(rawValue: number) else {

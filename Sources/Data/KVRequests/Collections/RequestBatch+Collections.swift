@@ -38,6 +38,11 @@ extension RequestBatch {
         items[last].usesCollections = true
         if consistency != .linearizable { items[last].consistency = consistency }
         requireForLast(traits.level)
+        // The options of XADD start with a letter, and its id does not.
+        if command.mayTrim, command != .xadd || argument(1).first ?? 0 >= UInt8(ascii: "A") {
+            items[last].mayTrim = true
+            if trimsInPlace { letLastTrimInPlace() }
+        }
         if strings != nil, command.storesString { addStringRules(for: command, count: count, argument) }
     }
 
@@ -115,6 +120,16 @@ extension Request {
             (try? Self.requests(ofTransaction: inner))?.contains(where: \.usesCollections) == true
         case .inSession(_, let inner), .once(_, _, let inner):
             (try? Request(inner, from: .logged))?.usesCollections == true
+        default: false
+        }
+    }
+}
+
+extension CollectionCommand {
+    /// Whether the command can remove a range of a list or a stream, and so heeds `RequestFlags.trimsInPlace`.
+    package var mayTrim: Bool {
+        switch self {
+        case .ltrim, .xadd, .xaddWithPolicy, .xtrim, .xtrimWithPolicy: true
         default: false
         }
     }

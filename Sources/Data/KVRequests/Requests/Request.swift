@@ -99,6 +99,14 @@ package struct Request {
         return try? reader.readLengthPrefixed()
     }
 
+    /// The slot of an encoded request, which is not checked otherwise; nil if the header is incomplete or invalid.
+    @inline(__always)
+    package static func slot(of bytes: UnsafeRawBufferPointer) -> Slot? {
+        guard bytes.count >= RequestHeader.byteCount else { return nil }
+        let number = UInt16(littleEndian: bytes.loadUnaligned(fromByteOffset: 2, as: UInt16.self))
+        return number < Slot.count ? Slot(rawValue: number) : nil
+    }
+
     /// Decodes all of `bytes`.
     ///
     /// - Throws: `truncated`, `badVarint` or `invalid`. A request is invalid if it has an unknown operation, flag,
@@ -158,7 +166,7 @@ package struct Request {
         case .evict: body = .evict(version: try reader.readVarint(), needsExpiry: try reader.readByte() != 0)
         case .sweep: body = .sweep(version: try reader.readVarint())
         case .collectionRead, .collectionWrite:
-            let request = try CollectionRequest(&reader)
+            let request = try CollectionRequest(&reader, flags)
             guard origin == .logged || request.agrees(with: operation, key, self.slot, spans: origin != .submitted)
             else {
                 throw .invalid(offset: 0, what: "a header that contradicts \(request.command.name)")

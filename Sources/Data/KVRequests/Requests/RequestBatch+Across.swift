@@ -35,7 +35,11 @@ extension RequestBatch {
 
     /// Combines `get` and `head` requests into one request that reads a consistent snapshot of their group.
     package func groupView(of reads: ArraySlice<Item>) -> RequestBatch {
-        let (first, body) = (reads[reads.startIndex], transactionBody(reads))
+        Self.groupView(like: reads[reads.startIndex], body: transactionBody(reads))
+    }
+
+    /// Like `groupView(of:)`; `body` has each read after its length, and `first` is the first of them.
+    package static func groupView(like first: Item, body: [UInt8]) -> RequestBatch {
         var view = RequestBatch()
         view.redirects = first.redirects
         view.add(.transaction, .allOrNothing, .empty, first.slot, tag: 0) { $0 += body }
@@ -162,7 +166,8 @@ extension Request {
     private var bodyFeatureLevel: UInt8 {
         func level(_ bytes: UnsafeRawBufferPointer) -> UInt8 { (try? Request(bytes, from: .logged))?.featureLevel ?? 0 }
         return switch body {
-        case .collection(let collection): collection.command.featureLevel
+        case .collection(let collection):
+            collection.trimsInPlace ? FeatureLevel.largeRemovals : collection.command.featureLevel
         case .expire(_, let rule): rule.featureLevel
         case .program, .claim, .settle, .clearDatabases: FeatureLevel.applications
         case .across(let inner): max(FeatureLevel.applications, level(inner))

@@ -48,6 +48,8 @@ package struct RequestBatch: Sendable {
         package var hasWaitedForTime = false
         /// Whether this node has already counted the read in its load and metrics, when it requested a view for it.
         package var isCounted = false
+        /// Whether the request is a command that may trim a list or a stream.
+        package var mayTrim = false
 
         /// The request within the bytes of its batch.
         @inline(__always)
@@ -72,6 +74,8 @@ package struct RequestBatch: Sendable {
 
     /// The value of `Item.redirects` for new items.
     package var redirects = false
+    /// Whether new commands that may trim get `RequestFlags.trimsInPlace`.
+    package var trimsInPlace = false
     /// Decides which new writes may store strings in pages; if it is nil, none may.
     package var strings: StringPolicy? {
         didSet {
@@ -278,6 +282,18 @@ package struct RequestBatch: Sendable {
         rules.append(to: &bytes)
         end()
         requireForLast(FeatureLevel.longStrings)
+    }
+
+    /// Gives the last request `RequestFlags.trimsInPlace`.
+    package mutating func letLastTrimInPlace() {
+        bytes[Int(items[items.count - 1].offset) + 1] |= RequestFlags.trimsInPlace.rawValue
+        requireForLast(FeatureLevel.largeRemovals)
+    }
+
+    /// Allocates the memory of a very large batch, which would otherwise be copied several times while it grows.
+    package mutating func reserve(requests: Int, bytes byteCount: Int) {
+        items.reserveCapacity(requests)
+        bytes.reserveCapacity(byteCount)
     }
 
     package mutating func markAsCounted() {

@@ -193,10 +193,14 @@ package struct RequestFlags: OptionSet, Sendable {
     package static let uploaded = RequestFlags(rawValue: 16)
     /// The reply to a get may have the outcome `opened`.
     package static let inParts = RequestFlags(rawValue: 32)
+    /// This `collectionWrite` may drop a range of elements in place, instead of copying the others; needs level 14.
+    package static let trimsInPlace = RequestFlags(rawValue: 64)
     /// The bits that do not change a request's layout.
-    static var plain: RequestFlags { RequestFlags(rawValue: 39) }
+    static var plain: RequestFlags { RequestFlags(rawValue: 103) }
     /// All bits that this version knows; a request with any other bit is refused.
-    package static let known: RequestFlags = [.returnPrevious, .blind, .allOrNothing, .paged, .uploaded, .inParts]
+    package static let known: RequestFlags = [
+        .returnPrevious, .blind, .allOrNothing, .paged, .uploaded, .inParts, .trimsInPlace,
+    ]
 }
 
 package enum Condition: Equatable, Sendable {

@@ -36,7 +36,7 @@ package struct AtomicLimits: Sendable {
     package var tooLarge: ServiceError {
         ServiceError(
             .tooLarge,
-            "the request handles more data than limits.atomic_bytes (\(bytesMax) bytes) allows, so nothing was done:"
+            "\(ServiceError.tooMuchDataText) (\(bytesMax) bytes) allows, so nothing was done:"
                 + " raise that setting, or work on less at a time"
         )
     }
