@@ -1,7 +1,7 @@
 import Glibc
 import KVEnvironment
 
-/// Threads that share one job queue.
+/// Threads that share one `JobQueue`.
 ///
 /// The queue is unbounded, so callers must limit their outstanding jobs.
 // SENDABLE: `gate` guards all mutable state; `threads` no longer changes once the pool is stopping.
@@ -12,9 +12,7 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
     private let name: String
     private let niceness: Int32
     private let gate = ThreadGate()
-    private var jobs: [@Sendable () -> Void] = []
-    /// The number of jobs at the front of `jobs` that threads have already taken.
-    private var takenCount = 0
+    private var jobs = JobQueue<@Sendable () -> Void>()
     private var runningCount = 0
     /// How many jobs may run together; the pool keeps surplus threads, but they stay idle.
     private var runningMax = 0
@@ -79,12 +77,16 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
         return (true, added)
     }
 
-    package func submit(_ job: @escaping @Sendable () -> Void) {
+    package func submit(_ job: @escaping @Sendable () -> Void) { add(job, for: nil) }
+
+    package func submit(for client: ObjectIdentifier, _ job: @escaping @Sendable () -> Void) { add(job, for: client) }
+
+    private func add(_ job: @escaping @Sendable () -> Void, for client: ObjectIdentifier?) {
         gate.lock()
         defer { gate.unlock() }
         guard !isStopping else { return }
-        jobs.append(job)
-        if threads.count < grownCountMax, runningCount + jobs.count - takenCount > threads.count {
+        jobs.append(job, for: client)
+        if threads.count < grownCountMax, runningCount + jobs.count > threads.count {
             threads += addThreads(upTo: threads.count + 1).added
             runningMax = threads.count
         }
@@ -93,7 +95,7 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
 
     package func rest(nanoseconds: UInt64) {
         gate.lock()
-        let isNeeded = isStopping || takenCount < jobs.count
+        let isNeeded = isStopping || jobs.count > 0
         gate.unlock()
         if !isNeeded { usleep(UInt32(clamping: nanoseconds / 1_000)) }
     }
@@ -132,18 +134,12 @@ package final class ThreadWorkerPool: WorkerPool, @unchecked Sendable {
         gate.lock()
         defer { gate.unlock() }
         if afterJob { runningCount -= 1 }
-        while takenCount == jobs.count || runningCount >= runningMax {
+        while jobs.count == 0 || runningCount >= runningMax {
             // This thread may exit even if jobs are queued, because the threads that are running jobs drain the queue.
             if isStopping { return nil }
             gate.wait()
         }
-        let job = jobs[takenCount]
-        takenCount += 1
         runningCount += 1
-        if takenCount == jobs.count || takenCount >= 1024 {
-            jobs.removeFirst(takenCount)
-            takenCount = 0
-        }
-        return job
+        return jobs.popFirst()
     }
 }

@@ -87,8 +87,9 @@ extension Node: KeyValueService {
         _ consistency: Consistency,
         of database: Database?,
         in slots: SlotSet?,
+        for interest: ReadInterest?,
         completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
-    ) { requests.scans.census(consistency, of: database, in: slots, completion: completion) }
+    ) { requests.scans.census(consistency, of: database, in: slots, for: interest, completion: completion) }
 
     package var messageHub: MessageHub? { requests.messageRelay.messageHub }
 

@@ -29,11 +29,13 @@ package protocol KeyValueService: ChangeService {
     /// If `slots` is given, only shards that own one of those slots are counted. If `database` is given, only its count
     /// is valid. Expired keys that are not swept yet may be included.
     ///
-    /// It runs in the background, in time proportional to the data. `completion` is called once, on any thread.
+    /// It runs in the background, in time proportional to the data, and may fail early once `interest` has ended.
+    /// `completion` is called once, on any thread.
     func census(
         _ consistency: Consistency,
         of database: Database?,
         in slots: SlotSet?,
+        for interest: ReadInterest?,
         completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     )
 
@@ -169,7 +171,7 @@ extension KeyValueService {
         _ consistency: Consistency,
         completion: @escaping @Sendable (Result<UInt64, ServiceError>) -> Void
     ) {
-        census(consistency, of: nil, in: nil) { completion($0.map(\.total)) }
+        census(consistency, of: nil, in: nil, for: nil) { completion($0.map(\.total)) }
     }
 }
 

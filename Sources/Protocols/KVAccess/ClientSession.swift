@@ -370,10 +370,11 @@ package final class ClientSession: KeyValueService {
         _ consistency: Consistency,
         of database: Database?,
         in slots: SlotSet?,
+        for interest: ReadInterest?,
         completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     ) {
         guard mayCount else { return completion(.failure(isLocked ? Self.lockedError : Self.countingDeniedError)) }
-        service.census(consistency, of: database, in: slots, completion: completion)
+        service.census(consistency, of: database, in: slots, for: interest, completion: completion)
     }
 
     package func keepScanPosition(_ key: [UInt8], after previous: UInt64) -> UInt64 {

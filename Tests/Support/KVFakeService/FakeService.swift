@@ -3,7 +3,7 @@ package import KVBase
 import KVCollections
 package import KVRequests
 package import KVService
-import Synchronization
+package import Synchronization
 
 /// A `KeyValueService` backed by a dictionary, which executes requests immediately under a lock.
 ///
@@ -72,12 +72,16 @@ package final class FakeService: KeyValueService {
         scanPositions = ScanPositions(node: NodeID(1), capacity: scanPositionsMax, random: 0)
     }
 
+    /// Whether all members support feature level 14; the fake serves no sequences, so send no mixed pipelines then.
+    package let isUpgraded = Atomic(false)
+
     /// Sixteen shards, spread over the groups that `divide(among:)` has set up.
     package var shardLayout: ShardLayout {
         let groups = state.withLock { $0.leaders.count }
         var layout = ShardLayout()
         layout.isDivided = groups > 1
         layout.hasCoordinator = state.withLock { $0.hasCoordinator }
+        layout.hasSequences = isUpgraded.load(ordering: .relaxed)
         layout.locate = { slot in
             let number = Int(slot.rawValue)
             return (ShardID(UInt32(number / 1_024)), GroupID(UInt32(1 + number * groups / Slot.count)))
@@ -243,6 +247,7 @@ package final class FakeService: KeyValueService {
         _ consistency: Consistency,
         of database: Database?,
         in slots: SlotSet?,
+        for interest: ReadInterest?,
         completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     ) {
         completion(

@@ -33,6 +33,7 @@ final class RecordingService: KeyValueService {
         _ consistency: Consistency,
         of database: Database?,
         in slots: SlotSet?,
+        for interest: ReadInterest?,
         completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     ) {
         completion(.success(KeyCensus(total: 7)))

@@ -44,6 +44,7 @@ private final class ScriptedService: KeyValueService {
         _ consistency: Consistency,
         of database: Database?,
         in slots: SlotSet?,
+        for interest: ReadInterest?,
         completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     ) {
         completion(

@@ -69,6 +69,7 @@ private final class SteppedService: KeyValueService {
         _: Consistency,
         of _: Database?,
         in _: SlotSet?,
+        for interest: ReadInterest?,
         completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     ) {}
     func keepScanPosition(_: [UInt8], after _: UInt64) -> UInt64 { 0 }

@@ -25,11 +25,13 @@ package struct PartReader: Sendable {
             answer.group?.isQuarantined != true
         else { return origin.fail(Self.lost(cursor)) }
         let ticket = running.begin(HeldRequest(request, origin))
-        host.answerGate.submit(to: answer.mayReadManyRows ? host.scanners : host.readers, home: host.home) {
+        let workers = answer.mayReadManyRows ? host.scanners : host.readers
+        host.answerGate.submit(for: origin, to: workers, home: host.home) {
             let part = Result<Part, any Error> { try place.read() }
             return (answer: part, bytes: (try? part.get().reply.get())?.value?.count ?? 0)
-        } deliver: { (part: Result<Part, any Error>) in
+        } deliver: { (part: Result<Part, any Error>?) in
             guard running.end(ticket) else { return }
+            guard let part else { return origin.fail(ReadInterest.ended) }
             switch part {
             case .failure(let error):
                 _ = answer.group?.avoidDisk()

@@ -28,13 +28,13 @@ package final class TurnEnd: @unchecked Sendable {
         self.job = job
     }
 
-    /// Schedules the job to run after the events that are already queued.
+    /// Schedules the job to run after the events that are already queued, unless they are a backlog.
     ///
     /// If the job keeps rescheduling itself, it is occasionally delayed so that the event loop can poll its sockets.
     package func ask() {
         guard !isAsked else { return }
         isAsked = true
-        if !isRunning { scheduler.execute(run) }
+        if !isRunning { scheduler.executeAhead(run) }
     }
 
     @Sendable private func run() {
@@ -49,7 +49,7 @@ package final class TurnEnd: @unchecked Sendable {
             // poll its sockets.
             _ = scheduler.schedule(afterNanoseconds: Self.pauseNanoseconds, run)
         } else {
-            scheduler.execute(run)
+            scheduler.executeAhead(run)
         }
     }
 

@@ -33,7 +33,8 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
     /// Routes a batch that holds only reads.
     static func route(_ batch: RequestBatch, to sink: any ReplySink, at router: Router, after wait: EarlierWait? = nil)
     {
-        guard router.core.controller.hasFurtherGroups else {
+        // Joined reads see one state of each group anyway.
+        guard router.core.controller.hasFurtherGroups, !batch.joins || !JoinedReads.isLong(batch.items[...]) else {
             return start(batch.items[...], countMax: .max, of: batch, to: sink, at: router, after: wait)
         }
         let map = router.core.cluster.shardMap
@@ -88,6 +89,8 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
     }
 
     func pipelineNumber(of tag: UInt64) -> UInt32? { number }
+
+    func interest(in tag: UInt64) -> ReadInterest? { sink.interest(in: tag) }
 
     func demand(for tag: UInt64, bytes: Int) -> ReplyDemand { isOver ? .gone : sink.demand(for: tag, bytes: bytes) }
 

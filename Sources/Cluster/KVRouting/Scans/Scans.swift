@@ -28,6 +28,7 @@ package final class Scans: @unchecked Sendable {
     /// The queries that workers are reading, by number; a worker removes its query before it answers.
     private let running = Mutex<[UInt64: FindingsCompletion]>([:])
     private var lastNumber: UInt64 = 0
+    private var counts = SharedCounts()
 
     init(_ core: NodeCore, _ memory: MemoryGate?, _ router: Router) {
         self.core = core
@@ -61,14 +62,38 @@ package final class Scans: @unchecked Sendable {
         _ consistency: Consistency,
         of database: Database?,
         in slots: SlotSet?,
+        for interest: ReadInterest?,
         completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     ) {
-        query(nil, censusPrefix: database?.prefix ?? [], consistency, in: slots) { completion($0.map(\.census)) }
+        let question = SharedCounts.Question(consistency: consistency, prefix: database?.prefix ?? [], slots: slots)
+        let asker = SharedCounts.Asker(interest: interest, completion: completion)
+        core.home.perform { [self] in
+            let waiting = counts.waitingCount
+            guard Limit.waitingScans.hasRoom(at: waiting, under: core.settings.group.barriersMax) else {
+                let text = "\(waiting) scans are already waiting; try again, or reduce the load"
+                return completion(.failure(ServiceError(.overloaded, text)))
+            }
+            if counts.add(asker, of: question) { count(question, for: [asker]) }
+        }
+    }
+
+    private func count(_ question: SharedCounts.Question, for askers: [SharedCounts.Asker]) {
+        let audience = CountAudience(askers.map(\.interest))
+        query(nil, censusPrefix: question.prefix, for: audience, question.consistency, in: question.slots) {
+            [self] result in
+            // End the pass first, so that a client's next count does not find it still running.
+            core.home.execute { [self] in
+                let next = counts.endPass(of: question)
+                if !next.isEmpty { count(question, for: next) }
+                for asker in askers { asker.completion(result.map(\.census)) }
+            }
+        }
     }
 
     private func query(
         _ scan: ScanRequest?,
         censusPrefix: [UInt8]? = nil,
+        for audience: CountAudience? = nil,
         _ consistency: Consistency,
         in slots: SlotSet?,
         until deadline: UInt64? = nil,
@@ -78,6 +103,7 @@ package final class Scans: @unchecked Sendable {
             let ranges = core.cluster.shardMap.ranges
             let shards = ranges.shards.filter { slots?.overlaps(ranges.slots(of: $0)) ?? true }
             var query = ShardQuery(scan: scan, consistency: consistency, shards: shards, censusPrefix: censusPrefix)
+            query.audience = audience
             for shard in shards { query.markedSlots[shard] = ranges.markedSlots(of: shard) }
             let deadline = deadline ?? core.clock.monotonicNanoseconds + core.settings.shardWaitNanoseconds
             // After a split, start over with the new shards.
@@ -88,7 +114,15 @@ package final class Scans: @unchecked Sendable {
                     else {
                         return completion(result)
                     }
-                    self.query(scan, censusPrefix: censusPrefix, consistency, in: slots, until: deadline, completion)
+                    self.query(
+                        scan,
+                        censusPrefix: censusPrefix,
+                        for: audience,
+                        consistency,
+                        in: slots,
+                        until: deadline,
+                        completion
+                    )
                 }
             }
             guard core.cluster.routesByPlacement || core.groups.data.contains(where: \.defersReads) else {
@@ -165,18 +199,24 @@ package final class Scans: @unchecked Sendable {
             lastNumber += 1
             let number = lastNumber
             running.withLock { $0[number] = completion }
-            core.environment.scanners.submit { [self] in
-                var clock = ScanClock(now: shown - min(shown, query.overdueMilliseconds))
-                let result = Result { try query.run(over: shards, clock: &clock) }
-                guard running.withLock({ $0.removeValue(forKey: number) != nil }) else { return }
-                do {
-                    let findings = try result.get()
-                    if clock.overdue.isEmpty { return completion(.success(findings)) }
-                    logTime(for: clock.overdue) { [self] in read(query, pin, isRepeat: true, completion) }
-                } catch {
-                    completion(.failure(ServiceError(.corruption, "a tablet cannot be read: \(error)")))
-                }
+            let run = QueryRun(
+                query,
+                over: shards,
+                clock: ScanClock(now: shown - min(shown, query.overdueMilliseconds))
+            )
+            advance(run, number) { [self] result in
+                guard case .success = result, !run.clock.overdue.isEmpty else { return completion(result) }
+                logTime(for: run.clock.overdue) { [self] in read(query, pin, isRepeat: true, completion) }
             }
+        }
+    }
+
+    /// Runs the slices of a query, unless `releaseHungQueries` has answered it.
+    private func advance(_ run: QueryRun, _ number: UInt64, _ completion: @escaping FindingsCompletion) {
+        core.environment.scanners.submit(for: ObjectIdentifier(run)) { [self] in
+            guard running.withLock({ $0[number] != nil }) else { return }
+            guard let result = run.advance() else { return advance(run, number, completion) }
+            if running.withLock({ $0.removeValue(forKey: number) != nil }) { completion(result) }
         }
     }
 

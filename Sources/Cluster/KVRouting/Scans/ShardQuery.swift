@@ -1,7 +1,6 @@
 import KVBase
 import KVRequests
 import KVShard
-import KVStorage
 
 /// Asks one node to scan or count the keys of some shards.
 package struct ShardQuery: Sendable, Equatable {
@@ -17,6 +16,9 @@ package struct ShardQuery: Sendable, Equatable {
     /// For each shard that the sender knows to be split, the slots that the sender expects the shard to have.
     var markedSlots: [ShardID: Range<Int>] = [:]
 
+    /// The clients that wait for a count; it is not sent to other nodes.
+    var audience: CountAudience?
+
     /// How long the query may continue to treat an expired key as live, in milliseconds.
     ///
     /// If a key expired longer ago, the query advances the group's logged time and runs again. Key counts allow a small
@@ -29,6 +31,7 @@ package struct ShardQuery: Sendable, Equatable {
     /// hashing spreads keys evenly.
     func part(_ some: [ShardID], isShortened: Bool) -> ShardQuery {
         var part = ShardQuery(scan: scan, consistency: consistency, shards: some, censusPrefix: censusPrefix)
+        part.audience = audience
         for shard in some { part.markedSlots[shard] = markedSlots[shard] }
         if isShortened { part.scan?.limit = min(limit, limit * some.count / shards.count * 5 / 4 + 32) }
         return part
@@ -36,14 +39,6 @@ package struct ShardQuery: Sendable, Equatable {
 
     /// How many rows a page may have.
     var limit: Int { min(max(scan?.limit ?? 1, 1), ScanRequest.limitMax) }
-
-    /// Reads the shards; call this on a worker thread.
-    func run(over pinned: [PinnedShard<Tablet>], clock: inout ScanClock) throws -> ShardFindings {
-        let shards = pinned.map(\.shard).ordered()
-        if let scan { return ShardFindings(shards, page: try ShardScan.page(scan, over: pinned, clock: &clock)) }
-        let census = try ShardScan.census(prefix: censusPrefix ?? [], over: pinned, clock: &clock)
-        return ShardFindings(shards, census: censusPrefix == nil ? KeyCensus(total: census.total) : census)
-    }
 
     /// Merges the results from disjoint sets of shards.
     ///

@@ -117,6 +117,8 @@ package protocol ReplySink: AnyObject, Sendable {
     /// It only saves repeated reads. If two pipelines get the same number, one may wait for the other needlessly.
     func pipelineNumber(of tag: UInt64) -> UInt32?
 
+    /// The client behind a read; nil if the sink stands for a client of its own, which never leaves.
+    func interest(in tag: UInt64) -> ReadInterest?
     /// Whether the sink can accept a reply of this size now.
     ///
     /// The home scheduler polls this until the sink is ready.
@@ -135,6 +137,7 @@ extension ReplySink {
     package var keepsReadsInOrder: Bool { false }
     package func connection(of tag: UInt64) -> UInt32? { nil }
     package func pipelineNumber(of tag: UInt64) -> UInt32? { nil }
+    package func interest(in tag: UInt64) -> ReadInterest? { nil }
     package func demand(for tag: UInt64, bytes: Int) -> ReplyDemand { .ready }
     package func keep(_ charge: ReplyCharge, for tag: UInt64) {}
 }

@@ -39,8 +39,18 @@ package enum ReplyFormat {
         _ bytes: UnsafeRawBufferPointer,
         _ body: (_ tag: UInt64, _ reply: borrowing Reply) -> Void
     ) throws(DecodingError) {
-        var reader = ByteReader(bytes)
-        while !reader.isAtEnd {
+        _ = try decode(bytes, countMax: .max, body)
+    }
+
+    /// Like `decode`, for the first `countMax` replies; returns the number of their bytes.
+    package static func decode(
+        _ bytes: UnsafeRawBufferPointer,
+        countMax: Int,
+        _ body: (_ tag: UInt64, _ reply: borrowing Reply) -> Void
+    ) throws(DecodingError) -> Int {
+        var (reader, count) = (ByteReader(bytes), 0)
+        while !reader.isAtEnd, count < countMax {
+            count += 1
             let tag = try reader.readVarint()
             let start = reader.offset
             let number = try reader.readByte()
@@ -64,6 +74,7 @@ package enum ReplyFormat {
             }
             body(tag, reply)
         }
+        return reader.offset
     }
 
     private static func text(_ reader: inout ByteReader) throws(DecodingError) -> String {

@@ -13,7 +13,7 @@ extension ScanRequest {
     package static let limitMax = 10_000
 
     /// The row keys to scan: `lower` is inclusive and `upper` exclusive.
-    fileprivate var rowBounds: (lower: [UInt8], upper: [UInt8]) {
+    var rowBounds: (lower: [UInt8], upper: [UInt8]) {
         let lower = start.lexicographicallyPrecedes(prefix) ? prefix : start
         var upper = end.map { [TabletRows.userPrefix] + $0 } ?? [TabletRows.userEnd]
         let behindPrefix = ([TabletRows.userPrefix] + prefix).successorOfPrefix
@@ -89,7 +89,7 @@ package struct ScanClock: Sendable {
     package init(now: UInt64) { self.now = now }
 
     /// Whether a row is expired by its group's logged time, or belongs to an upload, which is not a key yet.
-    fileprivate mutating func hides<Store: RowStore>(
+    mutating func hides<Store: RowStore>(
         _ stored: StoredValue,
         at userKey: UnsafeRawBufferPointer,
         of shard: PinnedShard<Store>
@@ -157,33 +157,6 @@ package enum ShardScan {
             if walks[position].isInside { queue.insert(position, at: walks[position].userKey) }
         }
         return page
-    }
-
-    /// Counts the keys with a prefix in each database, omitting those that have expired by the logged time.
-    ///
-    /// Runs on a worker thread.
-    ///
-    /// - Complexity: O(rows).
-    /// - Throws: if a row is damaged or a file cannot be read.
-    package static func census<Store: RowStore>(
-        prefix: [UInt8] = [],
-        over shards: [PinnedShard<Store>],
-        clock: inout ScanClock
-    ) throws(ApplyError) -> KeyCensus {
-        let (lower, upper) = ScanRequest(prefix: prefix).rowBounds
-        var census = KeyCensus()
-        for shard in shards {
-            var walk = try ShardWalk(shard.reader, lower: lower, upper: upper)
-            while walk.isInside {
-                let stored = try walk.row()
-                if !clock.hides(stored, at: walk.userKey, of: shard) {
-                    let count = KeyCensus.Count(expiresAt: shard.shownExpiry(of: stored))
-                    census.add(count, toDatabase: Database(of: walk.userKey).number)
-                }
-                try walk.step()
-            }
-        }
-        return census
     }
 
     /// Counts and hashes a shard's rows, including expired rows that are not swept yet.

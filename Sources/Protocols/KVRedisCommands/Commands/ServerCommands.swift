@@ -210,7 +210,9 @@ struct ServerCommands: CommandHandlers {
             // Count only this node's slots, as DBSIZE does, because Redis Cluster tools add up the masters' counts.
             let slots = shared.settings.isRedirecting ? map.ownSlots : nil
             if sections.contains("keyspace") {
-                service.census(.stale, of: nil, in: slots) { answer(try? $0.get()) }
+                service.census(.stale, of: nil, in: slots, for: session.interest(in: sequence << 20)) {
+                    answer(try? $0.get())
+                }
             } else if InfoWriter.showsKeyspace(sections), service.mayCount {
                 let moment = KeyCounting.Moment(of: status, slots)
                 shared.keyCount.ask(shared.service, at: moment, on: loop.eventLoop, answer)
@@ -253,7 +255,7 @@ struct ServerCommands: CommandHandlers {
     fileprivate func countKeys(_ arguments: Arguments) throws(RESPError) {
         let sequence = expectCustom()
         shared.findScope { [consistency, database] slots in
-            service.census(consistency, of: database, in: slots) { result in
+            service.census(consistency, of: database, in: slots, for: session.interest(in: sequence << 20)) { result in
                 guard let census = session.replies.value(of: result, orFail: sequence) else { return }
                 finish(sequence) { output, _ in output.writeNumber(Int64(clamping: census[database].keys)) }
             }

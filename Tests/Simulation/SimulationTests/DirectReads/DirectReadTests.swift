@@ -94,7 +94,8 @@ import Testing
         #expect(stage.clients.counts == [0, 3])
         // A read of a collection costs as much as five GETs.
         #expect(replica.servedCost - cost == (atFollower ? 0 : 7))
-        #expect(replica.readsAtFollower - count == (atFollower ? 3 : 0))
+        // The two keys of the MGET are one read.
+        #expect(replica.readsAtFollower - count == (atFollower ? 2 : 0))
     }
 
     @Test(arguments: [false, true], [false, true])

@@ -12,7 +12,7 @@ struct KeyCountTests {
         let outcomes = Captured<[Bool]>([])
         try plain.node(leader).transferLeadership(of: GroupID(1), to: nil) { _ in }
         for _ in 0..<100 {
-            try plain.node(leader).census(.linearizable, of: nil, in: nil) {
+            try plain.node(leader).census(.linearizable, of: nil, in: nil, for: nil) {
                 outcomes.value.append((try? $0.get()) != nil)
             }
             try plain.run(for: .microseconds(200))

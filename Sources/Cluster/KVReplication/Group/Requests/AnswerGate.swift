@@ -1,4 +1,5 @@
 import KVEnvironment
+import KVRequests
 import Synchronization
 
 /// Pauses the workers' reads while too many bytes of answers are waiting for delivery on the home scheduler.
@@ -19,15 +20,21 @@ final class AnswerGate: Sendable {
     /// Creates a gate with a soft limit of `bytesMax`; each worker can exceed the limit by one answer.
     init(bytesMax: Int = 4 << 20) { self.bytesMax = bytesMax }
 
-    /// Runs `read` on a worker, and then `deliver` on the home scheduler.
+    /// Runs `read` on a worker in its client's turn, and then `deliver` on the home scheduler.
+    ///
+    /// If the client has left by then, nothing is read, and the answer is nil.
     func submit<Answer: Sendable>(
+        for origin: Origin,
         to workers: any WorkerPool,
         home: any Scheduler,
         read: @escaping @Sendable () -> (answer: Answer, bytes: Int),
-        deliver: @escaping @Sendable (Answer) -> Void
+        deliver: @escaping @Sendable (Answer?) -> Void
     ) {
-        workers.submit { [self] in
-            if pausesUntilRoom({ self.submit(to: workers, home: home, read: read, deliver: deliver) }) { return }
+        let interest = origin.sink.interest(in: origin.tag)
+        let client = interest?.client ?? ObjectIdentifier(origin.sink)
+        @Sendable func job() {
+            if interest?.hasEnded == true { return home.execute { deliver(nil) } }
+            if pausesUntilRoom({ workers.submit(for: client, job) }) { return }
             let (answer, bytes) = read()
             state.withLock { $0.waitingBytes += bytes }
             home.execute { [self] in
@@ -35,6 +42,7 @@ final class AnswerGate: Sendable {
                 for resume in release(bytes) { resume() }
             }
         }
+        workers.submit(for: client, job)
     }
 
     /// If too many bytes of answers are waiting, queues the given job to run later and returns true.

@@ -27,11 +27,13 @@ struct DiskRead: Sendable {
         // entries.
         let workers = held.mayReadManyRows ? group.host.scanners : group.host.readers
         let ticket = group.workerReads.begin(held)
-        group.host.answerGate.submit(to: workers, home: group.host.home) { [held, limited, loggedTime, now] in
+        group.host.answerGate.submit(for: origin, to: workers, home: group.host.home) {
+            [held, limited, loggedTime, now] in
             DiskAnswer.sized { try DiskAnswer(held, limited, loggedTime: loggedTime, wallTime: now ?? loggedTime) }
         } deliver: { [weak group, workerReads = group.workerReads] answer in
             if isAlone { largeReads.leave() }
             guard workerReads.end(ticket) else { return }
+            guard let answer else { return origin.fail(ReadInterest.ended) }
             if let group, group.shards?.serves(held.shard, held.epoch) == false {
                 // The shard was frozen, and perhaps released, during the read, so the result is invalid.
                 return group.returnMoving(held)

@@ -17,9 +17,12 @@ struct GroupView: Sendable {
 
     /// The position of one read in `bytes`.
     private struct Read {
-        let range: Range<Int>
+        let start: UInt32
+        let end: UInt32
         let shard: ShardID
         let slot: Slot
+
+        var range: Range<Int> { Int(start)..<Int(end) }
     }
 
     /// The state that all parts are read from.
@@ -49,13 +52,21 @@ struct GroupView: Sendable {
         (bytes, loggedTime, self.position) = (Array(encoded), machine.loggedTime, position)
         let group = position.group
         var reader = ByteReader(encoded)
+        // A long read has far more keys than there are slots, so each slot is located only once.
+        var shardOfSlot = [ShardID?](repeating: nil, count: encoded.count > 16 * Slot.count ? Slot.count : 0)
         while !reader.isAtEnd {
-            guard let read = try? reader.readLengthPrefixed(), let slot = try? Request(read, from: .logged).slot else {
+            guard let read = try? reader.readLengthPrefixed(), let slot = Request.slot(of: read) else {
                 throw Self.undecodable
+            }
+            let (start, end) = (UInt32(reader.offset - read.count), UInt32(reader.offset))
+            if !shardOfSlot.isEmpty, let shard = shardOfSlot[Int(slot.rawValue)] {
+                reads.append(Read(start: start, end: end, shard: shard, slot: slot))
+                continue
             }
             let (shard, owner, epoch) = locate(slot)
             guard owner == group else { throw .apart("a key", in: group, "another key", in: owner) }
-            reads.append(Read(range: reader.offset - read.count..<reader.offset, shard: shard, slot: slot))
+            reads.append(Read(start: start, end: end, shard: shard, slot: slot))
+            if !shardOfSlot.isEmpty { shardOfSlot[Int(slot.rawValue)] = shard }
             guard shards.index(forKey: shard) == nil else { continue }
             guard var rows = machine.reader(of: shard, epoch) else {
                 throw ServiceError(.moving, "shard \(shard) is moving or has moved; try again")
@@ -68,7 +79,16 @@ struct GroupView: Sendable {
     private static var undecodable: ServiceError { ServiceError(.badRequest, "the reads cannot be decoded") }
 
     var count: Int { reads.count }
-    var places: [LockQueue.Place] { reads.map { LockQueue.Place(shard: $0.shard, slot: $0.slot) } }
+
+    /// The slots of the reads; a long read lists each slot only once.
+    var places: [LockQueue.Place] {
+        var isListed = [Bool](repeating: false, count: count > Slot.count ? Slot.count : 0)
+        return reads.compactMap { read in
+            if !isListed.isEmpty, exchange(&isListed[Int(read.slot.rawValue)], with: true) { return nil }
+            return LockQueue.Place(shard: read.shard, slot: read.slot)
+        }
+    }
+
     var hasManyReads: Bool { !Limit.homeViewKeys.admits(count) }
     /// The approximate memory that the view takes.
     var byteCount: Int { bytes.count + count * MemoryLayout<Read>.stride + shards.count * 128 }

@@ -55,11 +55,13 @@ struct ViewRead: Sendable {
     /// Completes the first part on a worker, and sends it.
     private func read(_ begun: GroupView.Part, now: UInt64?, in group: GroupReplica) {
         let (host, ticket) = (group.host, group.workerReads.begin(request))
-        host.answerGate.submit(to: view.hasManyReads ? host.scanners : host.readers, home: host.home) { [view] in
+        let workers = view.hasManyReads ? host.scanners : host.readers
+        host.answerGate.submit(for: request.origin, to: workers, home: host.home) { [view] in
             let part = Result { try view.read(continuing: begun, now: now) }
             return (answer: part, bytes: (try? part.get())?.replies.count ?? 0)
-        } deliver: { [weak group, workerReads = group.workerReads] (part: Result<GroupView.Part?, any Error>) in
+        } deliver: { [weak group, workerReads = group.workerReads] (part: Result<GroupView.Part?, any Error>?) in
             guard workerReads.end(ticket) else { return }
+            guard let part else { return request.origin.fail(ReadInterest.ended) }
             guard let group, let shards = group.shards else { return request.origin.fail(Self.replicaIsGone) }
             defer { group.askForTurn() }
             guard view.isServed(by: shards) else { return group.returnMoving(request) }

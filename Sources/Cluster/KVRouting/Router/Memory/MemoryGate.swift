@@ -175,6 +175,8 @@ package final class MemoryGate: @unchecked Sendable {
             return sink
         }
 
+        func interest(in tag: UInt64) -> ReadInterest? { sink.interest(in: tag) }
+
         func complete(_ tag: UInt64, _ reply: borrowing Reply) { complete(tag, reply, readAt: nil) }
 
         func complete(_ tag: UInt64, _ reply: borrowing Reply, readAt position: ReadPosition?) {

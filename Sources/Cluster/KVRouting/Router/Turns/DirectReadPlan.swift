@@ -7,9 +7,14 @@ struct DirectReadPlan: Sendable {
     struct Group {
         let id: GroupID
         let firstPosition: Int
+        /// Joined reads count once, as they do if they are routed.
         var readCount = 0
+        /// The position of the first read of the joined reads that were counted last.
+        fileprivate var countedRun = -1
         /// Whether every read accepts the leader's lease instead of a round.
         var mayUseLease = true
+
+        fileprivate init(id: GroupID, firstPosition: Int) { (self.id, self.firstPosition) = (id, firstPosition) }
     }
 
     struct Shard {
@@ -51,7 +56,11 @@ struct DirectReadPlanner {
                     plan.hasRoutedReads = true
                     continue
                 }
-                for position in positions { add(items[position], at: position, by: slots, to: &plan) }
+                var run = positions.lowerBound
+                for position in positions {
+                    if !items[position].joinsPrevious { run = position }
+                    add(items[position], at: position, inRun: run, by: slots, to: &plan)
+                }
             }
         }
         for shard in plan.shards { indexOfShard[Int(shard.id.rawValue)] = -1 }
@@ -62,6 +71,7 @@ struct DirectReadPlanner {
     private mutating func add(
         _ item: RequestBatch.Item,
         at position: Int,
+        inRun run: Int,
         by slots: SlotDirectory,
         to plan: inout DirectReadPlan
     ) {
@@ -76,7 +86,7 @@ struct DirectReadPlanner {
         }
         plan.shardOfRequest[position] = index
         let group = plan.shards[Int(index)].group
-        plan.groups[group].readCount += 1
+        if exchange(&plan.groups[group].countedRun, with: run) != run { plan.groups[group].readCount += 1 }
         if item.consistency != .lease { plan.groups[group].mayUseLease = false }
     }
 }
