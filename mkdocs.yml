@@ -70,6 +70,7 @@ nav:
           - design/collections.md
           - design/etcd.md
           - design/eviction.md
+          - design/fairness.md
           - design/import.md
           - design/memory.md
           - design/answers.md

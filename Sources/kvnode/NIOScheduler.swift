@@ -15,11 +15,20 @@ final class NIOScheduler: Scheduler, @unchecked Sendable {
     var isCurrent: Bool { loop.inEventLoop }
 
     func execute(_ job: @escaping @Sendable () -> Void) {
-        loop.executeFairly(job)
+        loop.executeFairly(.node, job)
+    }
+
+    func executeAhead(_ job: @escaping @Sendable () -> Void) {
+        loop.executeFairly(.consensus, job)
     }
 
     func schedule(afterNanoseconds nanoseconds: UInt64, _ job: @escaping @Sendable () -> Void) -> any ScheduledJob {
-        NIOScheduledJob(loop.scheduleTask(in: .nanoseconds(Int64(clamping: nanoseconds)), job))
+        let task = loop.scheduleTask(in: .nanoseconds(Int64(clamping: nanoseconds))) {
+            // A timer never waits for the budget, because it may be the tick.
+            _ = TurnBudget.beginSlice(of: .node)
+            job()
+        }
+        return NIOScheduledJob(task)
     }
 }
 

@@ -40,7 +40,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     let clock = PosixClock()
     let group = MultiThreadedEventLoopGroup(
         numberOfThreads: configuration.loopCount,
-        metricsDelegate: SocketTurns.Observer()
+        metricsDelegate: TurnBudget.Observer()
     )
     let machine = Machine(configuration, home: group.next(), clock: clock)
     var settings = configuration.nodeSettings
@@ -56,6 +56,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     machine.home.scheduleRepeatedTask(initialDelay: .zero, delay: MemoryKeeper.interval) { _ in memory.look() }
     let nodeMetrics = NodeMetrics(metrics, watch, memory, contexts, startMilliseconds: clock.wallMilliseconds)
 
+    TurnWatch.start(on: machine.home, metrics, log)
     let security = try Security(configuration, contexts, node, clock, log)
     let consensus = ConsensusService(
         configuration,

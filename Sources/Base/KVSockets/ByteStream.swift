@@ -48,6 +48,8 @@ extension ByteStream {
 package protocol ByteStreamOwner: AnyObject {
     /// How many reads of 64 KiB the stream gets in a turn, before it must let the other sockets go first.
     var readsPerTurn: Int { get }
+    /// Whether the other side is a node, whose input never waits for that of clients.
+    var isPeer: Bool { get }
 
     /// Copy the bytes that you keep, because all streams of a loop read into one large buffer.
     func streamReceived(_ bytes: ByteBuffer)
@@ -63,4 +65,5 @@ package protocol ByteStreamOwner: AnyObject {
 
 extension ByteStreamOwner {
     package var readsPerTurn: Int { 4 }
+    package var isPeer: Bool { false }
 }

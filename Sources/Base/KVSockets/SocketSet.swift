@@ -38,6 +38,7 @@ final class SocketSet: @unchecked Sendable {
     private var blocked: [SocketStream] = []
     /// The sockets by their descriptor.
     private var streams: [SocketStream?] = []
+    private var ready = ReadyStreams()
     private var listeners: [CInt: SocketListener] = [:]
     private let events: UnsafeMutablePointer<kv_event>
     private var buffer = ByteBufferAllocator().buffer(capacity: readBytesMax)
@@ -106,25 +107,27 @@ final class SocketSet: @unchecked Sendable {
         listeners[number] = nil
     }
 
-    /// Serves each ready socket once; if there are too many, epoll reports the others first next time.
+    /// Serves the ready sockets within the loop's `TurnBudget`.
+    ///
+    /// A socket that has to wait stays ready, so the loop polls again without sleeping.
     func poll() {
-        let count = Int(kv_epoll_poll(descriptor, events))
-        for start in stride(from: 0, to: count, by: TransferArena.slotsMax) {
-            let ready = UnsafeBufferPointer(start: events + start, count: min(count - start, TransferArena.slotsMax))
-            if ready.count >= TransferArena.slotsMin, let ring {
+        for event in UnsafeBufferPointer(start: events, count: Int(kv_epoll_poll(descriptor, events))) {
+            if let stream = streams[Int(event.descriptor)] {
+                let kind = stream.noteReady(SocketConditions(rawValue: event.conditions))
+                if let kind { ready.append(stream, as: kind) }
+            } else {
+                listeners[event.descriptor]?.accept()
+            }
+        }
+        ready.serve { queue, mayBatch in
+            var count = 1
+            if mayBatch, queue.count >= TransferArena.slotsMin, let ring {
+                count = min(queue.count, TransferArena.slotsMax)
                 receives.removeAll()
-                for event in ready where event.conditions == KV_READABLE {
-                    streams[Int(event.descriptor)]?.joinReceives()
-                }
+                for offset in 0..<count { queue[offset: offset].joinReceives() }
                 receives.run(on: ring)
             }
-            for event in ready {
-                if let stream = streams[Int(event.descriptor)] {
-                    stream.handle(SocketConditions(rawValue: event.conditions), readingInto: &buffer)
-                } else {
-                    listeners[event.descriptor]?.accept()
-                }
-            }
+            for _ in 0..<count { queue.popFirst()?.handle(readingInto: &buffer) }
         }
     }
 
@@ -134,6 +137,7 @@ final class SocketSet: @unchecked Sendable {
         SendBatch.current = nil
         for listener in listeners.values { listener.close() }
         for stream in streams { stream?.close() }
+        ready = ReadyStreams()
     }
 
     // MARK: Batches of sends

@@ -25,6 +25,10 @@ final class SocketStream: ByteStream {
     private var owner: (any ByteStreamOwner)?
     private(set) var failure: (any Error)?
     private var readsPerTurn = 1
+    private var isPeer = false
+    /// What the socket is ready for, while the stream waits in `ReadyStreams`.
+    private var readiness: SocketConditions?
+    private var servedCount = 0
     private var queue = OutputQueue()
     private var stage = Stage.open
     private var watched: SocketConditions = [.readable, .inputEnded]
@@ -70,15 +74,26 @@ final class SocketStream: ByteStream {
 
     func open(for owner: (any ByteStreamOwner)?) {
         precondition(stage != .closed, "a closed stream cannot be opened")
-        (self.owner, readsPerTurn) = (owner, owner?.readsPerTurn ?? 1)
+        (self.owner, readsPerTurn, isPeer) = (owner, owner?.readsPerTurn ?? 1, owner?.isPeer == true)
         do { try set.add(self, as: descriptor, for: watched) } catch {
             failure = error
             close()
         }
     }
 
-    /// The conditions are only a hint, because they may belong to a closed socket that had the same descriptor.
-    func handle(_ conditions: SocketConditions, readingInto buffer: inout ByteBuffer) {
+    /// Returns the queue that the stream must join; nil if it is already waiting.
+    ///
+    /// The conditions are only a hint, because they may be outdated when the stream is served.
+    func noteReady(_ conditions: SocketConditions) -> ReadyStreams.Kind? {
+        guard exchange(&readiness, with: conditions) == nil else { return nil }
+        if isPeer { return .peer }
+        if servedCount < FairInput.newReadsMax { return .new }
+        return conditions == .readable && !hasLongInput ? .short : .long
+    }
+
+    func handle(readingInto buffer: inout ByteBuffer) {
+        guard let conditions = readiness.take(), stage != .closed else { return }
+        servedCount &+= 1
         if let slot = receiveSlot.take() { return takeInput(from: slot, into: &buffer) }
         if conditions.contains(.writable) { flush() }
         let isEnding = conditions.isBroken || conditions.contains(.inputEnded)
@@ -113,7 +128,7 @@ final class SocketStream: ByteStream {
 
     /// Adds the next read to `set.receives`, which must run before the next call of `handle`.
     func joinReceives() {
-        guard isReading, !hasLongInput, heldInput == nil else { return }
+        guard readiness == .readable, stage != .closed, isReading, !hasLongInput, heldInput == nil else { return }
         receiveSlot = set.receives.add(descriptor, byteCount: TransferArena.slotBytes)
     }
 

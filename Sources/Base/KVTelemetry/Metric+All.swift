@@ -33,7 +33,7 @@ extension Metric {
         .sealedMemtables, .blockCacheHitsTotal, .blockCacheMissesTotal, .blockCacheBytes, .blockCacheLimitBytes,
         .blockInlineReadsTotal, .memoryPlannedBytes, .tableIndexBytes, .clientBufferBytes, .memoryWaiters,
         .loopBusySecondsTotal,
-        .loopJobsTotal, .groupLoop,
+        .loopJobsTotal, .groupLoop, .longestTurnSeconds, .longTurnsTotal,
         .bloomNegativesTotal, .bloomFalsePositivesTotal, .shardBytes, .shardMemtableBytes, .shardMovesTotal,
         .shards, .shardSplitsTotal, .foreignBytes,
         .shardsMoving, .alarm, .certificateExpiry, .logLinesDroppedTotal, .featureLevel,

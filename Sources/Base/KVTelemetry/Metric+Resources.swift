@@ -37,6 +37,18 @@ extension Metric {
         labels: [.loop],
         help: "Entries and batches of reads that a loop handled in parallel rounds."
     )
+    package static let longestTurnSeconds = Metric(
+        "kv_longest_turn_seconds",
+        .gauge,
+        labels: [.reason],
+        help: "Processor time of the home loop's longest turn in the last one to two minutes, by its main work."
+    )
+    package static let longTurnsTotal = Metric(
+        "kv_long_turns_total",
+        .counter,
+        labels: [.reason],
+        help: "Turns of the home loop that took over 50 ms of processor time, by their main work."
+    )
     package static let groupLoop = Metric(
         "kv_group_loop",
         .gauge,

@@ -180,6 +180,7 @@ final class PeerConnection: ByteStreamOwner, @unchecked Sendable {
 
     /// A peer carries the requests of many clients.
     var readsPerTurn: Int { 16 }
+    var isPeer: Bool { true }
 
     func streamReceived(_ bytes: ByteBuffer) {
         guard stage != .closed else { return }

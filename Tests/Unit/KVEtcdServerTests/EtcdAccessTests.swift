@@ -89,6 +89,7 @@ struct EtcdAccessTests {
         for text in ["watch_id: -1 created: true canceled: true", "created: true", "canceled: \(isCancelled)"] {
             try bench.keyspace.deliver(Etcdserverpb_WatchResponse(textFormatString: text))
         }
+        call.channel.embeddedEventLoop.run()
         bench.change(.revoke("app", prefixes: [bytes("etcd:0:a/")]))
         try bench.keyspace.deliver(Etcdserverpb_WatchResponse())
         let (messages, status) = try call.read()

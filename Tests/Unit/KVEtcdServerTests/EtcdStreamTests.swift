@@ -45,7 +45,8 @@ struct EtcdStreamTests {
     @Test func `a watcher that does not read is reset with a code after which clients resume`() throws {
         let call = try bench.call("watch")
         try keyspace.deliver(Etcdserverpb_WatchResponse())
-        call.table.look(.now() + .seconds(61))
+        // This task runs after the response is written, and before it is flushed.
+        call.channel.eventLoop.assumeIsolated().execute { call.table.look(.now() + .seconds(61)) }
         call.channel.embeddedEventLoop.run()
         var codes: [HTTP2ErrorCode] = []
         while let frame = try call.channel.readOutbound(as: HTTP2Frame.self) {

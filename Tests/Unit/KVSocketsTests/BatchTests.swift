@@ -106,6 +106,27 @@ extension Loopback {
     }
 
     @Test(arguments: rings)
+    func `a peer's input goes first, and an old client's before that of new ones`(hasRing: Bool) async throws {
+        try await Loopback.run { loopback in
+            var all = try await loopback.connect(6, hasRing: hasRing)
+            for round in 1...FairInput.newReadsMax {
+                all[5].write("x")
+                try await loopback.until { all[5].server.text.count == round }
+            }
+            all.append(try await loopback.accept(.plain))
+            all[6].server.isPeer = true
+            all[6].stream.open(for: all[6].server)
+            var order: [Int] = []
+            for (number, one) in all.enumerated() {
+                one.server.onInput = { _ in order.append(number) }
+                one.write("x")
+            }
+            try await loopback.until { order.count == all.count }
+            #expect(order.prefix(2) == [6, 5])
+        }
+    }
+
+    @Test(arguments: rings)
     func `a full socket queues its part of a batch, and tells its owner`(hasRing: Bool) async throws {
         final class Owner: ByteStreamOwner {
             var hasQueueChanged = false

@@ -26,6 +26,7 @@ final class Recorder: ByteStreamOwner, ChannelInboundHandler, @unchecked Sendabl
 
     var onInput: (ByteBuffer) -> Void = { _ in }
     var onClose: () -> Void = {}
+    var isPeer = false
     private(set) var bytes = ByteBuffer()
     private(set) var hasInputEnded = false
     private(set) var isClosed = false

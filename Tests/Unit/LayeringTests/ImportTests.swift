@@ -60,8 +60,7 @@ import Testing
         let files = try SourceTree.swiftFiles(in: module.path)
         let code = files.flatMap(\.lines).filter { !$0.drop(while: \.isWhitespace).hasPrefix("//") }
         let words = Set(code.flatMap { $0.split { !$0.isLetter } })
-        // `SocketTurns` only schedules the tasks of an event loop.
-        #expect(words.filter { ($0.hasPrefix("Channel") || $0.hasPrefix("Socket")) && $0 != "SocketTurns" } == [])
+        #expect(words.filter { $0.hasPrefix("Channel") || $0.hasPrefix("Socket") } == [])
     }
 
     private func imported(by module: Manifest.Target) throws -> Set<String> {

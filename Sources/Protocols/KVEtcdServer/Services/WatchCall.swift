@@ -1,6 +1,7 @@
 import DequeModule
 import KVAccess
 import KVEtcd
+import KVListening
 import KVRequests
 import KVService
 
@@ -58,7 +59,7 @@ final class WatchCall: LastingCall, EtcdWatchSink, @unchecked Sendable {
     // MARK: The keyspace's events
 
     func deliver(_ replies: [EtcdReply]) {
-        call.onLoop { [self] in
+        inTurn { [self] in
             call.attempt {
                 try checkRights()
                 for reply in replies {
@@ -70,9 +71,12 @@ final class WatchCall: LastingCall, EtcdWatchSink, @unchecked Sendable {
         }
     }
 
-    func leaderIsMissing() { if call.metadata.needsLeader { call.onLoop { [call] in call.finish(.noLeader) } } }
+    func leaderIsMissing() { if call.metadata.needsLeader { inTurn { [call] in call.finish(.noLeader) } } }
 
-    func streamFailed(_ error: ServiceError) { call.onLoop { [call] in call.attempt { throw error } } }
+    func streamFailed(_ error: ServiceError) { inTurn { [call] in call.attempt { throw error } } }
+
+    /// One event may be for thousands of streams, so even the home loop does not write it immediately.
+    private func inTurn(_ job: @escaping @Sendable () -> Void) { call.client.loop.executeFairly(.pushes, job) }
 
     /// Ends the stream if the user has lost the right to read any of its ranges.
     private func checkRights() throws {

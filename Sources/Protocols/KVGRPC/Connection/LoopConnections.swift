@@ -47,7 +47,12 @@ final class LoopConnections: @unchecked Sendable {
                     .flatMap { AcceptPause.add(to: channel, logger, gate.failures) }
             }
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .childChannelInitializer { channel in channel.eventLoop.makeCompletedFuture { try adopt(channel) } }
+            .childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.pipeline.syncOperations.addHandler(FairInput())
+                    try adopt(channel)
+                }
+            }
             .withBoundSocket(descriptor)
             .get()
         SharedSocket.restoreBacklog(descriptor)

@@ -26,6 +26,7 @@ struct ClientChannel: ServerChildChannel {
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
         channel.eventLoop.makeCompletedFuture {
             try KeepAlive.start(on: channel, after: KeepAlive.usualDelay)
+            try channel.pipeline.syncOperations.addHandler(FairInput())
             if let budget = server.settings.replies {
                 let output = QueuedOutput(count: { _ = budget.unread.add($0) }, evicts: { budget.needsRoom })
                 try channel.pipeline.syncOperations.addHandler(output)

@@ -159,3 +159,10 @@ final class CommandTable: Sendable {
         return Int(truncatingIfNeeded: mixed >> 40)
     }
 }
+
+extension CommandTable {
+    /// Whether the command at `index` has no effect apart from its reply.
+    func onlyReplies(_ index: Int) -> Bool {
+        index < entries.count && entries[index].flags.intersection([.readOnly, .script, .transaction]) == .readOnly
+    }
+}

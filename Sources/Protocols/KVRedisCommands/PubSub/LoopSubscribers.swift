@@ -8,8 +8,8 @@ import NIOCore
 /// The subscribers and tracking clients of one event loop.
 ///
 /// The hub queues each message once per event loop, however many subscribers the loop has. One task takes all waiting
-/// messages, and encodes each once. Consecutive messages on one channel form a *run*, which is copied to a subscriber
-/// in one piece.
+/// messages, and encodes each once. Consecutive messages on one channel form a *run*, which `FanOut` copies to a
+/// subscriber in one piece.
 ///
 /// SENDABLE: used only on its event loop, except for the constants.
 final class LoopSubscribers: @unchecked Sendable {
@@ -30,8 +30,8 @@ final class LoopSubscribers: @unchecked Sendable {
     }
 
     private static let runBytesMax = 16 << 10
-    /// The maximum number of message batches that `drain` delivers before it lets the event loop serve its sockets.
-    private static let batchesPerDrainMax = 4
+    /// How many of the hub's batches a client's command looks through for earlier messages.
+    private static let batchesBeforeCommandMax = 4
 
     let eventLoop: any EventLoop
     let tracked: TrackedKeys
@@ -40,15 +40,21 @@ final class LoopSubscribers: @unchecked Sendable {
     private var index = SubscriptionIndex<RedisSession>()
     private var run: (channel: Subscription, audience: Audience)?
     private var encoded = Pushes()
+    private let fanOut: FanOut
+    /// For each batch that is not fully delivered: its last delivery, and its end in the hub's queue.
+    private var unsettled = CircularBuffer<(delivery: UInt64, end: UInt64)>()
     private var isDraining = false
+    private var isDrainQueued = false
 
     init(_ eventLoop: any EventLoop, _ center: MessageCenter) {
         let waker = Waker()
-        let outlet = center.hub.attach(isPeer: false) { eventLoop.executeFairly { waker.subscribers?.drain() } }
+        let outlet = center.hub.attach(isPeer: false) {
+            eventLoop.executeFairly(.pushes) { waker.subscribers?.drain() }
+        }
         self.eventLoop = eventLoop
         self.center = center
         self.outlet = outlet
-        tracked = TrackedKeys(center, outlet)
+        (tracked, fanOut) = (TrackedKeys(center, outlet), FanOut(center))
         waker.subscribers = self
         center.add(self)
     }
@@ -56,33 +62,64 @@ final class LoopSubscribers: @unchecked Sendable {
     /// Adds subscriptions that the connection does not have yet.
     func subscribe(_ session: RedisSession, to subscriptions: [Subscription]) throws(ServiceError) {
         try center.hub.subscribe(subscriptions, at: outlet)
+        fanOut.catchUp(session)
         for subscription in subscriptions { index.set(1, of: session, for: subscription) }
     }
 
-    /// Removes subscriptions that the connection has.
+    /// Removes subscriptions that the connection still has.
     func unsubscribe(_ session: RedisSession, from subscriptions: [Subscription]) {
         center.hub.unsubscribe(subscriptions, at: outlet)
         // Deliver the queued messages first, because the replies to PUBLISH have already counted this client as a
         // receiver.
-        if !session.isClosed { drain(batchesMax: .max) }
+        if !session.isClosed { catchUp(session, batchesMax: .max) }
         for subscription in subscriptions { index.set(0, of: session, for: subscription) }
     }
 
-    /// Delivers the records that the hub has queued.
-    func drain(batchesMax: Int = batchesPerDrainMax) {
-        guard !isDraining else { return }
-        isDraining = true
-        defer { isDraining = false }
+    /// Gives one client the messages and invalidations that are queued for it.
+    func catchUp(_ session: RedisSession, batchesMax: Int = batchesBeforeCommandMax) {
+        guard !exchange(&isDraining, with: true) else { return }
         // The loop is always bounded, because publishers on other threads could keep refilling the queue.
         for _ in 0..<min(batchesMax, center.hub.limits.queueBytesMax / center.hub.limits.batchBytes + 1) {
-            guard let batch = center.hub.take(from: outlet) else { return }
-            // Decoding cannot fail, because the hub encoded these bytes.
-            try? batch.bytes.withUnsafeBytes { try MessageRecord.read($0, handle) }
-            endRun()
-            tracked.sendInvalidations()
-            center.hub.settle(outlet, through: batch.end)
+            guard takeBatch() else { break }
         }
-        eventLoop.executeFairly { self.drain() }
+        fanOut.catchUp(session)
+        isDraining = false
+        if !unsettled.isEmpty { drainLater() }
+    }
+
+    /// Delivers the records that the hub has queued, for one slice of the turn.
+    private func drain() {
+        guard !exchange(&isDraining, with: true) else { return drainLater() }
+        defer { isDraining = false }
+        var slice = TurnBudget.beginSlice(of: .pushes)
+        while true {
+            let hasRoom = fanOut.advance(in: &slice)
+            while let (delivery, end) = unsettled.first, delivery <= fanOut.lastCompleted {
+                unsettled.removeFirst()
+                center.hub.settle(outlet, through: end)
+            }
+            guard hasRoom, slice.hasRoom() else { return drainLater() }
+            guard takeBatch() else { return }
+        }
+    }
+
+    private func drainLater() {
+        guard !exchange(&isDrainQueued, with: true) else { return }
+        eventLoop.executeFairly(.pushes) { [self] in
+            isDrainQueued = false
+            drain()
+        }
+    }
+
+    /// Passes the messages of the hub's next batch to `fanOut`, and sends its invalidations; false if there is none.
+    private func takeBatch() -> Bool {
+        guard let batch = center.hub.take(from: outlet) else { return false }
+        // Decoding cannot fail, because the hub encoded these bytes.
+        try? batch.bytes.withUnsafeBytes { try MessageRecord.read($0, handle) }
+        endRun()
+        tracked.sendInvalidations()
+        unsettled.append((fanOut.lastAdded, batch.end))
+        return true
     }
 
     private func handle(_ record: MessageRecord) {
@@ -127,7 +164,7 @@ final class LoopSubscribers: @unchecked Sendable {
             if audiences.count == 1, KeyspaceChannel.subject(of: name, message: nil) != nil {
                 run = (channel, audience)
             } else {
-                send(to: audience, on: name, about: KeyspaceChannel.subject(of: name, message: payload) ?? name)
+                send(to: audience, on: channel, about: KeyspaceChannel.subject(of: name, message: payload) ?? name)
             }
         }
     }
@@ -135,21 +172,20 @@ final class LoopSubscribers: @unchecked Sendable {
     private func endRun() {
         guard let (channel, audience) = exchange(&run, with: nil) else { return }
         channel.name.withUnsafeBytes {
-            send(to: audience, on: $0, about: KeyspaceChannel.subject(of: $0, message: nil) ?? $0)
+            send(to: audience, on: channel, about: KeyspaceChannel.subject(of: $0, message: nil) ?? $0)
         }
     }
 
-    /// Sends the encoded messages to each subscriber that may receive them; `subject` is a key or the channel.
-    private func send(to audience: Audience, on channel: UnsafeRawBufferPointer, about subject: UnsafeRawBufferPointer)
-    {
-        var count = 0
-        for share in audience.shares
-        where center.isPublic || share.member.service.mayReceive(on: channel, about: subject) {
-            share.member.pushes.push(encoded)
-            count += encoded.count
-        }
-        center.delivered.add(UInt64(count))
-        encoded.removeAll()
+    /// Queues the encoded messages for an audience; `subject` is a key or the channel.
+    private func send(to audience: Audience, on channel: Subscription, about subject: UnsafeRawBufferPointer) {
+        let delivery = FanOut.Delivery(
+            pushes: exchange(&encoded, with: Pushes()),
+            subscription: audience.pattern.map { Subscription(.pattern, $0) } ?? channel,
+            channel: channel.name,
+            subject: subject.elementsEqual(channel.name) ? channel.name : Array(subject),
+            members: audience.shares[...]
+        )
+        fanOut.add(delivery)
     }
 }
 

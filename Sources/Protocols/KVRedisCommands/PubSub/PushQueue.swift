@@ -20,11 +20,6 @@ struct Pushes {
         writeArray(&bytes)
     }
 
-    mutating func removeAll() {
-        starts.removeAll(keepingCapacity: true)
-        if bytes.capacity > 64 << 10 { bytes = ByteBuffer() } else { bytes.clear() }
-    }
-
     fileprivate func write(to output: inout ByteBuffer, isRESP3: Bool) {
         let offset = output.writerIndex
         output.writeImmutableBuffer(bytes)
@@ -75,7 +70,7 @@ struct PushQueue: SessionPart {
             pushes.write(to: &state.heldPushes, isRESP3: isRESP3)
             releasePushes()
         }
-        session.markDirty()
+        if session.replies.isEmpty { session.markDirtyForPushes() } else { session.markDirty() }
     }
 
     /// Moves the held pushes to the output or the reply queue, unless they still have to wait.

@@ -26,6 +26,7 @@ extension RESPShared {
 struct Subscriber: CommandHandlers {
     struct State {
         fileprivate var listening: Listening?
+        fileprivate var lastDelivery: UInt64 = 0
     }
 
     let session: RedisSession
@@ -60,6 +61,14 @@ struct Subscriber: CommandHandlers {
         return made
     }
 
+    /// The number of the last of `FanOut`'s deliveries that the client has had.
+    var lastDelivery: UInt64 {
+        get { session.subscriberState.lastDelivery }
+        nonmutating set { session.subscriberState.lastDelivery = newValue }
+    }
+
+    func has(_ subscription: Subscription) -> Bool { state.listening?.subscriptions.all.contains(subscription) == true }
+
     var isSubscriber: Bool { state.listening?.subscriptions.isEmpty == false }
 
     /// Whether the client is a RESP2 subscriber, which may send only a few commands.
@@ -72,7 +81,7 @@ struct Subscriber: CommandHandlers {
         guard let listening = state.listening else { return false }
         listening.planned = nil
         // Deliver pending pushes first, so that this command's reply cannot overtake a push about an earlier change.
-        loop.subscribers?.drain()
+        loop.subscribers?.catchUp(session)
         guard isInSubscriberMode, case let name = shared.table.commands[index].name,
             !Self.commandsOfSubscribers.contains(name)
         else { return false }
@@ -187,8 +196,8 @@ struct Subscriber: CommandHandlers {
         let listening = startListening()
         let removed = Array(Set(asked).filter(listening.subscriptions.all.contains))
         guard !removed.isEmpty else { return }
-        for subscription in removed { listening.subscriptions.set(subscription, isOn: false) }
         subscribers.unsubscribe(session, from: removed)
+        for subscription in removed { listening.subscriptions.set(subscription, isOn: false) }
         noteListening()
     }
 

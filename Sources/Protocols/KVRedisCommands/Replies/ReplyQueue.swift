@@ -57,6 +57,12 @@ struct ReplyQueue: SessionPart {
 
     func changesNothing(_ sequence: UInt64) -> Bool { state.pending.changesNothing(sequence) }
 
+    /// The sequence number of the first unanswered command that has any effect apart from its reply, or else `tail`.
+    var endOfPlainReads: UInt64 {
+        (head..<tail).first { !state.pending[$0].isDone && !session.table.onlyReplies(Int(state.pending[$0].command)) }
+            ?? tail
+    }
+
     func expectParts(of sequence: UInt64, from slot: Slot) {
         state.longReplies.commandCount += 1
         state.pending[sequence].source = (slot, consistency)
@@ -225,6 +231,7 @@ struct ReplyQueue: SessionPart {
             session.pipeline.countAnswered(.read)
             return true
         }
+        if error?.concernsRewriting == true, session.trimRetry.repeats(tag) { return true }
         let hadNoEffect = error?.code == .unknownOutcome && state.pending.changesNothing(sequence)
         if let reworded = moved(error) ?? (hadNoEffect ? error?.withoutEffect : nil) {
             receive(tag, .failed(reworded))

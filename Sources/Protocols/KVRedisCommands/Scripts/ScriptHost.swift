@@ -284,7 +284,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             count: arguments.count - 1,
             encodedArguments: rest,
             seed: command.needsSeed ? session.destination.nextSeed() : 0,
-            packedElementsMax: shared.packing.elementsMax(for: command)
+            packedElementsMax: shared.packing.elementsMax(for: command),
+            trimsInPlace: session.pipeline.featureLevel >= FeatureLevel.largeRemovals
         )
     }
 

@@ -22,7 +22,7 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
         var client: UInt64
     }
 
-    /// A batch of writes of this size is submitted by itself, which saves copying it.
+    /// A batch of writes of this size is submitted by itself.
     private static let sharedBytesMax = 64 << 10
     /// The requests of a turn are submitted early once they have this size.
     private static let turnBytesMax = 256 << 10
@@ -35,8 +35,8 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
     /// An empty batch whose memory the next script for a leader reuses.
     var scriptBatch = RequestBatch()
     var popSources = PopSources()
-    /// Whether the cluster had reached `FeatureLevel.longStrings` when this turn began.
-    private(set) var hasLongStrings = false
+    /// The cluster's feature level when this turn began.
+    private(set) var featureLevel: UInt8 = 0
     private let service: any KeyValueService
     private var turn = TurnBatch()
     private let mailbox = ReplyMailbox()
@@ -48,6 +48,9 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
     /// The listener, while there are `runs`; a weak reference would slow down all its reference counting.
     private var listener: RESPShared?
     private var dirty: [RedisSession] = []
+    /// The sessions that have only pushes to flush.
+    private var pushed = CircularBuffer<RedisSession>()
+    /// The sessions that this turn flushes.
     private var spare: [RedisSession] = []
     private var runs: [Run] = []
     private var isScheduled = false
@@ -67,7 +70,7 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
     func turnTime() -> UInt64 {
         if cachedNow == 0 {
             cachedNow = NIODeadline.now().uptimeNanoseconds
-            if !hasLongStrings { hasLongStrings = service.featureLevel >= FeatureLevel.longStrings }
+            featureLevel = service.featureLevel
             schedule()
         }
         return cachedNow
@@ -83,17 +86,24 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
 
     var isCurrent: Bool { eventLoop.inEventLoop }
 
-    func execute(_ job: @escaping @Sendable () -> Void) { eventLoop.executeFairly(job) }
+    func execute(_ job: @escaping @Sendable () -> Void) { eventLoop.executeFairly(.replies, job) }
 
     /// Submits a session's permitted requests, at the latest when the turn ends.
     func submit(_ batch: borrowing RequestBatch, from session: RedisSession) {
-        if batch.bytes.count >= Self.sharedBytesMax, batch.items[0].isWrite {
+        if isSubmittedAlone(batch) {
             // The session's earlier writes must go first.
             submitTurn()
             return service.submit(batch, to: session)
         }
         turn.add(batch, from: session)
         if turn.requests.bytes.count >= Self.turnBytesMax { submitTurn() } else { schedule() }
+    }
+
+    /// Large writes would be copied in vain, and a read of many keys is too long for the connection's thread.
+    @inline(__always)
+    private func isSubmittedAlone(_ batch: borrowing RequestBatch) -> Bool {
+        if batch.items[0].isWrite { return batch.bytes.count >= Self.sharedBytesMax }
+        return batch.joins && !Limit.directViewKeys.admits(batch.items.count)
     }
 
     private func submitTurn() {
@@ -124,6 +134,11 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
         schedule()
     }
 
+    func flushPushesLater(_ session: RedisSession) {
+        pushed.append(session)
+        schedule()
+    }
+
     /// Counts an answered command; its latency is measured at the end of the event loop's turn.
     func record(_ command: CommandTable.Index, _ outcome: OperationOutcome, startedAt: UInt64, of session: RedisSession)
     {
@@ -145,7 +160,8 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
         isScheduled = true
         // This is an inlined version of `executeFairly`, which saves an allocation.
         eventLoop.execute { [self] in
-            if let turns = SocketTurns.due { turns.hold(on: eventLoop) { self.endTurn() } } else { endTurn() }
+            guard let budget = TurnBudget.holding(.replies) else { return endTurn() }
+            budget.hold(.replies, on: eventLoop) { self.endTurn() }
         }
     }
 
@@ -154,7 +170,7 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
         cachedNow = 0
         submitTurn()
         swap(&dirty, &spare)
-        SendBatch.run(connections: spare.count) { for session in spare { session.turnEnded() } }
+        SendBatch.run(connections: spare.count + pushed.count, flushSessions)
         // Sessions that were paused may have run further commands.
         submitTurn()
         if runs.isEmpty, spare.isEmpty { return }
@@ -174,6 +190,42 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
         if hasSlowRun { logSlowRuns(now: now) }
         runs.removeAll(keepingCapacity: true)
         listener = nil
+    }
+
+    /// Flushes as many sessions as the turn's budget allows, and leaves those in `spare`.
+    private func flushSessions() {
+        let receivers = pushed.isEmpty ? [] : flushPushes()
+        var count = 0
+        if spare.count == 1 {
+            spare[0].turnEnded()
+        } else if !spare.isEmpty {
+            var slice = TurnBudget.beginSlice(of: .replies)
+            for session in spare {
+                session.turnEnded()
+                count += 1
+                guard slice.hasRoom() else { break }
+            }
+            if count < spare.count {
+                dirty.insert(contentsOf: spare[count...], at: 0)
+                spare.removeSubrange(count...)
+                schedule()
+            }
+        }
+        if !receivers.isEmpty { spare += receivers }
+    }
+
+    /// Returns the sessions that it has flushed.
+    @inline(never)
+    private func flushPushes() -> [RedisSession] {
+        var (slice, flushed) = (TurnBudget.beginSlice(of: .pushes), [RedisSession]())
+        for _ in 0..<pushed.count {
+            let session = pushed.removeFirst()
+            session.turnEnded()
+            flushed.append(session)
+            guard slice.hasRoom() else { break }
+        }
+        if !pushed.isEmpty { schedule() }
+        return flushed
     }
 
     /// Adds the last slow runs of the turn to the slow log; any earlier ones would only be pushed out again.

@@ -4,6 +4,7 @@ package import KVRequests
 package import KVService
 import KVTelemetry
 package import NIOCore
+import Synchronization
 
 /// One Redis client, without its socket: takes the bytes of commands, and passes the bytes of replies to a transport.
 ///
@@ -16,8 +17,8 @@ package import NIOCore
 ///
 /// Avoid weak references to a session, because the first one slows down all its reference counting.
 ///
-/// SENDABLE: used only on its event loop, except for constants and the `ReplySink` methods, which use locks.
-package final class RedisSession: ReplySink, @unchecked Sendable {
+/// SENDABLE: used only on its event loop, except for constants and the thread-safe methods of its protocols.
+package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
     private enum Ending {
         /// The connection closes once all of its commands have been answered.
         case orderly
@@ -67,6 +68,8 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     private(set) var hasOverflowed = false
     private var ending = Ending.orderly
     private var isDirty = false
+    /// Nobody awaits the reads whose tag is below this one.
+    private let abandonedEnd = Atomic<UInt64>(0)
 
     // Each of these states is private to the `SessionPart` that declares it.
     let readerState: CommandReader.State
@@ -75,6 +78,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     var readAheadState = ReadAhead.State()
     var sequencerState = Sequencer.State()
     var readGuardState = ReadGuard.State()
+    var trimRetryState = TrimRetry.State()
     var dispatcherState = Dispatcher.State()
     var uploadsState = Uploads.State()
     var destinationState = Destination.State()
@@ -178,6 +182,10 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
 
     package func connection(of tag: UInt64) -> UInt32? { max(1, UInt32(truncatingIfNeeded: info.id)) }
 
+    package func interest(in tag: UInt64) -> ReadInterest? { ReadInterest(of: self, in: tag) }
+
+    package func hasAbandoned(_ tag: UInt64) -> Bool { tag < abandonedEnd.load(ordering: .relaxed) }
+
     package func demand(for tag: UInt64, bytes: Int) -> ReplyDemand {
         replies.charges?.demand(for: tag, bytes: bytes) ?? .ready
     }
@@ -204,6 +212,13 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         loop.flushLater(self)
     }
 
+    /// Like `markDirty`, but the session waits behind the other receivers of pushes instead of delaying replies.
+    func markDirtyForPushes() {
+        if isDirty || isClosed { return }
+        isDirty = true
+        loop.flushPushesLater(self)
+    }
+
     /// Flushes the output, and resumes paused commands.
     func turnEnded() {
         isDirty = false
@@ -223,6 +238,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         if sequencer.isActive { sequencer.advance() }
         if isClosed { return }
         pipeline.shrinkIfIdle()
+        if trimRetry.hasCopy, replies.isEmpty { trimRetry.forget() }
         guard isClosing || (reader.inputHasEnded && !reader.isPaused) else { return }
         if replies.isEmpty, replies.outputBytes == 0, pipeline.batch.items.isEmpty {
             transport?.finish(lingering: ending == .afterError && !reader.inputHasEnded)
@@ -331,6 +347,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
         let hasWork = (reader.isPaused && !isClosing) || pipeline.hasUnfinishedEffects
         guard hasWork, !isClosed, !isAborted, !hasOverflowed else { return transportClosed() }
         (hasClientLeft, transport) = (true, DepartedClient(self))
+        abandonedEnd.store(replies.endOfPlainReads << 20, ordering: .relaxed)
         backlog = OutputBacklog()
         dispatcher.stopReplies()
         endInput()
@@ -340,6 +357,7 @@ package final class RedisSession: ReplySink, @unchecked Sendable {
     package func transportClosed() {
         guard !isClosed else { return }
         (isClosed, isClosing, transport) = (true, true, nil)
+        abandonedEnd.store(.max, ordering: .relaxed)
         login.stopTimeout()
         reader.discardInput()
         pipeline.discardRequests()

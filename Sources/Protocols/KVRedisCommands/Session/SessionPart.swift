@@ -31,6 +31,7 @@ extension RedisSession {
     var pipeline: Pipeline { Pipeline(session: self) }
     var sequencer: Sequencer { Sequencer(session: self) }
     var readGuard: ReadGuard { ReadGuard(session: self) }
+    var trimRetry: TrimRetry { TrimRetry(session: self) }
     var destination: Destination { Destination(session: self) }
     var replies: ReplyQueue { ReplyQueue(session: self) }
     var transaction: Transaction { Transaction(session: self) }

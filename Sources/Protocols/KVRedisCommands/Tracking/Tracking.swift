@@ -56,7 +56,7 @@ struct Tracking: CommandHandlers {
         let tracker = state.tracker ?? Tracker(session, options)
         if state.tracker == nil {
             // Process pending events first, so that the client gets no invalidations for earlier changes.
-            session.subscriber.subscribers.drain()
+            session.subscriber.subscribers.catchUp(session)
             do { try trackedKeys.add(tracker) } catch { throw RESPError(error) }
         }
         (tracker.options, tracker.isRedirectBroken, state.tracker) = (options, false, tracker)

@@ -230,6 +230,7 @@ final class SecuredStream: ByteStream {
 
 extension SecuredStream: ByteStreamOwner {
     var readsPerTurn: Int { owner?.readsPerTurn ?? 1 }
+    var isPeer: Bool { owner?.isPeer == true }
 
     func streamReceived(_ bytes: ByteBuffer) {
         switch stage {

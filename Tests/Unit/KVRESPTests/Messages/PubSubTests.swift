@@ -29,6 +29,14 @@ import Testing
         #expect(try publisher.ask("INFO").contains("pubsub_clients:2"))
     }
 
+    @Test func `a burst that takes several slices reaches each subscriber once and in order`() throws {
+        let clients = try (0..<10).map { _ in try WordClient(harness, "SUBSCRIBE a b") }
+        let messages = (0..<600).map { "\($0 % 2 == 0 ? "a" : "b") \($0)" }
+        try publisher.ask(messages.map { "PUBLISH \($0)" }.joined(separator: "; "))
+        let expected = messages.map { "*3 message \($0)" }.joined(separator: " ")
+        for client in clients { #expect(try client.heard() == expected) }
+    }
+
     @Test func `a burst keeps its order over channels and patterns, in both versions of the protocol`() throws {
         let (old, new) = (try WordClient(harness, "SUBSCRIBE a"), try WordClient(harness, "HELLO 3", "SUBSCRIBE a"))
         try publisher.ask("PUBLISH a 1; PUBLISH a 2")

@@ -1,5 +1,6 @@
 import KVAccess
 import KVBase
+import KVListening
 import KVRequests
 import NIOCore
 
@@ -36,6 +37,8 @@ struct CommandReader: SessionPart {
     private static let restTime = TimeAmount.milliseconds(500)
     /// How many chunks of the `ReadAhead` run in one turn, so that other clients are not held up.
     private static let chunksPerTurn = 4
+    /// The log line about a long turn names a command of this size.
+    private static let namedBytesMin = 256 << 10
 
     var isPaused: Bool { state.isPaused }
     var isProcessing: Bool { state.isProcessing }
@@ -144,7 +147,7 @@ struct CommandReader: SessionPart {
     ) -> (consumed: Int, end: RequestParser.Step) {
         state.isProcessing = true
         session.dispatcher.beginBurst()
-        if !session.pipeline.hasLongStrings, loop.hasLongStrings { session.pipeline.followFeatureLevel() }
+        if session.pipeline.featureLevel < loop.featureLevel { session.pipeline.followFeatureLevel() }
         var consumed = 0
         if state.longCommand != nil, !session.isClosing {
             let (count, end) = readLongCommand(all, with: &parser)
@@ -178,6 +181,7 @@ struct CommandReader: SessionPart {
             case .command(let count):
                 size = count
                 isTaken = run(parser, in: bytes)
+                if count > Self.namedBytesMin { noteLongCommand() }
             case .inlineCommand(let count):
                 size = count
                 isTaken = parser.inlineBytes.withUnsafeBytes { run(parser, in: $0) }
@@ -191,6 +195,12 @@ struct CommandReader: SessionPart {
             session.pipeline.submitIfFull()
         }
         return (consumed, .incomplete)
+    }
+
+    @inline(never)
+    private func noteLongCommand() {
+        let (index, commands) = (Int(session.dispatcher.current.command), shared.table.commands)
+        if index < commands.count { TurnBudget.noteLongCommand(commands[index].name) }
     }
 
     /// Begins or continues a command with a long argument; `end` is nil if further commands may follow now.

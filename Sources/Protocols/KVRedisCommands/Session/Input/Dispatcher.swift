@@ -217,10 +217,9 @@ struct Dispatcher: SessionPart {
 
     func stopReplies() { state.replyMode = .off }
 
-    /// Whether a command has no effect apart from its reply.
     private func onlyReplies(_ arguments: Arguments) -> Bool {
         guard !session.transaction.isOpen, let index = session.table.find(arguments[0]) else { return false }
-        return session.table.entries[index].flags.intersection([.readOnly, .script, .transaction]) == .readOnly
+        return session.table.onlyReplies(index)
     }
 
     /// Like `dispatch`, but without a reply.

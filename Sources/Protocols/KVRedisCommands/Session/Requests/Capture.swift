@@ -30,6 +30,8 @@ final class Capture {
     var changesNothing = false
     /// Whether the commands only read, so that they were not tried for size limits before they ran.
     var onlyReads = false
+    /// Whether a command may trim a list or a stream.
+    var mayTrim = false
     /// Whether one of the commands is known to use several groups.
     var spansGroups = false
     /// The digests of the scripts whose sources the requests carry.

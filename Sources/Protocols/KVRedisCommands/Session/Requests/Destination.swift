@@ -224,6 +224,7 @@ struct Destination: SessionPart {
                 ? .line("EXECABORT a session cannot hold scripts, MSETNX, MSETEX or keys of several slots") : .crossSlot
         }
         capture.isInSession = stamp != nil
+        capture.mayTrim = items.contains { batch.items[$0].mayTrim }
         capture.onlyReads = batch.onlyReads(from: first)
         capture.changesNothing = stamp == nil && capture.onlyReads
         let route = batch.atomicRoute(from: first, in: service.shardLayout)

@@ -32,8 +32,8 @@ struct Pipeline: SessionPart {
         /// Whether the current command has made requests that must not be in flight together with the earlier ones.
         fileprivate var isOutOfTurn = false
         fileprivate var loneCommand: LoneCommand?
-        /// Whether the cluster has reached `FeatureLevel.longStrings`; the level never falls.
-        fileprivate var hasLongStrings = false
+        /// The cluster's feature level, as far as the batch follows it; the level never falls.
+        fileprivate var featureLevel: UInt8 = 0
 
         init(_ shared: RESPShared) {
             window = PipelineWindow(shared.pipelineBytes)
@@ -66,15 +66,20 @@ struct Pipeline: SessionPart {
         return command < entries.count && !entries[command].flags.contains(.readOnly) && !lone.isSubscription
     }
 
-    var hasLongStrings: Bool { state.hasLongStrings }
+    var featureLevel: UInt8 { state.featureLevel }
+    var hasLongStrings: Bool { state.featureLevel >= FeatureLevel.longStrings }
 
-    /// Activates the batch's policy for strings once the feature level allows that.
+    /// Lets the batch use the formats that the feature level allows.
     @inline(never)
     func followFeatureLevel() {
-        guard !state.hasLongStrings, shared.service.featureLevel >= FeatureLevel.longStrings else { return }
+        let level = shared.service.featureLevel
+        guard level > state.featureLevel else { return }
+        state.featureLevel = level
+        if level >= FeatureLevel.largeRemovals { state.batch.trimsInPlace = true }
+        guard hasLongStrings else { return }
         var policy = shared.service.stringPolicy
         policy.uploadOwner = state.batch.strings?.uploadOwner ?? 0
-        (state.batch.strings, state.hasLongStrings) = (policy, true)
+        state.batch.strings = policy
     }
 
     /// Whether enough requests were answered for a paused client to continue.
@@ -138,6 +143,7 @@ struct Pipeline: SessionPart {
     func submitBatch() {
         guard !state.batch.items.isEmpty else { return session.sequencer.isActive ? session.sequencer.advance() : () }
         if state.batched.reads > 0 { session.readGuard.noteSubmitted(reads: state.batch.items) }
+        if state.batch.items[0].mayTrim, !state.batch.trimsInPlace { session.trimRetry.keep(state.batch) }
         state.submitted.reads += state.batched.reads
         state.submitted.writes += state.batched.writes
         state.batched = (0, 0)
@@ -307,6 +313,8 @@ struct Pipeline: SessionPart {
         }
         if hasWritesInFlight || session.sequencer.isActive { return mayDispatchEarly(entry, arguments) ? .now : .later }
         if state.submitted.reads > 0 { return .later }
+        // The router divides a long read in slices only if it is a batch of its own.
+        if arguments.count > Limit.directViewKeys.builtIn, state.batched.reads > 0 { return .later }
         return entry.flags.contains(.mayBeLong) && !session.replies.hasRoomForLongReply ? .later : .now
     }
 
