@@ -1,4 +1,5 @@
 import KVBase
+import KVRaft
 import KVReplication
 import KVRequests
 import KVSimulation
@@ -33,6 +34,7 @@ final class SimulationRun: @unchecked Sendable {
     private let options: SimulationOptions
     private let world: SimulatedWorld
     private var invariants = Invariants()
+    private var leadership = CalmLeadership()
     private var workload = Workload()
 
     init(seed: UInt64, _ options: SimulationOptions) {
@@ -58,7 +60,14 @@ final class SimulationRun: @unchecked Sendable {
             cluster.end()
             workload.sessions?.dispose()
         }
-        cluster.network.onSend = { [unowned self] in invariants.told($0, $1, $2) }
+        let isCalm = options.faults.isEmpty && options.bugs.isEmpty
+        // A debug build's costs, so that even the simulated clients' short requests take noticeable time.
+        if isCalm { world.workCost.byte = 50 }
+        cluster.network.onSend = { [unowned self] node, group, message in
+            invariants.told(node, group, message)
+            guard isCalm, let flaw = leadership.flaw(in: message, of: group, from: node) else { return }
+            invariants.report("no election without a fault", flaw)
+        }
         cluster.onOpen = { [unowned self] host, node in
             for replica in node.hostedReplicas { invariants.cameBack(host.id, replica) }
         }

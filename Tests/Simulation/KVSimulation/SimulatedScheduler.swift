@@ -13,6 +13,8 @@ package final class SimulatedScheduler: Scheduler, @unchecked Sendable {
     private var jobs: [@Sendable () -> Void] = []
     private var isQueued = false
     private var nextJobDelay: UInt64?
+    /// The virtual time at which the work that jobs have been charged for is done.
+    private var busyUntil: UInt64 = 0
 
     init(name: String, world: SimulatedWorld, domain: SimulatedDomain) {
         self.name = name
@@ -26,6 +28,9 @@ package final class SimulatedScheduler: Scheduler, @unchecked Sendable {
 
     /// Lets the next job arrive late, as if the thread that sends it had worked for that long.
     package func delayNextJob(byNanoseconds nanoseconds: UInt64) { nextJobDelay = nanoseconds }
+
+    /// Makes the running job take longer, so that the next one starts later.
+    func charge(nanoseconds: UInt64) { busyUntil = max(busyUntil, world.now) + nanoseconds }
 
     package func execute(_ job: @escaping @Sendable () -> Void) {
         guard domain.isAlive else { return }
@@ -63,6 +68,7 @@ package final class SimulatedScheduler: Scheduler, @unchecked Sendable {
 
     private func runOne() {
         guard domain.admits(again: { [self] in runOne() }) else { return }
+        guard world.now >= busyUntil else { return world.push(at: busyUntil) { [self] in runOne() } }
         isQueued = false
         let job = jobs.removeFirst()
         jobCount += 1

@@ -15,9 +15,18 @@ package final class SimulatedWorld: @unchecked Sendable {
     /// The scheduler or pool whose job runs now.
     fileprivate(set) var current: AnyObject?
 
+    /// The virtual nanoseconds that `charge` counts for each byte and each key.
+    package var workCost: (byte: UInt64, key: UInt64) = (0, 0)
+
     private var heap: [Event] = []
     private var nextSequence: UInt64 = 0
     private var hasEnded = false
+
+    /// Keeps the current scheduler busy for as long as its job needs for this work.
+    package func charge(bytes: Int = 0, keys: Int = 0) {
+        let nanoseconds = UInt64(bytes) * workCost.byte + UInt64(keys) * workCost.key
+        if nanoseconds > 0 { (current as? SimulatedScheduler)?.charge(nanoseconds: nanoseconds) }
+    }
 
     package init(seed: UInt64) {
         randomness = SeededRandomness(seed: seed)

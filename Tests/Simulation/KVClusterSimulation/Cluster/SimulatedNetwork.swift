@@ -364,7 +364,24 @@ final class SimulatedNetwork: @unchecked Sendable {
                 return
             }
             totals.delivered += 1
-            target.home.execute { target.receiver.receive([message], from: from) }
+            target.home.execute { [world] in
+                world.charge(bytes: message.clientBytes)
+                target.receiver.receive([message], from: from)
+            }
+        }
+    }
+}
+
+extension PeerMessage {
+    /// The size of the clients' requests, replies and writes in the message.
+    fileprivate var clientBytes: Int {
+        switch self {
+        case .requests(let requests): return requests.payload.count
+        case .replies(let replies): return replies.payload.count
+        case .raft(_, let message):
+            guard case .append(let append) = message.payload else { return 0 }
+            return append.entries.reduce(0) { $0 + $1.payload.count }
+        default: return 0
         }
     }
 }
