@@ -63,6 +63,17 @@ def node_metrics(cluster: LocalCluster, name: str) -> list[float]:
     return [node.metric(name) for node in cluster.nodes]
 
 
+def term_sum(cluster: LocalCluster) -> int:
+    """The sum of all groups' terms, which every election raises."""
+    terms: dict[str, int] = {}
+    for node in cluster.nodes:
+        if not (status := node.status(timeout=30)):
+            raise ClusterError(f"node {node.id} does not answer; its log ends with\n{node.log_tail()}")
+        for group in status["groups"]:
+            terms[group["id"]] = max(terms.get(group["id"], 0), int(group["term"]))
+    return sum(terms.values())
+
+
 def settle(cluster: LocalCluster, seconds_max: float) -> bool:
     """Waits for flushes and compactions, and returns whether they finished in time."""
     deadline, pids = time.monotonic() + seconds_max, target_of(cluster).pids

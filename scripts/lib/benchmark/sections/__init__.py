@@ -15,6 +15,7 @@ from benchmark.sections import (
     overview,
     protocols,
     regions,
+    rude_clients,
     scale,
     splits,
     strings,
@@ -36,6 +37,7 @@ SECTIONS = {
     "etcd": etcd_api.MEASUREMENTS,
     "engine": engine.MEASUREMENTS,
     "failures": failures.MEASUREMENTS,
+    "rude": rude_clients.MEASUREMENTS,
     "regions": regions.MEASUREMENTS,
     "operations": operations.MEASUREMENTS,
 }

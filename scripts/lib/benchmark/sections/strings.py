@@ -12,8 +12,8 @@ from statistics import median
 
 from benchmark.figure import COUNT, RATIO, Figure
 from benchmark.measurement import Figures, Measurement, Plan
-from benchmark.testbed import QUIET, Target, Testbed, connect, expect, target_of
-from local_cluster import ClusterError, LocalCluster
+from benchmark.testbed import QUIET, Target, Testbed, connect, expect, target_of, term_sum
+from local_cluster import ClusterError
 from process_usage import peak_resident_bytes, processor_seconds
 from redis_server import Client, encoded
 
@@ -159,17 +159,6 @@ def exchange(bed: Testbed, ports: list[int], values: Values, rounds: int) -> Tra
     for one in probes:
         one.result()
     return traffic
-
-
-def term_sum(cluster: LocalCluster) -> int:
-    """The sum of all groups' terms, which every election raises."""
-    terms: dict[str, int] = {}
-    for node in cluster.nodes:
-        if not (status := node.status(timeout=30)):
-            raise ClusterError(f"node {node.id} does not answer; its log ends with\n{node.log_tail()}")
-        for group in status["groups"]:
-            terms[group["id"]] = max(terms.get(group["id"], 0), int(group["term"]))
-    return sum(terms.values())
 
 
 def value_bytes(plan: Plan) -> int:
