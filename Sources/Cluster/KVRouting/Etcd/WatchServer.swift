@@ -1,3 +1,4 @@
+import DequeModule
 import KVBase
 import KVEnvironment
 import KVEtcd
@@ -26,6 +27,7 @@ final class WatchServer: @unchecked Sendable {
     private static let progressTicks = 5
     private static let retryNanoseconds: UInt64 = 100_000_000
     private static let requestBytesMax = 64 << 20
+    private static let messagesPerJob = 512
 
     private let link: KeyspaceLink
     private let keepers: KeyspaceKeepers
@@ -51,6 +53,8 @@ final class WatchServer: @unchecked Sendable {
     private var isAwaitingNews = false
     private var isCatchingUp = false
     private var isAdvanceQueued = false
+    /// The messages that wait for a later job; that job is queued unless there are none.
+    private var undelivered: Deque<WatchHub.Message> = []
 
     init(_ link: KeyspaceLink, _ keepers: KeyspaceKeepers, _ seen: SeenState) {
         (self.link, self.keepers, self.seen) = (link, keepers, seen)
@@ -107,13 +111,21 @@ final class WatchServer: @unchecked Sendable {
     private func advance() {
         if let retirement = link.router.core.lifecycle.retirement { closeAll(retirement) }
         while let found = feedReads.take(after: hub.revision) { hub.feed(found.page, compacted: found.compacted) }
-        let messages = Dictionary(grouping: hub.takeMessages(), by: \.stream)
-        for (stream, own) in messages.ordered(by: { $0.key < $1.key }) {
-            sinks[stream]?.deliver(own.map { seen.reply($0.bytes, at: $0.revision) })
-        }
+        let wasIdle = undelivered.isEmpty
+        undelivered.append(contentsOf: hub.takeMessages())
+        if wasIdle { deliverSlice() }
         if !requests.isEmpty, !sinks.isEmpty { confirm() }
         if hub.watchCount > 0 { feed() }
         if !isCatchingUp, let plan = hub.nextCatchUp() { catchUp(plan) }
+    }
+
+    private func deliverSlice() {
+        let messages = Dictionary(grouping: undelivered.prefix(Self.messagesPerJob), by: \.stream)
+        undelivered.removeFirst(min(undelivered.count, Self.messagesPerJob))
+        for (stream, own) in messages.ordered(by: { $0.key < $1.key }) {
+            sinks[stream]?.deliver(own.map { seen.reply($0.bytes, at: $0.revision) })
+        }
+        if !undelivered.isEmpty { link.home.execute { self.deliverSlice() } }
     }
 
     // MARK: Contact with the leader

@@ -135,7 +135,10 @@ struct WaitQueues {
     }
 
     static let placeNanoseconds: UInt64 = 200_000_000
+    private static let crowdedCountMin = 32
 
+    /// How many waiters of one queue may take at the same time; each of them has the key read again when it is done.
+    var takersMax = 256
     var plantedBugs: PlantedBugs = []
     private var waiters: [WaiterID: Waiter] = [:]
     private var queues: [[UInt8]: [Queue]] = [:]
@@ -144,6 +147,8 @@ struct WaitQueues {
     private var latestSince: UInt64 = 0
 
     var isEmpty: Bool { waiters.isEmpty }
+
+    func isCrowded(_ id: QueueID) -> Bool { queue(id)?.places.count ?? 0 >= Self.crowdedCountMin }
 
     mutating func takeEffects() -> [Effect] { exchange(&effects, with: []) }
 
@@ -238,7 +243,7 @@ struct WaitQueues {
     mutating func pushQueued(to key: [UInt8], count: Int, countedBy command: CollectionCommand, isAlone: Bool) {
         for queue in queues[key] ?? [] where CollectionCommand(ofProbe: queue.probe) == command {
             var left = count
-            for place in queue.places {
+            for place in queue.places.prefix(takersMax) {
                 guard left > 0, let waiter = waiters[place.id] else { break }
                 if case .taking = waiter.state { continue }
                 // Only a plain pop can be queued behind the push. A command that needs the leader executor would
@@ -268,8 +273,9 @@ struct WaitQueues {
         change(id) { ($0.isProbing, $0.isStale, $0.isFilled) = (false, false, isFilled) }
         switch result {
         case .success(var count):
+            var takerCount = 0
             for place in queue.places {
-                guard count > 0 else { break }
+                guard count > 0, takerCount < takersMax else { break }
                 guard let waiter = waiters[place.id],
                     let source = waiter.order.sources.firstIndex(where: { $0.queueID == id })
                 else { continue }
@@ -280,6 +286,7 @@ struct WaitQueues {
                     waiters[place.id]?.wasPassed = true
                     waiters[place.id]?.passedSource = min(waiter.passedSource, source)
                 }
+                if waiters[place.id]?.state == .taking(source: source) { takerCount += 1 }
             }
         case .failure(let error):
             for waiter in queue.places.compactMap({ waiters[$0.id] })

@@ -1,3 +1,4 @@
+import DequeModule
 package import KVBase
 import KVEnvironment
 package import KVNodeCore
@@ -14,6 +15,7 @@ package final class WaitServer: @unchecked Sendable {
     /// How long a new leader waits for blocked clients to arrive from the old leader, so that it can serve them in
     /// order.
     private static let gatheringNanoseconds: UInt64 = 250_000_000
+    private static let effectsPerJob = 1_024
 
     private let core: NodeCore
     private let router: Router
@@ -26,6 +28,8 @@ package final class WaitServer: @unchecked Sendable {
     private var gatheredAt: UInt64 = 0
     /// The waiters that arrived before `gatheredAt`, each with its keys.
     private var gathered: [(ticket: WaitQueues.Ticket, sources: [BlockingRequest.Source])] = []
+    private var effects: Deque<WaitQueues.Effect> = []
+    /// Whether a loop over `effects` is running, or waits for its next job.
     private var isCarryingOut = false
 
     init(_ core: NodeCore, _ router: Router) {
@@ -109,11 +113,22 @@ package final class WaitServer: @unchecked Sendable {
 
     /// Runs the pending effects in order; effects of a reentrant call are left to the outer loop.
     private func carryOutWaits() {
-        guard !isCarryingOut else { return }
-        isCarryingOut = true
-        defer { (isCarryingOut, core.host.hasWaiters) = (false, !waitQueues.isEmpty) }
-        while case let effects = waitQueues.takeEffects(), !effects.isEmpty {
-            for effect in effects { carryOut(effect) }
+        if !exchange(&isCarryingOut, with: true) { carryOutSlice() }
+        core.host.hasWaiters = !waitQueues.isEmpty
+    }
+
+    private func carryOutSlice() {
+        for _ in 0..<Self.effectsPerJob {
+            if effects.isEmpty { effects.append(contentsOf: waitQueues.takeEffects()) }
+            guard let effect = effects.popFirst() else {
+                isCarryingOut = false
+                return
+            }
+            carryOut(effect)
+        }
+        core.home.execute { [self] in
+            isCarryingOut = false
+            carryOutWaits()
         }
     }
 
@@ -126,10 +141,8 @@ package final class WaitServer: @unchecked Sendable {
             guard gathered.count == 1 else { return }
             _ = core.home.schedule(afterNanoseconds: gatheredAt - now) { [weak self] in self?.lookForGathered() }
         case .probe(let id):
-            counter.read([id.probe], .stale) { [self] counts in
-                let hasLocks = core.groups[core.cluster.group(of: id.key)]?.heldLocks.isEmpty == false
-                changeWaits { $0.probed(id, counts[0], hasLocks: hasLocks) }
-            }
+            // A probe walks through the queue, so the pops of one entry must share a probe.
+            if waitQueues.isCrowded(id) { core.home.execute { self.probe(id) } } else { probe(id) }
         case .take(let ticket, let request, let claim): take(ticket, request, as: claim)
         case .answer(let ticket, let answer):
             guard let open = openOrders.removeValue(forKey: ticket) else { return }
@@ -139,6 +152,13 @@ package final class WaitServer: @unchecked Sendable {
             _ = core.home.schedule(afterNanoseconds: WaitQueues.placeNanoseconds) { [weak self] in
                 self?.changeWaits { $0.end(ticket, with: .nothing) }
             }
+        }
+    }
+
+    private func probe(_ id: WaitQueues.QueueID) {
+        counter.read([id.probe], .stale) { [self] counts in
+            let hasLocks = core.groups[core.cluster.group(of: id.key)]?.heldLocks.isEmpty == false
+            changeWaits { $0.probed(id, counts[0], hasLocks: hasLocks) }
         }
     }
 

@@ -95,9 +95,11 @@ private final class RandomLeader {
 @Suite struct `races of blocked clients` {
     private static let empty = OwnedReply(.result, value: [1])
 
-    @Test func `no waiter spins, outlasts its timeout, or sleeps while its key has an element`() throws {
+    @Test(arguments: [1, 256])
+    func `no waiter spins, outlasts its timeout, or sleeps while its key has an element`(takersMax: Int) throws {
         for seed: UInt64 in 0..<1_000 {
             let leader = RandomLeader(seed: seed)
+            leader.queues.takersMax = takersMax
             for _ in 0..<5 {
                 for _ in 0..<40 { leader.act() }
                 var jobCount = 0

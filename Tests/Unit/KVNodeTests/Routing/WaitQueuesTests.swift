@@ -76,6 +76,14 @@ import Testing
         #expect(push(count: 3) == ["8 takes 1"])
     }
 
+    @Test mutating func `a crowd is served in order, a few clients at a time`() throws {
+        queues.takersMax = 2
+        for client: UInt64 in 1...4 { add(Self.order(client)) }
+        #expect(push(count: 4) == ["1 takes 1", "2 takes 1"])
+        queues.taken(try ticket(1), .success(Self.element))
+        #expect(effects(count: 3) == ["1 is served", "3 takes 1"])
+    }
+
     @Test mutating func `a newcomer gets only an element that nobody in front of it needs`() throws {
         add(Self.order(1))
         add(Self.order(2, keys: [1, 2]), finds: [1, 1])
