@@ -31,7 +31,7 @@ struct WaitingRequests {
     mutating func add(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, until: UInt64) -> Bool {
         if !item.joinsPrevious { tookLast = requests.count < countMax && byteCount < bytesMax }
         guard tookLast else { return false }
-        requests.append((Array(bytes), item, origin, until))
+        requests.append((SharedBytes.keep(bytes), item, origin, until))
         byteCount += bytes.count
         return true
     }

@@ -131,7 +131,7 @@ package final class Router: @unchecked Sendable {
         after wait: EarlierWait? = nil
     ) {
         var routing = BatchRouting(self, after: wait)
-        batch.bytes.withUnsafeBytes { routing.route(items, in: $0, to: sink) }
+        SharedBytes.lend(batch.bytes) { routing.route(items, in: $0, to: sink) }
         core.turnEnd.ask()
     }
 
@@ -299,7 +299,7 @@ package final class Router: @unchecked Sendable {
         let now = core.clock.monotonicNanoseconds
         for (bytes, item, origin, until) in parking.takeInOrder(.leader) {
             let (shard, group, _) = core.cluster.shardMap.locate(item.slot)
-            bytes.withUnsafeBytes { bytes in
+            SharedBytes.lend(bytes) { bytes in
                 if until <= now {
                     origin.fail(core.leaders.unservedError(of: group))
                 } else if core.cluster.routesByPlacement, parking.hasQueue(shard) {

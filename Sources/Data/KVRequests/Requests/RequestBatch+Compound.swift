@@ -87,11 +87,10 @@ extension RequestBatch {
     }
 
     mutating func join(from first: Int, in slot: Slot, flags: RequestFlags, tag: UInt64) {
-        let body = transactionBody(items[first...])
         let isView = flags.contains(.allOrNothing) && onlyReads(from: first)
         let needs = Needs(items[first...])
-        removeItems(from: first)
-        add(.transaction, flags, .empty, slot, tag: tag) { $0.append(contentsOf: body) }
+        prefixWithLengths(from: first)
+        enclose(from: first, in: .transaction, flags, slot, tag: tag) { _ in }
         items[items.count - 1].isWrite = !isView
         pass(needs)
     }
@@ -158,12 +157,7 @@ extension RequestBatch {
             "\(last.operation) cannot be in a session"
         )
         let needs = Needs(items.suffix(1))
-        let inner = Array(bytes[Int(last.offset)...])
-        removeItems(from: items.count - 1)
-        add(operation, flags, .empty, last.slot, tag: tag ?? last.tag) {
-            header(&$0)
-            $0.append(contentsOf: inner)
-        }
+        enclose(from: items.count - 1, in: operation, flags, last.slot, tag: tag ?? last.tag, header)
         pass(needs)
     }
 

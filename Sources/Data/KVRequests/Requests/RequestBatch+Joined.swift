@@ -104,7 +104,7 @@ extension RequestBatch {
     }
 
     func append(_ indices: Range<Int>, to rest: inout RequestBatch) {
-        bytes.withUnsafeBytes { bytes in
+        SharedBytes.lend(bytes) { bytes in
             for item in items[indices] {
                 rest.append(item.request(in: bytes), like: item, tag: item.tag, joinsPrevious: item.joinsPrevious)
             }

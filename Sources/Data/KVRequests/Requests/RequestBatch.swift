@@ -189,7 +189,11 @@ package struct RequestBatch: Sendable {
         copy.joinsPrevious = joinsPrevious
         if joinsPrevious { joins = true }
         featureLevel = max(featureLevel, item.featureLevel)
-        bytes.append(contentsOf: request)
+        if request.count >= SharedBytes.countMin, bytes.isEmpty {
+            bytes = SharedBytes.keep(request)
+        } else {
+            bytes.append(contentsOf: request)
+        }
         items.append(copy)
     }
 
@@ -296,6 +300,14 @@ package struct RequestBatch: Sendable {
         bytes.reserveCapacity(byteCount)
     }
 
+    /// Exchanges the requests of two batches, each of which keeps its settings for new requests.
+    package mutating func swapRequests(with other: inout RequestBatch) {
+        swap(&bytes, &other.bytes)
+        swap(&items, &other.items)
+        swap(&joins, &other.joins)
+        swap(&featureLevel, &other.featureLevel)
+    }
+
     package mutating func markAsCounted() {
         for index in items.indices { items[index].isCounted = true }
     }
@@ -321,8 +333,52 @@ package struct RequestBatch: Sendable {
 
     package mutating func removeItems(from first: Int) {
         guard first < items.count else { return }
-        bytes.removeLast(bytes.count - Int(items[first].offset))
+        if first == 0, bytes.count >= SharedBytes.countMin {
+            // The buffer may be shared, and would then be copied first.
+            bytes = []
+        } else {
+            bytes.removeLast(bytes.count - Int(items[first].offset))
+        }
         items.removeLast(items.count - first)
+    }
+
+    /// Puts each of `items[first...]` after its length, in place; `enclose` must follow.
+    mutating func prefixWithLengths(from first: Int) {
+        let added = items[first...].reduce(0) { $0 + varintSize(UInt64($1.length)) }
+        bytes.append(byteCount: added) { $0.initializeMemory(as: UInt8.self, repeating: 0) }
+        let parts = items[first...]
+        bytes.withUnsafeMutableBytes { bytes in
+            var end = bytes.count
+            for item in parts.reversed() {
+                let (offset, length) = (Int(item.offset), Int(item.length))
+                bytes.move(offset..<offset + length, to: end - length)
+                end -= length + varintSize(UInt64(length))
+                _ = bytes.store(varint: UInt64(length), at: end)
+            }
+        }
+    }
+
+    /// Replaces `items[first...]` with one keyless request, in which their bytes follow those that `header` writes.
+    mutating func enclose(
+        from first: Int,
+        in operation: Operation,
+        _ flags: RequestFlags,
+        _ slot: Slot,
+        tag: UInt64,
+        _ header: (inout [UInt8]) -> Void
+    ) {
+        let inner = Int(items[first].offset)..<bytes.count
+        items.removeLast(items.count - first)
+        add(operation, flags, .empty, slot, tag: tag, header)
+        bytes.withUnsafeMutableBytes { bytes in
+            withUnsafeTemporaryAllocation(byteCount: bytes.count - inner.upperBound, alignment: 1) { head in
+                head.copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes[inner.upperBound...]))
+                bytes.move(inner, to: inner.lowerBound + head.count)
+                UnsafeMutableRawBufferPointer(rebasing: bytes[inner.lowerBound...]).copyMemory(from: .init(head))
+            }
+        }
+        items[first].offset = UInt32(inner.lowerBound)
+        end()
     }
 
     private mutating func append(_ condition: Condition) { Self.append(condition, to: &bytes) }
@@ -352,5 +408,14 @@ package struct RequestBatch: Sendable {
             bytes.append(Self.expiryAt)
             bytes.append(varint: milliseconds)
         }
+    }
+}
+
+extension UnsafeMutableRawBufferPointer {
+    /// Copies a range to another offset; the two may overlap.
+    @inline(__always)
+    fileprivate func move(_ range: Range<Int>, to offset: Int) {
+        let source = UnsafeRawBufferPointer(rebasing: self[range])
+        UnsafeMutableRawBufferPointer(rebasing: self[offset..<offset + range.count]).copyMemory(from: source)
     }
 }

@@ -132,8 +132,8 @@ final class RequestTimer {
         _ index: LogIndex,
         _ stages: SlowRequestRecord.Stages
     ) {
-        // A request that cannot be decoded is left out of the slow log.
-        guard let request = try? Request(bytes) else { return }
+        // Decode it as a logged request, because checking a long one again would take long.
+        guard let request = try? Request(bytes, from: .logged), !request.operation.isInternal else { return }
         host.timings.slow.add(
             SlowRequestRecord(
                 id: 0,

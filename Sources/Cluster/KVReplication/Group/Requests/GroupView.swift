@@ -15,19 +15,16 @@ struct GroupView: Sendable {
         var replies: [UInt8] = []
     }
 
-    /// The position of one read in `bytes`.
     private struct Read {
+        /// The offset of the read's length in `bytes`.
         let start: UInt32
-        let end: UInt32
         let shard: ShardID
-        let slot: Slot
-
-        var range: Range<Int> { Int(start)..<Int(end) }
     }
 
     /// The state that all parts are read from.
     let position: ReadPosition
-    private let bytes: [UInt8]
+    /// The encoded request, which ends with the reads.
+    let bytes: [UInt8]
     private var reads: [Read] = []
     private var shards: [ShardID: ShardReader<Tablet>] = [:]
     private let loggedTime: UInt64
@@ -49,23 +46,25 @@ struct GroupView: Sendable {
     ) throws(ServiceError) {
         self.partBytesMax = partBytesMax
         guard let encoded = (try? Request(request, from: .logged))?.readsOfGroupView else { throw Self.undecodable }
-        (bytes, loggedTime, self.position) = (Array(encoded), machine.loggedTime, position)
+        (bytes, loggedTime, self.position) = (Array(request), machine.loggedTime, position)
         let group = position.group
         var reader = ByteReader(encoded)
         // A long read has far more keys than there are slots, so each slot is located only once.
         var shardOfSlot = [ShardID?](repeating: nil, count: encoded.count > 16 * Slot.count ? Slot.count : 0)
+        // A read takes at least six bytes. Memory that stays unused costs nothing, unlike growing a long array.
+        if !shardOfSlot.isEmpty { reads.reserveCapacity(encoded.count / 6) }
         while !reader.isAtEnd {
+            let start = UInt32(request.count - reader.remaining)
             guard let read = try? reader.readLengthPrefixed(), let slot = Request.slot(of: read) else {
                 throw Self.undecodable
             }
-            let (start, end) = (UInt32(reader.offset - read.count), UInt32(reader.offset))
             if !shardOfSlot.isEmpty, let shard = shardOfSlot[Int(slot.rawValue)] {
-                reads.append(Read(start: start, end: end, shard: shard, slot: slot))
+                reads.append(Read(start: start, shard: shard))
                 continue
             }
             let (shard, owner, epoch) = locate(slot)
             guard owner == group else { throw .apart("a key", in: group, "another key", in: owner) }
-            reads.append(Read(start: start, end: end, shard: shard, slot: slot))
+            reads.append(Read(start: start, shard: shard))
             if !shardOfSlot.isEmpty { shardOfSlot[Int(slot.rawValue)] = shard }
             guard shards.index(forKey: shard) == nil else { continue }
             guard var rows = machine.reader(of: shard, epoch) else {
@@ -84,8 +83,21 @@ struct GroupView: Sendable {
     var places: [LockQueue.Place] {
         var isListed = [Bool](repeating: false, count: count > Slot.count ? Slot.count : 0)
         return reads.compactMap { read in
-            if !isListed.isEmpty, exchange(&isListed[Int(read.slot.rawValue)], with: true) { return nil }
-            return LockQueue.Place(shard: read.shard, slot: read.slot)
+            guard let slot = withRequest(of: read, { Request.slot(of: $0) }) else { return nil }
+            if !isListed.isEmpty, exchange(&isListed[Int(slot.rawValue)], with: true) { return nil }
+            return LockQueue.Place(shard: read.shard, slot: slot)
+        }
+    }
+
+    @inline(__always)
+    private func withRequest<Result>(
+        of read: Read,
+        _ body: (UnsafeRawBufferPointer) throws -> Result
+    ) rethrows -> Result {
+        try bytes.withUnsafeBytes { bytes in
+            var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes[Int(read.start)...]))
+            // This cannot fail, because `init` has read the same bytes.
+            return try body((try? reader.readLengthPrefixed()) ?? .empty)
         }
     }
 
@@ -154,7 +166,7 @@ struct GroupView: Sendable {
     }
 
     private func needsTime(_ read: Read, now: UInt64) throws -> Bool {
-        try bytes[read.range].withUnsafeBytes { request in
+        try withRequest(of: read) { request in
             let key = Request.key(of: request) ?? .empty
             return try shards[read.shard]?.look(at: key, wantsValue: false, (loggedTime, now), false) { _ in }
                 != .answered
@@ -168,8 +180,8 @@ struct GroupView: Sendable {
         _ body: (borrowing Reply) -> Void
     ) throws -> ShardReader<Tablet>.Progress {
         guard let reader = shards[read.shard] else { preconditionFailure("each read has its shard") }
-        return try bytes.withUnsafeBytes { bytes in
-            let request = try Request(UnsafeRawBufferPointer(rebasing: bytes[read.range]), from: .logged)
+        return try withRequest(of: read) { bytes in
+            let request = try Request(bytes, from: .logged)
             let wallTime = now ?? loggedTime
             return try reader.read(request, loggedTime: loggedTime, wallTime: wallTime, memoryOnly: memoryOnly, body)
         }

@@ -2,7 +2,7 @@ import KVBase
 import KVRequests
 import KVShard
 
-/// A read or a program that is kept for later; it owns a copy of the request's bytes.
+/// A read or a program that is kept for later; it owns the request's bytes.
 struct HeldRequest: Sendable {
     let bytes: [UInt8]
     private(set) var item: RequestBatch.Item
@@ -11,7 +11,11 @@ struct HeldRequest: Sendable {
     let origin: Origin
 
     init(_ request: RoutedRequest, _ origin: Origin) {
-        bytes = Array(request.bytes)
+        self.init(request, keptAs: SharedBytes.keep(request.bytes), origin)
+    }
+
+    init(_ request: RoutedRequest, keptAs bytes: [UInt8], _ origin: Origin) {
+        self.bytes = bytes
         item = request.item
         shard = request.shard
         epoch = request.epoch
@@ -45,6 +49,6 @@ struct HeldRequest: Sendable {
     }
 
     func withRequest(_ body: (RoutedRequest) -> Void) {
-        bytes.withUnsafeBytes { body(RoutedRequest(bytes: $0, item: item, shard: shard, epoch: epoch)) }
+        SharedBytes.lend(bytes) { body(RoutedRequest(bytes: $0, item: item, shard: shard, epoch: epoch)) }
     }
 }

@@ -40,7 +40,8 @@ struct ViewRead: Sendable {
                 // If the partial result is large, discard it and let the worker start over. Results that wait in a
                 // worker's queue are not counted against the memory limit.
                 let begun = part.replies.count < 16 << 10 ? part : GroupView.Part()
-                ViewRead(view: view, request: HeldRequest(request, origin)).read(begun, now: now, in: group)
+                let held = HeldRequest(request, keptAs: view.bytes, origin)
+                ViewRead(view: view, request: held).read(begun, now: now, in: group)
             }
         } catch let error as ServiceError where error.code == .moving {
             group.observer?.shardMoves(request.bytes, item: request.item, origin: origin)

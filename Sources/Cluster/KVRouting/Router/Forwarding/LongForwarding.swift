@@ -58,9 +58,9 @@ package struct LongForwarding: Sendable {
                 if let long = Self.announced(in: reply) {
                     fetchReply(long, from: leader, to: request, item: item, origin: origin)
                 } else if reply.error?.code == .notLeader || reply.error?.code == .unavailable {
-                    request.withUnsafeBytes { router.parking.wait($0, item: item, origin: origin) }
+                    SharedBytes.lend(request) { router.parking.wait($0, item: item, origin: origin) }
                 } else if reply.error?.code == .moving {
-                    request.withUnsafeBytes { router.parking.hold($0, item: item, origin: origin) }
+                    SharedBytes.lend(request) { router.parking.hold($0, item: item, origin: origin) }
                 } else {
                     origin.complete(reply)
                 }
@@ -105,7 +105,7 @@ package struct LongForwarding: Sendable {
         item.isForwarded = true
         let deadline = router.core.requestDeadline
         let origin = Origin(sink: sink, tag: 0, deadline: deadline, arrival: router.takeArrivals(1))
-        batch.withRequest(item) { router.route($0, item: item, origin: origin) }
+        SharedBytes.lend(batch.bytes) { router.route($0, item: item, origin: origin) }
         router.core.turnEnd.ask()
     }
 
