@@ -231,7 +231,7 @@ struct ReplyQueue: SessionPart {
             session.pipeline.countAnswered(.read)
             return true
         }
-        if error?.concernsRewriting == true, session.trimRetry.repeats(tag) { return true }
+        if let error, session.trimRetry.repeats(tag, after: error) { return true }
         let hadNoEffect = error?.code == .unknownOutcome && state.pending.changesNothing(sequence)
         if let reworded = moved(error) ?? (hadNoEffect ? error?.withoutEffect : nil) {
             receive(tag, .failed(reworded))

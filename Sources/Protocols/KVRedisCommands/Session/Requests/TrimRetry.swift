@@ -29,13 +29,17 @@ struct TrimRetry: SessionPart {
 
     func forget() { state.kept.removeAll(keepingAtMost: 1 << 10) }
 
-    /// Takes a refusal for a size limit; returns true if the command is sent again instead.
-    func repeats(_ tag: UInt64) -> Bool {
+    /// Takes the error of any command; returns true if the command is sent again instead.
+    func repeats(_ tag: UInt64, after error: ServiceError) -> Bool {
         let sequence = tag >> 20
-        // The level cannot rise while a member is too old, and the flag would then fail even short trims.
-        guard mayHaveTrimmed(sequence), service.shardLayout.hasSequences else { return false }
-        session.pipeline.batch.trimsInPlace = true
-        guard state.kept.items.first?.tag == tag, sequence + 1 == session.replies.tail else { return false }
+        guard session.pipeline.featureLevel < FeatureLevel.largeRemovals, mayHaveTrimmed(sequence) else { return false }
+        // The level cannot rise while a member is too old or absent, and the flag would then fail even short trims.
+        session.pipeline.batch.trimsInPlace = false
+        guard error.concernsRewriting, service.shardLayout.hasSequences else { return false }
+        guard state.kept.items.first?.tag == tag, sequence + 1 == session.replies.tail else {
+            session.pipeline.batch.trimsInPlace = true
+            return false
+        }
         var batch = exchange(&state.kept, with: RequestBatch())
         batch.letLastTrimInPlace()
         session.pipeline.holdCommands(until: sequence)
