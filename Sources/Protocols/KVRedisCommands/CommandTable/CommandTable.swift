@@ -40,6 +40,9 @@ final class CommandTable: Sendable {
             (firstKey, lastKey) = (Int8(command.keys.first), Int8(command.keys.last))
         }
 
+        /// Whether the command's handler only makes requests and replies.
+        var isPlain: Bool { mayBeDispatchedEarly && flags.isDisjoint(with: [.script, .publishes]) }
+
         /// Whether the command's effects can wait in the `Sequencer`, so that its handler may run before its turn.
         var mayBeDispatchedEarly: Bool {
             flags.isDisjoint(with: [.alone, .blocking, .inSteps, .transaction])

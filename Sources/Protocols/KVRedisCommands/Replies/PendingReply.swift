@@ -100,8 +100,12 @@ final class Aggregate {
     init(parts: Int, keepsValues: Bool) {
         remaining = parts
         versions = []
-        values = keepsValues ? Array(repeating: ArgumentRange(offset: 0, count: -1), count: parts) : []
+        values = keepsValues ? Array(repeating: Self.null, count: parts) : []
     }
+
+    private static var null: ArgumentRange { ArgumentRange(offset: 0, count: -1) }
+
+    func expectValues(_ count: Int) { values += repeatElement(Self.null, count: count) }
 }
 
 /// A command whose reply has not arrived yet, or is waiting for earlier replies.

@@ -67,6 +67,8 @@ struct KeyView: ScriptKeys {
 
     /// Whether an unread key was assumed to be absent.
     private(set) var hasGuessed = false
+    /// A script that writes after it has handled this many bytes moves to the leader.
+    var writingBytesMax = Int.max
     private let slot: Slot?
     private var countMax: Int
     private let strings: StringPolicy
@@ -106,17 +108,18 @@ struct KeyView: ScriptKeys {
         entries[key] = Entry(version: reply.version, row: Row(bytes: bytes, expiresAt: reply.expiresAt))
     }
 
-    /// Adds the script's writes to the batch, with checks that no key has changed since it was read.
-    ///
-    /// - Returns: the size of the written keys and values; nil if nothing needs to be sent.
-    func commit(to batch: inout RequestBatch) -> Int? {
+    /// The size of the written keys and values; nil if there is nothing to commit.
+    var changedBytes: Int? {
+        let count = entries.reduce(0) { $1.value.isChanged ? $0 + $1.key.count + ($1.value.row?.bytes.count ?? 0) : $0 }
         // A read of a single key is already atomic, so it needs no check.
-        guard hasGuessed || entries.count > 1 || entries.values.contains(where: \.isChanged) else { return nil }
+        return hasGuessed || entries.count > 1 || entries.values.contains(where: \.isChanged) ? count : nil
+    }
+
+    /// Adds the script's writes to the batch, with checks that no key has changed since it was read.
+    func commit(to batch: inout RequestBatch) {
         batch.strings = strings
         for (key, entry) in entries { key.withUnsafeBytes { batch.check($0, .version(entry.version), tag: 0) } }
-        var count = 0
         for (key, entry) in entries where entry.isChanged {
-            count += key.count + (entry.row?.bytes.count ?? 0)
             key.withUnsafeBytes { key in
                 guard let row = entry.row else { return batch.delete(key, tag: 0, flags: .blind) }
                 row.bytes.withUnsafeBytes { bytes in
@@ -129,7 +132,6 @@ struct KeyView: ScriptKeys {
                 }
             }
         }
-        return count
     }
 
     // MARK: Requests
@@ -220,7 +222,7 @@ struct KeyView: ScriptKeys {
         let key = Array(request.key)
         var entry = try entry(key)
         let before = entry.row
-        if storesPages(request, over: before) { throw .needsLeader(key) }
+        if storesPages(request, over: before) || handledBytes > writingBytesMax { throw .needsLeader(key) }
         (before?.bytes ?? []).withUnsafeBytes { bytes in
             let stored = before.map { StoredValue(version: entry.version, expiresAt: $0.expiresAt, bytes: bytes) }
             let decision = Decision(request, row: stored, time: time)

@@ -173,12 +173,15 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
     // MARK: At this node
 
     private func emptyView() -> KeyView {
-        KeyView(
+        var view = KeyView(
             time: session.shared.settings.now(),
             slot: slot,
             countMax: ScriptPlacement.keysMax,
             strings: session.service.stringPolicy
         )
+        // Such a script moves to the leader anyway, so a long run here would only hold up the event loop.
+        if !placement.writesHere { view.writingBytesMax = 4 << 20 }
+        return view
     }
 
     /// Runs the script on the current values of these keys.
@@ -228,6 +231,8 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
         case .answer(let bytes, let afterCommit):
             (answer, actions) = (bytes, afterCommit)
             end = .answered(hasRoom: room.admits(bytes: answer.count))
+        case .interrupted where host.keys.handledBytes > view.writingBytesMax:
+            return moveToLeader(placement.moveByPreference())
         case .interrupted(let interruption): end = .interrupted(interruption)
         case .failure(let line), .refused(let line): end = .failed(line)
         case .exhausted(let line):
@@ -254,9 +259,10 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
             for action in actions { action() }
             end(answer)
         }
-        var batch = RequestBatch()
-        guard let count = view.commit(to: &batch) else { return succeed() }
+        guard let count = view.changedBytes else { return succeed() }
         if let move = placement.move(forChangedBytes: count) { return moveToLeader(move) }
+        var batch = RequestBatch()
+        view.commit(to: &batch)
         // Combining the requests into a transaction cannot fail, because all keys are in one slot.
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
         if session.subscriber.isListening { session.tracking.trackWrites(to: view.keysSet) }

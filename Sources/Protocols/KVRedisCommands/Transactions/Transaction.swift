@@ -7,7 +7,18 @@ struct Transaction: CommandHandlers {
     struct State {
         fileprivate var queue: CommandQueue?
         fileprivate var watch = WatchedKeys()
+        fileprivate var translation: Translation?
     }
+
+    /// The requests of a long transaction's first commands, which are made in the turns before EXEC runs.
+    fileprivate final class Translation {
+        var requests = RequestBatch()
+        var capture: Capture?
+        var commandCount = 0
+    }
+
+    /// How many bytes of queued commands are translated in one turn.
+    private static let sliceBytes = 1 << 20
 
     let session: RedisSession
     private var state: State {
@@ -101,7 +112,7 @@ struct Transaction: CommandHandlers {
     /// Submits the queued commands as one request; a stamp from KV.SESSION makes it safe to retry.
     func exec(in stamp: SessionStamp?, home: SessionHome? = nil) throws(RESPError) {
         guard let queue = state.queue else { throw .own("ERR EXEC without MULTI") }
-        let watched = state.watch
+        let (watched, ahead) = (state.watch, state.translation)
         reset()
         guard !queue.isRefused else {
             throw .line("EXECABORT Transaction discarded because of previous errors.")
@@ -118,14 +129,15 @@ struct Transaction: CommandHandlers {
         }
         guard !watched.isBroken else { throw .line("EXECABORT a watched key could not be read; nothing was done") }
         let first = batch.items.count
-        let capture = Capture()
-        for (key, version) in watched.keys {
-            key.withUnsafeBytes { batch.check($0, .version(version), tag: 0) }
+        if let ahead {
+            precondition(first == 0, "a request was made while EXEC waited")
+            batch.swapRequests(with: &ahead.requests)
         }
-        capture.checks = watched.keys.count
-        for command in queue.commands {
+        let capture = ahead?.capture ?? beginCapture(checking: watched)
+        for command in queue.commands[(ahead?.commandCount ?? 0)...] where capture.refusal == nil {
             session.destination.run(command, capture)
-            guard let refusal = capture.refusal else { continue }
+        }
+        if let refusal = capture.refusal {
             if batch.items.count > first { batch.removeItems(from: first) }
             session.readGuard.noteRefusal(of: queue)
             throw .discarding(becauseOf: refusal.text)
@@ -144,6 +156,43 @@ struct Transaction: CommandHandlers {
         {
             session.pipeline.holdCommands(until: session.replies.tail - 1)
         }
+    }
+
+    private func beginCapture(checking watched: WatchedKeys) -> Capture {
+        let capture = Capture()
+        for (key, version) in watched.keys {
+            key.withUnsafeBytes { batch.check($0, .version(version), tag: 0) }
+        }
+        capture.checks = watched.keys.count
+        return capture
+    }
+
+    /// Translates a slice of a long transaction; returns false if EXEC must wait for a later turn.
+    @inline(never)
+    func isReadyForExec() -> Bool {
+        guard queuedBytes > 2 * Self.sliceBytes, let queue = state.queue, !queue.isRefused else { return true }
+        guard !session.pipeline.isBusy else { return false }
+        // Only plain commands leave the session as it is while they are translated.
+        guard state.translation != nil || queue.commands.allSatisfy({ session.table.entries[$0.index].isPlain }) else {
+            return true
+        }
+        session.pipeline.submitBatch()
+        let ahead = state.translation ?? Translation()
+        guard ahead.commandCount < queue.commands.count, ahead.capture?.refusal == nil else { return true }
+        batch.swapRequests(with: &ahead.requests)
+        if ahead.capture == nil { batch.reserve(requests: queue.commands.count, bytes: byteCount) }
+        let capture = ahead.capture ?? beginCapture(checking: state.watch)
+        var bytes = 0
+        for command in queue.commands[ahead.commandCount...] {
+            guard bytes < Self.sliceBytes, capture.refusal == nil else { break }
+            session.destination.run(command, capture)
+            command.withArguments { bytes += CommandQueue.size($0) }
+            ahead.commandCount += 1
+        }
+        batch.swapRequests(with: &ahead.requests)
+        (ahead.capture, state.translation) = (capture, ahead)
+        session.markDirty()
+        return false
     }
 
     /// Keeps a command for EXEC.

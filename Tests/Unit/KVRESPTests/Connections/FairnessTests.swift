@@ -45,6 +45,18 @@ import Testing
         #expect(isRight)
     }
 
+    @Test(arguments: [false, true])
+    func `an EXEC that takes several turns runs whole, unless a watched key has changed`(isChanged: Bool) throws {
+        let harness = try upgraded()
+        let value = String(repeating: "v", count: 100_000)
+        _ = try harness.call("WATCH", "{t}w")
+        if isChanged { _ = try harness.call("SET", "{t}w", "new") }
+        _ = try harness.send(encode(["MULTI"]) + (0..<35).flatMap { encode(["SET", "{t}\($0)", value]) })
+        let replies = try harness.send(encode(["STRLEN", "{t}34"]) + encode(["EXEC"]) + encode(["EXISTS", "{t}0"]))
+        let whole = "*36\r\n" + String(repeating: "+OK\r\n", count: 35) + ":100000\r\n:1\r\n"
+        #expect(replies == "+QUEUED\r\n" + (isChanged ? "*-1\r\n:0\r\n" : whole))
+    }
+
     @Test func `a lone trim that is refused for its size runs again at the feature level`() throws {
         let harness = try upgraded()
         _ = try harness.call("RPUSH", "l", "a", "b")
@@ -57,6 +69,24 @@ import Testing
         harness.service.release()
         #expect(try harness.received() + harness.call("LLEN", "l") == "+OK\r\n:1\r\n")
         #expect(harness.service.featureLevel == FeatureLevel.largeRemovals)
+    }
+
+    @Test(arguments: [false, true])
+    func `short trims work again after the level has failed to rise`(isPipelined: Bool) throws {
+        let harness = try upgraded()
+        harness.service.hold()
+        harness.service.fail(with: .changesTooMuch)
+        _ = try harness.call("LTRIM", "l", "0", "0")
+        if isPipelined { _ = try harness.call("RPUSH", "l", "a") }
+        harness.service.fail(with: ServiceError(.conflict, "node 4 is not connected"))
+        harness.service.release()
+        _ = try harness.received()
+        if isPipelined { _ = try harness.call("LTRIM", "l", "0", "0") }
+        // The fake raises its level for any request that needs it.
+        harness.service.featureLevel = 0
+        harness.service.fail(with: nil)
+        #expect(try harness.call("LTRIM", "l", "0", "0") == "+OK\r\n")
+        #expect(harness.service.featureLevel < FeatureLevel.largeRemovals)
     }
 
     @Test func `a refused trim is not repeated behind a later write, but the next one raises the level`() throws {

@@ -305,6 +305,7 @@ struct Pipeline: SessionPart {
         }
         if session.transaction.isOpen {
             guard entry.flags.contains(.transaction) else { return .now }
+            if isExec(entry, arguments), !session.transaction.isReadyForExec() { return .later }
             if session.transaction.onlyReads { order = .read }
         }
         guard order == .read else {
@@ -323,9 +324,13 @@ struct Pipeline: SessionPart {
         session.readGuard.isActive ? session.readGuard.turn(of: index, entry, arguments) : .now
     }
 
+    private func isExec(_ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
+        entry.flags.isSuperset(of: [.transaction, .write]) && arguments.count == 1
+    }
+
     @inline(never)
     private func mayDispatchEarly(_ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
-        let isExec = entry.flags.isSuperset(of: [.transaction, .write]) && arguments.count == 1
+        let isExec = self.isExec(entry, arguments)
         guard entry.mayBeDispatchedEarly || isExec, !session.uploads.areHeld else { return false }
         // A client's own messages precede later replies, and NOLOOP expects a write's events once it is dispatched.
         if session.subscriber.isListening,

@@ -1,3 +1,4 @@
+import KVBase
 import KVListening
 import KVRequests
 
@@ -10,47 +11,65 @@ final class SlicedGets: @unchecked Sendable {
     private static let keysPerJob = 16_384
 
     private let session: RedisSession
-    private let command: CommandQueue.Queued
+    /// Each key after its length, and the offset of the first key that has no request.
+    private var keys: [UInt8] = []
+    private var offset = 0
     private let consistency: Consistency
     private let firstTag: UInt64
-    private var batch: RequestBatch
+    private let aggregate: Aggregate
+    private var batch = RequestBatch()
 
     /// Returns false if the command must be translated in one step, or is short enough for that.
     static func start(_ arguments: Arguments, for session: RedisSession) -> Bool {
         guard arguments.count > keysPerJob, !session.destination.isCapturing, !session.pipeline.isBusy else {
             return false
         }
-        SlicedGets(arguments, session).continueLater()
+        SlicedGets(arguments.dropping(1), session).continueLater()
         return true
     }
 
     private init(_ arguments: Arguments, _ session: RedisSession) {
+        let count = arguments.count
+        (self.session, consistency) = (session, session.consistency)
         session.pipeline.submitBatch()
-        (self.session, consistency, batch) = (session, session.consistency, session.pipeline.batch)
-        let end = arguments.ranges.reduce(0) { max($0, $1.offset + $1.count) }
-        let bytes = UnsafeRawBufferPointer(start: arguments.base, count: end)
-        command = CommandQueue.Queued(index: 0, bytes: Array(bytes), ranges: Array(arguments.ranges.dropFirst()))
-        firstTag = session.destination.expect(parts: arguments.count - 1, .values, .read)
-        session.pipeline.holdCommands(until: firstTag >> 20)
-        batch.reserve(requests: arguments.count - 1, bytes: end)
+        session.pipeline.countBatched(count, .read)
+        let sequence = session.replies.takeSlot(.values, .read)
+        (firstTag, aggregate) = (sequence << 20, Aggregate(parts: count, keepsValues: false))
+        session.replies[aggregateOf: sequence] = aggregate
+        session.pipeline.holdCommands(until: sequence)
+        let byteCount = arguments.ranges.reduce(0) { $0 + varintSize(UInt64($1.count)) + $1.count }
+        keys.append(byteCount: byteCount) { memory in
+            var rest = memory
+            for index in 0..<count {
+                let end = rest.store(lengthPrefixed: arguments[index])
+                rest = UnsafeMutableRawBufferPointer(rebasing: rest[end...])
+            }
+        }
+        aggregate.values.reserveCapacity(count)
+        batch.redirects = session.pipeline.batch.redirects
+        batch.reserve(requests: count, bytes: byteCount + 4 * count)
     }
 
     private func continueLater() { session.loop.eventLoop.executeFairly(.commands) { self.advance() } }
 
     private func advance() {
         guard !session.isClosed else { return }
-        let start = batch.items.count
-        guard start < command.ranges.count else {
-            swap(&batch, &session.pipeline.batch)
+        guard offset < keys.count else {
+            session.pipeline.batch.swapRequests(with: &batch)
             return session.pipeline.submitBatch()
         }
-        command.withArguments { keys in
-            for index in start..<min(start + Self.keysPerJob, keys.count) {
-                batch.get(keys[index], tag: firstTag + UInt64(index), consistency: consistency)
+        let first = batch.items.count
+        let count = keys[offset...].withUnsafeBytes { rest in
+            var reader = ByteReader(rest)
+            while batch.items.count < first + Self.keysPerJob, let key = try? reader.readLengthPrefixed() {
+                batch.get(key, tag: firstTag + UInt64(batch.items.count), consistency: consistency)
             }
+            return reader.offset
         }
+        offset += count
+        aggregate.expectValues(batch.items.count - first)
         // Each slice joins the last read of the slice before it.
-        batch.joinLast(batch.items.count - max(0, start - 1))
+        batch.joinLast(batch.items.count - max(0, first - 1))
         continueLater()
     }
 }
