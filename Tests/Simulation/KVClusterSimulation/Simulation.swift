@@ -34,7 +34,8 @@ final class SimulationRun: @unchecked Sendable {
     private let options: SimulationOptions
     private let world: SimulatedWorld
     private var invariants = Invariants()
-    private var leadership = CalmLeadership()
+    /// Nil unless the run has been without faults so far.
+    private var leadership: CalmLeadership?
     private var workload = Workload()
 
     init(seed: UInt64, _ options: SimulationOptions) {
@@ -60,12 +61,16 @@ final class SimulationRun: @unchecked Sendable {
             cluster.end()
             workload.sessions?.dispose()
         }
-        let isCalm = options.faults.isEmpty && options.bugs.isEmpty
-        // A debug build's costs, so that even the simulated clients' short requests take noticeable time.
-        if isCalm { world.workCost.byte = 50 }
-        cluster.network.onSend = { [unowned self] node, group, message in
+        if options.faults.isEmpty, options.bugs.isEmpty {
+            leadership = CalmLeadership()
+            // A debug build's costs, so that even the simulated clients' short requests take noticeable time.
+            world.workCost.byte = 50
+        }
+        cluster.network.onSend = { [unowned self, unowned network = cluster.network] node, group, message in
             invariants.told(node, group, message)
-            guard isCalm, let flaw = leadership.flaw(in: message, of: group, from: node) else { return }
+            // The driver of splits makes nodes deaf, even if the options name no fault.
+            if leadership != nil, network.isFaulty { leadership = nil }
+            guard let flaw = leadership?.flaw(in: message, of: group, from: node) else { return }
             invariants.report("no election without a fault", flaw)
         }
         cluster.onOpen = { [unowned self] host, node in
