@@ -26,7 +26,7 @@ final class SocketStream: ByteStream {
     private(set) var failure: (any Error)?
     private var readsPerTurn = 1
     private var isPeer = false
-    /// What the socket is ready for, while the stream waits in `ReadyStreams`.
+    /// The conditions that epoll has reported; nil unless the stream waits in `ReadyStreams`.
     private var readiness: SocketConditions?
     private var servedCount = 0
     private var queue = OutputQueue()

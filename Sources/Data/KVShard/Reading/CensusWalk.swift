@@ -6,7 +6,7 @@ import KVStorage
 ///
 /// Keys that have expired by the logged time are omitted.
 package struct CensusWalk<Store: RowStore> {
-    /// What a row costs in addition to its bytes.
+    /// The fixed cost of a row, which is added to its size.
     private static var rowOverheadBytes: Int { 32 }
 
     package private(set) var census = KeyCensus()
