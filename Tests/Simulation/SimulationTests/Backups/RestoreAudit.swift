@@ -81,11 +81,14 @@ struct RestoreAudit {
             throw SimulationViolation("a restored cluster can finish its transactions", node.summary)
         }
         if splitsAgain {
-            for _ in 0..<20 where node.controllerState.shardMap?.shardCount == count {
-                node.split(ShardID(UInt32(count - 1)), isDryRun: false) { _ in }
+            // With more nodes than replicas, the driver may split other shards meanwhile.
+            let last = ShardID(UInt32(count - 1))
+            var isSplit: Bool { node.controllerState.shardMap?.ranges.isSplit(last, since: count) == true }
+            for _ in 0..<20 where !isSplit {
+                node.split(last, isDryRun: false) { _ in }
                 try plain.run(for: .milliseconds(500))
             }
-            guard node.controllerState.shardMap?.shardCount == count + 1 else {
+            guard isSplit else {
                 throw SimulationViolation("a restored cluster can split", node.summary)
             }
         }
