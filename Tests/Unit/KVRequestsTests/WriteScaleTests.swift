@@ -1,3 +1,4 @@
+import KVBase
 import KVRequests
 import Testing
 
@@ -23,6 +24,18 @@ struct WriteScaleTests {
     @Test func `a comparison weighs as much as the stored string`() {
         #expect(weights((.setIf, "large IFEQ a b none 0"), (.delifeq, "large a")) == [500_000, 500_000])
         #expect(weights((.deleteIf, "large IFNE a"), (.deleteIf, "a IFNE a")) == [500_000, 0])
+    }
+
+    @Test func `a command with very many keys is weighed without looking them up`() {
+        var (scale, batch, lookUps) = (WriteScale(), RequestBatch(), 0)
+        batch.collection(.sunionstore, (0...SessionLimits.transactionRequestsMax).map { Array("\($0)".utf8) }, tag: 0)
+        let weight = batch.bytes.withUnsafeBytes { bytes in
+            scale.add(bytes) { _ in
+                lookUps += 1
+                return .bytes(0)
+            }
+        }
+        #expect([weight, lookUps] == [Limits.valueBytesMax, 0])
     }
 
     /// Adds the same read to a `WriteScale` twice, as a transaction might, and returns both weights.

@@ -77,6 +77,12 @@ package struct CollectionRequest {
         return arguments
     }
 
+    func hasMoreArguments(than limit: Int) -> Bool {
+        guard encodedArguments.count > limit else { return false }
+        var reader = ByteReader(encodedArguments)
+        return (0...limit).allSatisfy { _ in (try? reader.readLengthPrefixed()) != nil }
+    }
+
     /// Whether the command can read keys that its arguments do not name.
     package var hasKeyPatterns: Bool { command.keyLayout == .sort }
 

@@ -17,6 +17,10 @@ package struct WriteScale {
     private static let valueBytesMin = 16 << 10
     /// The assumed reply size of a script inside a transaction.
     private static let answerBytes = 1 << 20
+    /// The most values that are looked up for one request; any further ones are assumed to fill a reply together.
+    ///
+    /// A transaction with more runs in the leader executor, and a command with more has limits of its own.
+    private static let lookUpsMax = SessionLimits.transactionRequestsMax
     /// The assumed size of an element, unless the collection is known to have longer elements.
     package static let elementBytesMin = 4 << 10
 
@@ -86,10 +90,10 @@ package struct WriteScale {
         case .inSession(_, let inner), .once(_, _, let inner), .across(let inner), .claim(_, let inner),
             .coordinated(let inner):
             return add(inner, stored)
-        case .transaction(let all):
-            var (reader, weight) = (ByteReader(all), 0)
-            while !reader.isAtEnd, let inner = try? reader.readLengthPrefixed() { weight += add(inner, stored) }
-            return weight
+        case .transaction(let all): return addTransaction(all, stored)
+        case .collection(let collection)
+        where collection.command.keyLayout != .first && collection.hasMoreArguments(than: Self.lookUpsMax):
+            return Limits.valueBytesMax
         case .collection(let collection) where collection.command.changesBitmap:
             return addBitmap(collection, of: request, stored)
         case .collection(let collection) where collection.command == .bitcount || collection.command == .bitpos:
@@ -106,6 +110,25 @@ package struct WriteScale {
             return Self.weighElements(of: collection, stored)
         default: return 0
         }
+    }
+
+    private mutating func addTransaction(
+        _ requests: UnsafeRawBufferPointer,
+        _ stored: (UnsafeRawBufferPointer) -> Stored
+    ) -> Int {
+        var (reader, weight, count) = (ByteReader(requests), 0, 0)
+        while !reader.isAtEnd, let inner = try? reader.readLengthPrefixed() {
+            // A long MSET or DEL has only such writes, and decoding them would take most of the time.
+            if let operation = inner.first.flatMap(Operation.init), operation == .put || operation == .delete,
+                inner.count > 1, !Self.mayWeigh(inner, operation)
+            {
+                continue
+            }
+            count += 1
+            guard count <= Self.lookUpsMax else { return weight + Limits.valueBytesMax }
+            weight += add(inner, stored)
+        }
+        return weight
     }
 
     /// Estimates the maximum total size of the stored elements that a command returns or copies.

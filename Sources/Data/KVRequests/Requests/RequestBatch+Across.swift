@@ -165,6 +165,11 @@ extension Request {
 
     private var bodyFeatureLevel: UInt8 {
         func level(_ bytes: UnsafeRawBufferPointer) -> UInt8 { (try? Request(bytes, from: .logged))?.featureLevel ?? 0 }
+        func highestLevel(_ requests: UnsafeRawBufferPointer) -> UInt8 {
+            var (reader, highest) = (ByteReader(requests), UInt8(0))
+            while !reader.isAtEnd, let inner = try? reader.readLengthPrefixed() { highest = max(highest, level(inner)) }
+            return highest
+        }
         return switch body {
         case .collection(let collection):
             collection.trimsInPlace ? FeatureLevel.largeRemovals : collection.command.featureLevel
@@ -175,7 +180,7 @@ extension Request {
         case .round: FeatureLevel.transactions
         case .etcd: FeatureLevel.etcd
         case .rename(let destination, _): destination.hasDatabasePrefix ? FeatureLevel.applications : 0
-        case .transaction(let inner): (try? Self.requests(ofTransaction: inner))?.map(\.featureLevel).max() ?? 0
+        case .transaction(let inner): highestLevel(inner)
         case .inSession(_, let inner), .once(_, _, let inner): level(inner)
         default: 0
         }
