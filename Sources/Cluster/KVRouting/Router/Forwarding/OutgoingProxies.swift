@@ -5,17 +5,22 @@ import KVTransport
 
 /// The requests that this node has forwarded and that have no answer yet.
 struct OutgoingProxies {
-    struct Batch {
+    /// A class, so that adding or answering a request copies none of its arrays.
+    final class Batch {
         let target: NodeID
         let group: GroupID
-        var requests: RequestBatch
-        var origins: [Origin?]
-        var open: Int
+        var requests = RequestBatch()
+        var origins: [Origin?] = []
+        var open = 0
         var deadline: UInt64
         /// Whether the target may refuse the batch's writes although it still leads the group.
         var mayBeRefused = false
         /// The positions of requests that the target returned unexecuted; they still count as unanswered.
         var returned: Set<Int> = []
+
+        fileprivate init(target: NodeID, group: GroupID, deadline: UInt64) {
+            (self.target, self.group, self.deadline) = (target, group, deadline)
+        }
 
         fileprivate func payload(namingConnections: Bool) -> [UInt8] {
             var (payload, last) = ([UInt8](), UInt32(0))
@@ -89,7 +94,7 @@ struct OutgoingProxies {
 
     /// Marks all unanswered batches for a group as outdated, as if the group's leader had changed.
     mutating func expectRefusals(from group: GroupID) {
-        for (id, batch) in sent where batch.group == group { sent[id]?.mayBeRefused = true }
+        for batch in sent.values where batch.group == group { batch.mayBeRefused = true }
         leaderChanged(of: group, to: nil)
     }
 
@@ -125,20 +130,13 @@ struct OutgoingProxies {
     /// Adds a request to the batch that is sent to `target` at the end of the turn.
     mutating func add(_ request: RoutedRequest, origin: Origin, target: NodeID, group: GroupID, joinsPrevious: Bool) {
         let key = Key(target: target, group: group)
-        if let batch = filling[key], isFull(batch, adding: request.bytes.count, joinsPrevious: joinsPrevious) {
-            full.append(batch)
-            filling[key] = nil
+        let batch: Batch
+        if let last = filling[key], !isFull(last, adding: request.bytes.count, joinsPrevious: joinsPrevious) {
+            batch = last
+        } else {
+            batch = Batch(target: target, group: group, deadline: origin.deadline)
+            if let filled = filling.updateValue(batch, forKey: key) { full.append(filled) }
         }
-        var batch =
-            filling.removeValue(forKey: key)
-            ?? Batch(
-                target: target,
-                group: group,
-                requests: RequestBatch(),
-                origins: [],
-                open: 0,
-                deadline: origin.deadline
-            )
         byteCount -= batch.requests.bytes.count
         batch.requests.append(
             request.bytes,
@@ -149,7 +147,6 @@ struct OutgoingProxies {
         byteCount += batch.requests.bytes.count
         batch.origins.append(origin)
         batch.open += 1
-        filling[key] = batch
         count += 1
     }
 
@@ -192,13 +189,12 @@ struct OutgoingProxies {
 
     /// Marks a request as answered and returns its origin; nil if it was already answered.
     mutating func answer(_ id: UInt64, _ position: UInt64) -> (origin: Origin, item: RequestBatch.Item)? {
-        guard let index = sent.index(forKey: id), position < UInt64(sent.values[index].origins.count),
-            let origin = sent.values[index].origins[Int(position)]
+        guard let batch = sent[id], position < UInt64(batch.origins.count),
+            let origin = batch.origins[Int(position)].take()
         else { return nil }
-        sent.values[index].origins[Int(position)] = nil
-        sent.values[index].open -= 1
+        batch.open -= 1
         count -= 1
-        let item = sent.values[index].requests.items[Int(position)]
+        let item = batch.requests.items[Int(position)]
         if item.isWrite, outdated.contains(id) { noteOutdated(origin.sink, by: -1) }
         return (origin, item)
     }
@@ -214,12 +210,12 @@ struct OutgoingProxies {
     ///
     /// Joined requests are resent only after the target has answered all of them, which can take several messages.
     mutating func takeReturned(_ id: UInt64) -> [(origin: Origin, item: RequestBatch.Item)] {
-        guard sent[id]?.returned.isEmpty == false, let batch = sent[id] else { return [] }
+        guard let batch = sent[id], !batch.returned.isEmpty else { return [] }
         let openRuns = batch.requests.items.chains { run in
             run.contains { batch.origins[$0] != nil && !batch.returned.contains($0) }
         }
         let ready = batch.returned.subtracting(openRuns.joined())
-        sent[id]?.returned.subtract(ready)
+        batch.returned.subtract(ready)
         return ready.sorted().compactMap { answer(id, UInt64($0)) }
     }
 
