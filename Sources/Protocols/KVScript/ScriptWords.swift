@@ -5,7 +5,7 @@ package struct ScriptWords: Sendable {
     /// Each word, after its length as a varint.
     package private(set) var encoded: [UInt8] = []
     package let keyCount: Int
-    let argumentCount: Int
+    package let argumentCount: Int
 
     package init(keys: [[UInt8]] = [], arguments: [[UInt8]] = []) {
         (keyCount, argumentCount) = (keys.count, arguments.count)

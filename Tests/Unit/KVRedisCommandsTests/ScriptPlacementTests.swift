@@ -108,4 +108,10 @@ import Testing
         let last = (1...2_000).first { _ in placement.failureAfterConflict() != nil }
         #expect(last == 1_000)
     }
+
+    @Test(arguments: [0, 1]) func `a script with very many arguments starts at the leader`(keyCount: Int) {
+        var placement = ScriptPlacement(keyCount: keyCount, argumentCount: 20_000)
+        let place = placement.start(.init(), isUpgraded: true, prefersHere: true, slot: Slot(rawValue: 1))
+        #expect(place == .leader)
+    }
 }

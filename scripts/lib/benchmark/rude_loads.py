@@ -131,6 +131,17 @@ def mgets(client_count: int, key_count: int) -> Callable[[Stage], Steps]:
     return steps
 
 
+def long_command(head: list[bytes], count: int, reply: bytes, after_key: tuple[bytes, ...] = ()) -> Load:
+    """One command that names many keys; `reply` ends its reply."""
+    def steps(stage: Stage) -> Steps:
+        numbers = range(stage.plan.count(count, quick=count // 10))
+        request = encoded([*head, *(word for number in numbers for word in (b"k%d" % number, *after_key))])
+        yield
+        receive_all(stage.crowd(1, request), ending=reply)
+
+    return Load(f"{head[0].decode()} with {count:,} keys or arguments", steps, holds_writes=True)
+
+
 def dead_pipelines(stage: Stage) -> Steps:
     expect(stage.client().call(b"SET", b"large", noise(4_000_000)), "+OK", "SET")
     yield
@@ -224,6 +235,12 @@ LOADS = {
     "fan-out": Load("1,000 messages for 3,000 subscribers", fan_out),
     "handshakes": Load("800 TLS handshakes", handshakes, has_tls=True),
     "long-mget": Load("an MGET of a million keys", mgets(1, 1_000_000)),
+    "long-exists": long_command([b"EXISTS"], 1_000_000, b":0\r\n"),
+    "long-del": long_command([b"DEL"], 300_000, b":0\r\n"),
+    "longest-del": long_command([b"DEL"], 1_000_000, b":0\r\n"),
+    "long-mset": long_command([b"MSET"], 500_000, b"+OK\r\n", (b"v",)),
+    "long-sunion": long_command([b"SUNION"], 1_000_000, b"*0\r\n"),
+    "long-eval": long_command([b"EVAL", b"return 1", b"0"], 1_000_000, b":1\r\n"),
     "many-mgets": Load("24 MGETs of 10,000 keys", mgets(24, 10_000)),
     "dead-pipelines": Load("4,000 GETs of 4 MB whose clients leave", dead_pipelines),
     "counts": Load("64 counts of 800,000 keys", counts),

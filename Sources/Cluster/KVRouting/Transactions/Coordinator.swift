@@ -9,7 +9,9 @@ package import KVShard
 ///
 /// Each new coordinator gets a higher *generation* number from shard 0's log, and only the newest generation can
 /// commit. Safety therefore does not depend on this node still being the leader. See docs/design/transactions.md.
-package final class Coordinator {
+///
+/// SENDABLE: touched on the home scheduler only.
+package final class Coordinator: @unchecked Sendable {
     private enum Phase {
         case idle
         /// Waiting for shard 0 to assign a new generation.
@@ -83,36 +85,60 @@ package final class Coordinator {
         }
         let isOptional = Request.isOptional(request.bytes, request.item.operation)
         guard !isOptional || hasTimeToSpare else { return decline(origin) }
-        guard !queue.isFull else {
-            let text = "\(queue.count) requests across groups are already waiting; try again, or reduce the load"
-            return origin.fail(ServiceError(.overloaded, text))
+        guard !queue.isFull else { return origin.fail(queueIsFull) }
+        let (bytes, item, map, runner) = (Array(inner), request.item, core.cluster.shardMap, core.host.programRunner)
+        @Sendable func findKeys() -> (KnownKeys, Set<ShardID>) {
+            var keys = bytes.withUnsafeBytes { KnownKeys($0, runner) }
+            // A lock in shard 0 proves that its group still has a majority. A decision without one would leave the
+            // other groups' slots locked.
+            if isOptional { keys.add(.ofCoordinator) }
+            return (keys, Set(keys.all.lazy.map { map.shard(of: $0.slot) }))
         }
-        var keys = KnownKeys(inner, core.host.programRunner)
+        // A request of this size may have too many keys for one step of the home scheduler.
+        guard !isOptional, bytes.count > 8 * Limit.stepKeys.value else {
+            return enqueue(bytes, item, origin, findKeys(), isOptional: isOptional)
+        }
+        core.host.readers.submit { [self, home = core.home] in
+            let found = findKeys()
+            home.execute { [self] in
+                guard !queue.isFull else { return origin.fail(queueIsFull) }
+                enqueue(bytes, item, origin, found, isOptional: false)
+                core.turnEnd.ask()
+            }
+        }
+    }
+
+    private var queueIsFull: ServiceError {
+        let text = "\(queue.count) requests across groups are already waiting; try again, or reduce the load"
+        return ServiceError(.overloaded, text)
+    }
+
+    private func enqueue(
+        _ request: [UInt8],
+        _ item: RequestBatch.Item,
+        _ origin: Origin,
+        _ found: (keys: KnownKeys, shards: Set<ShardID>),
+        isOptional: Bool
+    ) {
         let now = core.clock.monotonicNanoseconds
         // End the job before the request times out, so that its client and the requests that wait for its locks get a
         // definite answer.
         var deadline = origin.deadline - min(origin.deadline, timeoutNanoseconds / 4)
-        if isOptional {
-            // A lock in shard 0 proves that its group still has a majority. A decision without one would leave the
-            // other groups' slots locked.
-            keys.add(.ofCoordinator)
-            deadline = min(deadline, now + electionNanoseconds)
-        }
-        let shards = Set(keys.all.lazy.map { [map = core.cluster.shardMap] in map.shard(of: $0.slot) })
-        guard !isOptional || finisher.silentGroup(among: shards) == nil else { return decline(origin) }
-        queue.add(
-            Job(
-                request: Array(inner),
-                item: request.item,
-                origin: origin,
-                keys: keys,
-                isOptional: isOptional,
-                seed: core.host.randomness.next(),
-                deadline: deadline,
-                lastDeadline: now + Self.timeoutsPerJobMax * timeoutNanoseconds,
-                shards: shards
-            )
+        if isOptional { deadline = min(deadline, now + electionNanoseconds) }
+        guard !isOptional || finisher.silentGroup(among: found.shards) == nil else { return decline(origin) }
+        var job = Job(
+            request: request,
+            item: item,
+            origin: origin,
+            keys: found.keys,
+            isOptional: isOptional,
+            seed: core.host.randomness.next(),
+            deadline: deadline,
+            lastDeadline: now + Self.timeoutsPerJobMax * timeoutNanoseconds,
+            shards: found.shards
         )
+        job.runsAlone = job.hasManyKeys
+        queue.add(job)
     }
 
     private var hasTimeToSpare: Bool {
@@ -196,7 +222,7 @@ package final class Coordinator {
             self?.ended($0, $1)
         }
         (lastRound, phase, lastSignOfLife) = (id, .running(round), now)
-        round.fetch()
+        round.begin()
     }
 
     private func beginGeneration() {

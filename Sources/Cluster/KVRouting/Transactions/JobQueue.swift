@@ -28,6 +28,8 @@ struct Job {
     var setbacks = 0
 
     var queuedBytes: Int { min(request.count, Limits.batchBytesMax) + 64 * keys.all.count }
+    /// Whether a worker must register the keys with the round; such a job runs alone.
+    var hasManyKeys: Bool { !isOptional && !Limit.stepKeys.admits(keys.all.count) }
     var isSequence: Bool { request.first == Operation.sequence.rawValue }
 }
 
@@ -74,7 +76,7 @@ struct JobQueue {
 
     /// Takes the oldest jobs that can run, and registers their keys with `work` to be locked and fetched.
     ///
-    /// A job that cannot run is skipped until `reconsiderSkipped` is called.
+    /// The round itself registers those of a job with many keys. A job that cannot run is skipped until `reconsiderSkipped` is called.
     mutating func takeRound(for work: RoundWork, where canRun: (Job) -> Bool) -> [Job] {
         var taken: [Job] = []
         while let job = jobs.popFirst() {
@@ -87,7 +89,7 @@ struct JobQueue {
                 break
             }
             bytes -= job.queuedBytes
-            work.want(job.keys)
+            if !job.hasManyKeys { work.want(job.keys) }
             taken.append(job)
             if job.runsAlone || !Limit.coordinatorRoundJobs.admits(taken.count + 1)
                 || !Limit.coordinatorRoundSlots.admits(work.slotCount + 1)

@@ -111,8 +111,17 @@ final class TransactionRound: @unchecked Sendable {
 
     // MARK: Passes
 
+    func begin() {
+        guard let job = jobs.first, job.hasManyKeys else { return fetch() }
+        onWorker { [work, keys = job.keys] in
+            work.want(keys)
+        } then: { [self] in
+            fetch()
+        }
+    }
+
     /// Locks the slots and fetches the rows that the jobs still need, and then runs a pass.
-    func fetch() {
+    private func fetch() {
         for participant in work.participants { ask(participant) }
         runPassIfReady()
     }
@@ -149,11 +158,23 @@ final class TransactionRound: @unchecked Sendable {
     private func runPass() {
         passCount += 1
         let requests = jobs.map { ($0.request, $0.seed) }
+        onWorker { [work, clock = host.clock, runner = host.programRunner] in
+            work.runPass(requests, runner) { clock.monotonicNanoseconds }
+        } then: { [self] in
+            judge($0)
+        }
+    }
+
+    /// Lends `work` to a worker, unless the round ends before a worker is free.
+    private func onWorker<Outcome: Sendable>(
+        _ job: @escaping @Sendable () -> Outcome,
+        then next: @escaping @Sendable (Outcome) -> Void
+    ) {
         isPassQueued.store(true, ordering: .releasing)
-        host.readers.submit { [self, home = host.home, clock = host.clock, runner = host.programRunner] in
+        host.readers.submit { [self, home = host.home] in
             guard claimQueuedPass() else { return }
-            let result = work.runPass(requests, runner) { clock.monotonicNanoseconds }
-            home.execute { self.judge(result) }
+            let outcome = job()
+            home.execute { next(outcome) }
         }
     }
 

@@ -98,6 +98,8 @@ package enum Limit: UInt8, CaseIterable, Sendable {
     case linkReplyBytes
     /// The keys of a script that runs on its connection's event loop.
     case loopScriptKeys
+    /// The keys of a command, the arguments of a script or the commands of an entry that one step of a loop handles.
+    case stepKeys
 
     // MARK: Answers in parts; `AnswerLimits` describes these
 
@@ -185,6 +187,7 @@ package enum Limit: UInt8, CaseIterable, Sendable {
         case .wholeForwardedReplyBytes: Limits.valueBytesMax + 512 << 10
         case .linkReplyBytes: 4 << 20
         case .loopScriptKeys: 1_024
+        case .stepKeys: 16_384
         case .answerLeaseMilliseconds: 60_000
         case .answerShareBytes: 64 << 20
         case .listingPartBytes: 1 << 20

@@ -271,9 +271,9 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         touched.removeAll(keepingCapacity: true)
         strays.removeAll()
         guard entry.kind == .commands else { return [] }
-        let allowance: Allowance
+        let (allowance, commandCount): (Allowance, Int)
         do {
-            allowance = try distribute(payload, wantsReplies)
+            (allowance, commandCount) = try distribute(payload, wantsReplies)
         } catch {
             throw .unreadableEntry(index: entry.index, error)
         }
@@ -288,11 +288,12 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         var missing: [MissingRows<Store>] = []
         // Each shard limits its own work. Once the shards together have done that much, workers take the others.
         var (next, homeBytes) = (0, 0)
+        let hasManyCommands = !Limit.stepKeys.admits(commandCount)
         while next < touched.count {
             let machine = touched[next]
             (machine.entry.demand, machine.entry.allowance) = (demand, allowance)
             let preparation: ShardStateMachine<Store>.Preparation
-            if !Limit.homeRowBytes.admits(homeBytes), stamp.index > machine.mark.appliedIndex,
+            if hasManyCommands || !Limit.homeRowBytes.admits(homeBytes), stamp.index > machine.mark.appliedIndex,
                 !machine.entry.hasResults(for: stamp.index)
             {
                 machine.entry.begin(stamp, after: machine.mark)
@@ -324,10 +325,12 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         return missing
     }
 
-    /// Gives each shard its commands, and returns the entry's allowance.
-    private func distribute(_ payload: UnsafeRawBufferPointer, _ wantsReplies: Bool) throws(DecodingError) -> Allowance
-    {
-        var (reader, allowance, editsCollections) = (EntryReader(payload), Allowance(), false)
+    /// Gives each shard its commands, and returns the entry's allowance and the number of those commands.
+    private func distribute(
+        _ payload: UnsafeRawBufferPointer,
+        _ wantsReplies: Bool
+    ) throws(DecodingError) -> (Allowance, Int) {
+        var (reader, allowance, editsCollections, count) = (EntryReader(payload), Allowance(), false, 0)
         while let command = try reader.next() {
             if let logged = try Allowance(logged: command.request(in: payload)) {
                 allowance = logged
@@ -339,10 +342,11 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             }
             if machine.entry.commands.isEmpty { touched.append(machine) }
             machine.entry.commands.append(command)
+            count &+= 1
             if command.request(in: payload).first == Operation.collectionWrite.rawValue { editsCollections = true }
         }
         if editsCollections, touched.count > 1 { prefetchCollections(payload) }
-        return allowance
+        return (allowance, count)
     }
 
     /// Overlaps the CPU cache misses of shards that have too few commands to prefetch their rows by themselves.

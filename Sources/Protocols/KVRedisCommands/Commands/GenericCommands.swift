@@ -210,6 +210,7 @@ struct GenericCommands: CommandHandlers {
         guard (1...parts).allSatisfy({ service.mayWrite(arguments[$0]) }) else {
             throw RESPError(ClientSession.deniedError)
         }
+        if SlicedKeys.start(.delete, arguments, for: session) { return }
         try session.destination.addJoinedWrites(of: arguments) {
             let tag = expect(parts: parts, .sum, .write)
             for part in 0..<parts { batch.delete(arguments[part + 1], tag: tag + UInt64(part)) }
@@ -225,6 +226,7 @@ struct GenericCommands: CommandHandlers {
             return batch.head(arguments[1], tag: expect(.flag, .read), consistency: consistency)
         }
         try requireTags(for: parts)
+        if SlicedKeys.start(.head, arguments, for: session) { return }
         let tag = expect(parts: parts, .sum, .read)
         for part in 0..<parts { batch.head(arguments[part + 1], tag: tag + UInt64(part), consistency: consistency) }
         batch.joinLast(parts)

@@ -225,7 +225,7 @@ struct StringCommands: CommandHandlers {
         for index in 1...parts { _ = try key(arguments, index) }
         try requireOneSlotIfRedirecting(arguments)
         try requireTags(for: parts)
-        if SlicedGets.start(arguments, for: session) { return }
+        if SlicedKeys.start(.get, arguments, for: session) { return }
         let tag = expect(parts: parts, .values, .read)
         for part in 0..<parts { batch.get(arguments[part + 1], tag: tag + UInt64(part), consistency: consistency) }
         batch.joinLast(parts)
@@ -244,6 +244,7 @@ struct StringCommands: CommandHandlers {
         else {
             throw RESPError(ClientSession.deniedError)
         }
+        if SlicedKeys.start(.put, arguments, for: session) { return }
         try session.destination.addJoinedWrites(of: arguments) {
             let tag = expect(parts: parts, .allOK, .write)
             for part in 0..<parts {

@@ -47,7 +47,7 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
 
     init(_ order: ScriptOrder, _ session: RedisSession, _ sequence: UInt64) {
         (self.order, self.session, self.sequence) = (order, session, sequence)
-        placement = ScriptPlacement(keyCount: order.words.keyCount)
+        placement = ScriptPlacement(keyCount: order.words.keyCount, argumentCount: order.words.argumentCount)
         room = AnswerRoom(for: order.script, session.shared.settings.replies, session.shared.scriptSenders)
     }
 

@@ -64,6 +64,7 @@ struct ScriptPlacement {
 
     /// The number of keys that were passed to the script.
     private let keyCount: Int
+    private let argumentCount: Int
     private var conflicts = 0
     private var hasHadThread = false
     private var isAtLeader = false
@@ -75,7 +76,7 @@ struct ScriptPlacement {
     /// The feature level that the script has turned out to need; 0 if any level will do.
     private(set) var featureLevel: UInt8 = 0
 
-    init(keyCount: Int) { self.keyCount = keyCount }
+    init(keyCount: Int, argumentCount: Int = 0) { (self.keyCount, self.argumentCount) = (keyCount, argumentCount) }
 
     /// Chooses where the script runs first.
     ///
@@ -87,9 +88,11 @@ struct ScriptPlacement {
         prefersHere: Bool,
         slot: @autoclosure () -> Slot?
     ) -> Place {
-        guard keyCount > 0 else { return .hereWithoutKeys }
+        // Lua takes all arguments in one step, which no limit on instructions interrupts.
+        let hasManyArguments = isUpgraded && !Limit.stepKeys.admits(argumentCount)
+        guard keyCount > 0 || hasManyArguments else { return .hereWithoutKeys }
         writesHere = prefersHere || !isUpgraded
-        let wouldMove = isUpgraded && history.neededLeader || history.preferredLeader && !writesHere
+        let wouldMove = hasManyArguments || isUpgraded && history.neededLeader || history.preferredLeader && !writesHere
         if !wouldMove, Limit.loopScriptKeys.admits(keyCount), let slot = slot() { return .here(slot) }
         isAtLeader = true
         return .leader

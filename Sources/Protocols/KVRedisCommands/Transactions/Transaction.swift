@@ -7,18 +7,8 @@ struct Transaction: CommandHandlers {
     struct State {
         fileprivate var queue: CommandQueue?
         fileprivate var watch = WatchedKeys()
-        fileprivate var translation: Translation?
+        fileprivate var translation: SlicedExec?
     }
-
-    /// The requests of a long transaction's first commands, which are made in the turns before EXEC runs.
-    fileprivate final class Translation {
-        var requests = RequestBatch()
-        var capture: Capture?
-        var commandCount = 0
-    }
-
-    /// How many bytes of queued commands are translated in one turn.
-    private static let sliceBytes = 1 << 20
 
     let session: RedisSession
     private var state: State {
@@ -170,27 +160,16 @@ struct Transaction: CommandHandlers {
     /// Translates a slice of a long transaction; returns false if EXEC must wait for a later turn.
     @inline(never)
     func isReadyForExec() -> Bool {
-        guard queuedBytes > 2 * Self.sliceBytes, let queue = state.queue, !queue.isRefused else { return true }
+        guard queuedBytes > 2 * SlicedExec.sliceBytes, let queue = state.queue, !queue.isRefused else { return true }
         guard !session.pipeline.isBusy else { return false }
         // Only plain commands leave the session as it is while they are translated.
         guard state.translation != nil || queue.commands.allSatisfy({ session.table.entries[$0.index].isPlain }) else {
             return true
         }
         session.pipeline.submitBatch()
-        let ahead = state.translation ?? Translation()
-        guard ahead.commandCount < queue.commands.count, ahead.capture?.refusal == nil else { return true }
-        batch.swapRequests(with: &ahead.requests)
-        if ahead.capture == nil { batch.reserve(requests: queue.commands.count, bytes: byteCount) }
-        let capture = ahead.capture ?? beginCapture(checking: state.watch)
-        var bytes = 0
-        for command in queue.commands[ahead.commandCount...] {
-            guard bytes < Self.sliceBytes, capture.refusal == nil else { break }
-            session.destination.run(command, capture)
-            command.withArguments { bytes += CommandQueue.size($0) }
-            ahead.commandCount += 1
-        }
-        batch.swapRequests(with: &ahead.requests)
-        (ahead.capture, state.translation) = (capture, ahead)
+        let ahead = state.translation ?? SlicedExec(queue, in: session) { beginCapture(checking: state.watch) }
+        state.translation = ahead
+        guard ahead.translateSlice(of: queue, in: session) else { return true }
         session.markDirty()
         return false
     }

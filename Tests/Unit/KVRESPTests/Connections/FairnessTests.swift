@@ -45,6 +45,30 @@ import Testing
         #expect(isRight)
     }
 
+    @Test(arguments: ["0", "3"])
+    func `an MSET, EXISTS and DEL that take several turns keep their places in a pipeline`(database: String) throws {
+        let harness = try RESPHarness()
+        _ = try harness.call("SELECT", database)
+        let keys = (0..<20_000).map { "k\($0)" }
+        let commands = [
+            ["SET", "k19999", "old"], ["MSET"] + keys.flatMap { [$0, $0] }, ["GET", "k19999"],
+            ["EXISTS", "absent"] + keys, ["DEL", "absent"] + keys.dropFirst(), ["EXISTS", "k0", "k19999"],
+        ]
+        #expect(
+            try harness.send(commands.flatMap { encode($0) })
+                == "+OK\r\n+OK\r\n$6\r\nk19999\r\n:20000\r\n:19999\r\n:1\r\n"
+        )
+    }
+
+    @Test(arguments: [(260, "+OK"), (280, "-ERR")])
+    func `a sliced MSET that outgrows an entry runs whole, or is refused whole`(length: Int, reply: String) throws {
+        let harness = try upgraded()
+        let value = String(repeating: "v", count: length)
+        let many = encode(["MSET"] + (0..<60_000).flatMap { ["k\($0)", value] })
+        let lines = try harness.send(many + encode(["EXISTS", "k0", "k59999"])).split(separator: "\r\n")
+        #expect(lines.map { $0.prefix(4) } == [reply[...], reply == "+OK" ? ":2" : ":0"])
+    }
+
     @Test(arguments: [false, true])
     func `an EXEC that takes several turns runs whole, unless a watched key has changed`(isChanged: Bool) throws {
         let harness = try upgraded()

@@ -20,6 +20,7 @@ struct CaptureWriter {
 
     /// Takes the reply to the next request.
     mutating func take(_ reply: borrowing Reply, to output: inout ByteBuffer) {
+        if let aggregate { return take(reply, into: aggregate, to: &output) }
         writeAnswers(to: &output)
         guard index < parts.count else {
             hasSurplus = true
@@ -29,16 +30,24 @@ struct CaptureWriter {
         if let detail = parts[index].detail {
             output.write(reply, as: shape, detail, isRESP3: isRESP3) { time }
         } else if shape == .sum || shape == .values || shape == .allOK {
-            let aggregate = aggregate ?? Aggregate(parts: parts[index].requests, keepsValues: shape == .values)
-            // The transaction or script has already limited the size of these replies.
-            aggregate.take(part: taken, reply, bytesMax: .max)
-            (self.aggregate, taken) = (aggregate, taken + 1)
-            guard aggregate.remaining == 0 else { return }
-            output.write(aggregate, as: shape, isRESP3: isRESP3) { time }
-            (self.aggregate, taken) = (nil, 0)
+            let first = Aggregate(parts: parts[index].requests, keepsValues: shape == .values)
+            aggregate = first
+            return take(reply, into: first, to: &output)
         } else {
             output.write(reply, as: shape, isRESP3: isRESP3) { time }
         }
+        endPart(in: output, from: start)
+    }
+
+    /// Takes one of a command's several replies, and writes the command's reply after the last.
+    private mutating func take(_ reply: borrowing Reply, into replies: Aggregate, to output: inout ByteBuffer) {
+        // The transaction or script has already limited the size of these replies.
+        replies.take(part: taken, reply, bytesMax: .max)
+        taken += 1
+        guard replies.remaining == 0 else { return }
+        let (start, time) = (output.writerIndex, time)
+        output.write(replies, as: parts[index].shape, isRESP3: isRESP3) { time }
+        (aggregate, taken) = (nil, 0)
         endPart(in: output, from: start)
     }
 

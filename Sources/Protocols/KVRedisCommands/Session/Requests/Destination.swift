@@ -184,12 +184,14 @@ struct Destination: SessionPart {
 
     /// Combines the batch's requests from index `first` on into one transaction.
     ///
-    /// If `mayBeView` is true, a read-only transaction may bypass the log.
+    /// If `mayBeView` is true, a read-only transaction may bypass the log. `reusing` is the command's reply slot, if it
+    /// has taken one in an earlier turn.
     func submitCapture(
         _ capture: Capture,
         from first: Int,
         in stamp: SessionStamp?,
-        mayBeView: Bool
+        mayBeView: Bool,
+        reusing reserved: UInt64? = nil
     ) throws(RESPError) {
         let count = batch.items.count - first
         guard count > 0 || capture.actions.isEmpty else {
@@ -231,7 +233,9 @@ struct Destination: SessionPart {
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.capture = capture
         let isView = route == .transaction && mayBeView && capture.changesNothing
-        let tag = expect(.transaction, isView ? .read : .write, detail)
+        let access: PendingReply.Access = isView ? .read : .write
+        if let reserved { session.pipeline.reuse(reserved, as: .transaction, access, requestCount: 1, detail) }
+        let tag = reserved.map { $0 << 20 } ?? expect(.transaction, access, detail)
         if route == .transaction || stamp != nil {
             // Joining cannot fail, because all keys are in one slot.
             _ = batch.joinAsTransaction(from: first, flags: isView ? .allOrNothing : [], tag: tag)
@@ -290,13 +294,27 @@ struct Destination: SessionPart {
         state.capture = whole
         add()
         state.capture = nil
-        let isLong = batch.outgrowsJoining(from: first)
-        let hasUpload = (0..<arguments.count).contains { session.uploads.length(ofReference: arguments[$0]) != nil }
-        if isLong ? bytes <= shared.settings.argumentBytesMax : hasUpload {
+        guard !batch.outgrowsJoining(from: first) else {
+            return try submitLong(whole, from: first, argumentBytes: bytes)
+        }
+        if (0..<arguments.count).contains(where: { session.uploads.length(ofReference: arguments[$0]) != nil }) {
             return try submitCapture(whole, from: first, in: nil, mayBeView: false)
         }
         batch.removeItems(from: first)
-        guard !isLong else { throw .overAtomicBytes("the command", shared.settings.argumentBytesMax) }
         add()
+    }
+
+    /// Sends the captured writes of one command as a transaction, because they are too long to be joined.
+    func submitLong(
+        _ whole: Capture,
+        from first: Int,
+        argumentBytes: Int,
+        reusing reserved: UInt64? = nil
+    ) throws(RESPError) {
+        guard argumentBytes <= shared.settings.argumentBytesMax else {
+            batch.removeItems(from: first)
+            throw .overAtomicBytes("the command", shared.settings.argumentBytesMax)
+        }
+        try submitCapture(whole, from: first, in: nil, mayBeView: false, reusing: reserved)
     }
 }

@@ -308,6 +308,8 @@ struct Pipeline: SessionPart {
             if isExec(entry, arguments), !session.transaction.isReadyForExec() { return .later }
             if session.transaction.onlyReads { order = .read }
         }
+        // `SlicedKeys` needs the connection to itself.
+        if arguments.count > Limit.stepKeys.builtIn, isBusy { return .later }
         guard order == .read else {
             let isEarly = hasReadsInFlight || session.sequencer.isActive
             return isEarly && !mayDispatchEarly(entry, arguments) ? .later : guardedTurn(of: index, entry, arguments)
@@ -350,6 +352,21 @@ struct Pipeline: SessionPart {
         let sequence = session.replies.takeSlot(.custom, .none)
         holdCommands(until: sequence)
         return sequence
+    }
+
+    /// Lets a slot from `expectCustom` take the replies to the batch's last requests instead.
+    func reuse(
+        _ sequence: UInt64,
+        as shape: ReplyShape,
+        _ access: PendingReply.Access,
+        requestCount: Int,
+        _ detail: Aggregate
+    ) {
+        state.requestsInFlight -= 1
+        countBatched(requestCount, access)
+        session.replies[sequence].shape = shape
+        session.replies[sequence].access = access
+        session.replies[aggregateOf: sequence] = detail
     }
 
     /// Counts a reply that comes in parts as a read in flight, so that later writes wait for its last part.

@@ -46,7 +46,7 @@ struct LimitFocus {
         case .entryRowBytes, .transactionReplyBytes, .homeTransactionBytes, .homeTransactionReplyBytes,
             .entryTransactions:
             (keyKind, favourite) = (.string, .transaction)
-        case .viewPartBytes, .homeViewBytes: (keyKind, favourite) = (.string, .command)
+        case .viewPartBytes, .homeViewBytes, .stepKeys: (keyKind, favourite) = (.string, .command)
         case .linkReplyBytes, .directReplyBytes, .directViewKeys, .homeViewKeys:
             (keyKind, favourite) = (.string, .reads)
         case .workingBytes: (needsGroups, keyKind) = (true, .string)
