@@ -183,6 +183,7 @@ final class NodeMetrics: Sendable {
         registry.counter(.raftMessagesRefusedTotal, id, "damaged").set(group.damagedMessages)
         registry.counter(.raftMessagesRefusedTotal, id, "stray").set(group.strayMessages)
         registry.counter(.raftLeaseReadsTotal, id).set(group.leaseReads)
+        registry.counter(.raftReadsPastSlowEntriesTotal, id).set(group.readsPastSlowEntries)
         registry.counter(.raftFollowerReadsTotal, id).set(group.readsAtFollower)
         registry.counter(.raftFollowerReadsForwardedTotal, id).set(group.readsPassedToLeader)
         registry.counter(.writeStallSecondsTotal, id).set(group.stalledNanoseconds)

@@ -17,7 +17,7 @@ extension Metric {
         .raftBatchEntries, .levelFileCount, .levelSizeBytes, .flushesTotal, .compactionsTotal, .logCutsTotal,
         .tables, .tableBytes, .snapshotsInstalledTotal, .processCPU, .processResidentBytes, .processOpenDescriptors,
         .processStartTime, .buildInfo, .raftLeaderChangesTotal, .raftMessagesRefusedTotal, .raftLeaseReadsTotal,
-        .raftFollowerReadsTotal, .raftFollowerReadsForwardedTotal,
+        .raftFollowerReadsTotal, .raftFollowerReadsForwardedTotal, .raftReadsPastSlowEntriesTotal,
         .directReadsTotal,
         .directReadsReturnedTotal,
         .repeatedReadsTotal, .openAnswers, .openAnswersBytes, .openAnswersDelayedTotal, .openAnswersExpiredTotal,

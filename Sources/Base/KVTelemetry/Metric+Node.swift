@@ -15,6 +15,12 @@ extension Metric {
         labels: [.group, .reason],
         help: "Raft messages dropped because they were corrupt or misdirected."
     )
+    package static let raftReadsPastSlowEntriesTotal = Metric(
+        "raft_reads_past_slow_entries_total",
+        .counter,
+        labels: [.group],
+        help: "Linearizable reads that did not wait for a slow entry, because it could not change their keys."
+    )
     package static let raftLeaseReadsTotal = Metric(
         "raft_lease_reads_total",
         .counter,

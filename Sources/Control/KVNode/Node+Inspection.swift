@@ -64,6 +64,7 @@ extension Node {
 
     /// How many reads were served by lease since the process started.
     package var leaseReads: Int { core.groups.sorted.reduce(0) { $0 + Int($1.leaseReads) } }
+    package var readsPastSlowEntries: Int { core.groups.sorted.reduce(0) { $0 + Int($1.readsPastSlowEntries) } }
 
     /// How many linearizable reads this node's followers have accepted since the process started.
     package var readsAtFollowers: Int { core.groups.sorted.reduce(0) { $0 + Int($1.readsAtFollower) } }

@@ -21,6 +21,7 @@ package struct SimulationTotals: Sendable {
     package var lags = 0
     /// Reads that were served by lease.
     package var leaseReads = 0
+    package var readsPastSlowEntries = 0
     package var followerReads = 0
     /// Jobs that groups ran on their event loops.
     package var loopJobs = 0
@@ -116,6 +117,7 @@ package struct SimulationTotals: Sendable {
         pauses += other.pauses
         lags += other.lags
         leaseReads += other.leaseReads
+        readsPastSlowEntries += other.readsPastSlowEntries
         followerReads += other.followerReads
         loopJobs += other.loopJobs
         inlineReads += other.inlineReads
@@ -298,6 +300,7 @@ package struct SimulationTotals: Sendable {
             ("keys found expired", expired),
             ("elections", elections),
             ("reads by lease", leaseReads), ("reads at followers", followerReads),
+            ("reads past slow entries", readsPastSlowEntries),
             ("lags", lags), ("crashes", crashes), ("pauses", pauses), ("cuts", cuts),
             ("one-way cuts", oneWayCuts),
             ("jobs on loops", loopJobs), ("blocks read inline", inlineReads),
@@ -367,6 +370,7 @@ extension SimulationTotals {
                 logCuts += Int(storage.logCuts)
                 snapshots += Int(storage.snapshotsInstalled)
                 leaseReads += host.node?.leaseReads ?? 0
+                readsPastSlowEntries += host.node?.readsPastSlowEntries ?? 0
                 followerReads += host.node?.readsAtFollowers ?? 0
                 loopJobs += host.node?.loopJobs ?? 0
                 inlineReads += host.node?.inlineReads ?? 0

@@ -56,6 +56,7 @@ extension GroupReplica {
     package var strayMessages: UInt64 { counters.strayMessages }
     package var stalledTicks: UInt64 { counters.stalledTicks }
     package var leaseReads: UInt64 { counters.leaseReads }
+    package var readsPastSlowEntries: UInt64 { counters.readsPastSlowEntries }
     package var readsAtFollower: UInt64 { counters.readsAtFollower }
     package var readsPassedToLeader: UInt64 { counters.readsPassedToLeader }
     package var programsRun: UInt64 { counters.programs }

@@ -100,6 +100,7 @@ package final class MetricsCollector: @unchecked Sendable {
                 damagedMessages: group.damagedEntriesReceived,
                 strayMessages: group.strayMessages,
                 leaseReads: group.leaseReads,
+                readsPastSlowEntries: group.readsPastSlowEntries,
                 readsAtFollower: group.readsAtFollower,
                 readsPassedToLeader: group.readsPassedToLeader,
                 stalledNanoseconds: group.stalledTicks * core.settings.group.tickNanoseconds,

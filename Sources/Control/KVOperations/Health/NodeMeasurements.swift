@@ -20,6 +20,7 @@ package struct NodeMeasurements: Sendable {
         /// Messages that the Raft core rejected.
         package var strayMessages: UInt64
         package var leaseReads: UInt64
+        package var readsPastSlowEntries: UInt64
         package var readsAtFollower: UInt64
         package var readsPassedToLeader: UInt64
         /// The total time for which proposals were paused because storage was behind.

@@ -203,7 +203,7 @@ extension Request {
 
 extension Operation {
     /// Whether the operation is allowed in a view, which is a read-only transaction.
-    var isOfViews: Bool { self == .get || self == .head || self == .check || self == .collectionRead }
+    package var isOfViews: Bool { self == .get || self == .head || self == .check || self == .collectionRead }
 
     package var mayBeInTransaction: Bool {
         (rawValue <= Self.check.rawValue && !isKeyless) || self == .collectionWrite

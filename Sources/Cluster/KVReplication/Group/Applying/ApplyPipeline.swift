@@ -23,6 +23,8 @@ struct ApplyPipeline {
     }
 
     static let retryNanoseconds: UInt64 = 1_000_000_000
+    /// How long reads wait for an entry before it counts as slow; looking into the entries would delay quick ones.
+    private static let slowNanoseconds: UInt64 = 10_000_000
     private static let retriesMax = 30
     private static let quarantineNanosecondsMin: UInt64 = 5_000_000_000
     private static let quarantineNanosecondsMax: UInt64 = 320_000_000_000
@@ -46,6 +48,7 @@ struct ApplyPipeline {
     private(set) var items: [RequestBatch.Item] = []
     /// The bytes of entries that `GroupLoops` has already applied in this turn.
     var bytesInRounds = 0
+    private var unapplied: UnappliedChanges?
     var brake = ApplyBrake()
     var deferral = ApplyDeferral()
 
@@ -99,6 +102,15 @@ struct ApplyPipeline {
         guard number == wait else { return false }
         isBlocked = false
         return true
+    }
+
+    /// Describes the queued entries if the oldest one has kept reads waiting for some time; nil otherwise.
+    mutating func changesOfSlowEntries(in group: GroupID, now: UInt64) -> UnappliedChanges? {
+        guard isBlocked, !isInstalling, let first = queue.first?.index else { return nil }
+        if unapplied?.first != first { unapplied = UnappliedChanges(from: first, since: now) }
+        guard let since = unapplied?.since, now >= since + Self.slowNanoseconds else { return nil }
+        unapplied?.extend(over: queue, of: group)
+        return unapplied
     }
 
     mutating func failed(with error: any Error) -> Recovery {

@@ -7,6 +7,7 @@ struct ReplicaCounters: Sendable {
     /// How many storage checks found that writes had to wait for flushes; a check runs at each tick and flush.
     var stalledTicks: UInt64 = 0
     var leaseReads: UInt64 = 0
+    var readsPastSlowEntries: UInt64 = 0
     /// Linearizable reads that this replica has accepted as a follower.
     var readsAtFollower: UInt64 = 0
     var readsPassedToLeader: UInt64 = 0

@@ -42,6 +42,7 @@ extension GroupReplica {
 
     /// Serves the confirmed reads whose read index has been applied; stops after `readBytesMax` bytes of replies.
     func serveReads() {
+        if pipeline.isPaused, reads.count > 0 { letReadsPassSlowEntry() }
         var bytes = 0
         while stopReason == nil, !isQuarantined, bytes < settings.readBytesMax,
             var batch = reads.takeServable(applied: core.log.applied)
@@ -61,6 +62,18 @@ extension GroupReplica {
         if lockedPipelinesState.isActive, bytes < settings.readBytesMax { lockedPipelines.review() }
         if barriers.count > 0 { passBarriers() }
         if !expiryReads.isEmpty { retryExpiryReads() }
+    }
+
+    /// Stops reads from waiting for entries that cannot change their results.
+    @inline(never)
+    private func letReadsPassSlowEntry() {
+        guard shards != nil, stopReason == nil, !isQuarantined,
+            let changes = pipeline.changesOfSlowEntries(in: id, now: host.clock.monotonicNanoseconds),
+            changes.first == core.log.applied + 1
+        else { return }
+        let (count, views) = reads.advance(past: changes, applied: core.log.applied)
+        counters.readsPastSlowEntries += UInt64(count)
+        for var batch in views { passViewRequests(of: &batch) }
     }
 
     /// Serves a read from whatever this replica has applied.

@@ -41,6 +41,8 @@ struct PendingReads {
         var leaderTime: UInt64?
         /// Whether the reads have already waited, as a `ViewRequest`.
         var isResumed = false
+        /// Whether `advance` has found that these reads must wait for their index.
+        fileprivate var mustWait = false
 
         var isEmpty: Bool { items.isEmpty && viewRequests.isEmpty }
         var readCount: Int { viewRequests.reduce(items.count) { $0 + $1.readCount } }
@@ -156,16 +158,13 @@ struct PendingReads {
         let hasJoined = confirmed.changeLast(at: barrier.index) { batch in
             guard batch.isResumed, batch.leaderTime == barrier.leaderTime else { return false }
             batch.add(request, origin: origin)
+            batch.mustWait = false
             return true
         }
         guard !hasJoined else { return }
-        var batch = Batch(
-            began: now,
-            confirmed: now,
-            index: barrier.index,
-            leaderTime: barrier.leaderTime,
-            isResumed: true
-        )
+        var batch = Batch()
+        (batch.began, batch.confirmed, batch.index) = (now, now, barrier.index)
+        (batch.leaderTime, batch.isResumed) = (barrier.leaderTime, true)
         batch.add(request, origin: origin)
         confirmed.add(batch, at: barrier.index)
     }
@@ -237,6 +236,37 @@ struct PendingReads {
         let batches = confirmed.take { $0.isOfFollower && $0.index > applied && $0.confirmed <= time }
         count -= batches.reduce(0) { $0 + $1.readCount }
         return batches
+    }
+
+    /// Makes the confirmed reads servable at `applied` whose results the unapplied entries cannot change.
+    ///
+    /// Returns their number, and batches with only view requests; those name no keys, so they must be handed back.
+    mutating func advance(past changes: UnappliedChanges, applied: LogIndex) -> (count: Int, views: [Batch]) {
+        var (advancedCount, views) = (0, [Batch]())
+        for whole in confirmed.take(where: { !$0.mustWait && $0.index > applied && $0.index <= changes.last }) {
+            var (early, late, onlyViews) = (whole, whole, whole)
+            (early.items, early.viewRequests, early.index) = ([], [], applied)
+            (late.items, late.viewRequests, late.mustWait) = ([], [], true)
+            onlyViews.items = []
+            // A caller's reads keep their order.
+            var heldCallers: Set<ObjectIdentifier> = []
+            whole.bytes.withUnsafeBytes { buffer in
+                for read in whole.items {
+                    let caller = ObjectIdentifier(read.origin.sink)
+                    if !heldCallers.contains(caller), changes.spare(read.request(in: buffer)) {
+                        early.items.append(read)
+                    } else {
+                        heldCallers.insert(caller)
+                        late.items.append(read)
+                    }
+                }
+            }
+            for batch in [early, late] where !batch.isEmpty { confirmed.add(batch, at: batch.index) }
+            if !onlyViews.isEmpty { views.append(onlyViews) }
+            count -= onlyViews.readCount
+            advancedCount += early.items.count
+        }
+        return (advancedCount, views)
     }
 
     func servableCount(applied: LogIndex) -> Int {

@@ -3,10 +3,10 @@ import KVRaft
 package import KVRequests
 package import KVShard
 
-/// The proof that a replica has applied every write that was acknowledged before some reads arrived.
+/// The proof that `index` covers every write that was acknowledged before some reads arrived.
 package struct PassedBarrier: Sendable {
     package let group: GroupID
-    /// The index of the published shards; a read that is handed back must not see less, even on a rebuilt replica.
+    /// A read that is handed back must not see less than this index, even on a rebuilt replica.
     let index: LogIndex
     /// The time that the leader gave to a follower; nil at a leader.
     let leaderTime: UInt64?
@@ -48,7 +48,7 @@ package struct ViewRequest {
 
 /// Publishes the shards of a replica, at a moment between two entries.
 package struct ShardPublisher {
-    /// Nil if replies need their timestamps shifted, which only the replica does.
+    /// Nil if only the replica can serve the reads, for example because replies need their timestamps shifted.
     fileprivate let shards: ShardGroupMachine?
     fileprivate let wallTime: UInt64
     fileprivate let plantedBugs: PlantedBugs
@@ -84,17 +84,19 @@ extension GroupReplica {
         reads.add(request, origin: origin, after: barrier, now: host.clock.monotonicNanoseconds)
     }
 
-    /// Answers the view requests of a batch whose index is applied, and removes them from the batch.
+    /// Answers the view requests of a confirmed batch, and removes them from the batch.
+    ///
+    /// If its index is not applied yet, no shard is published, so the reads come back through `resume`.
     func passViewRequests(of batch: inout PendingReads.Batch) {
         guard !batch.viewRequests.isEmpty else { return }
         let barrier = PassedBarrier(
             group: id,
-            index: core.log.applied,
+            index: max(core.log.applied, batch.index),
             leaderTime: batch.leaderTime,
             isByLease: batch.isByLease
         )
         let publisher = ShardPublisher(
-            shards: millisecondsAhead == 0 ? shards : nil,
+            shards: millisecondsAhead == 0 && batch.index <= core.log.applied ? shards : nil,
             wallTime: batch.leaderTime ?? logTime,
             plantedBugs: settings.plantedBugs
         )
