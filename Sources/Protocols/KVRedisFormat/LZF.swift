@@ -56,7 +56,7 @@ enum LZF {
             output.withUnsafeMutableBufferPointer { output in
                 _ = input.withUnsafeBufferPointer { expand($0, into: output.baseAddress, after: start) }
             }
-            (window, unread) = (output.suffix(Self.distanceMax), Array(input[size.read...]))
+            (window, unread) = (Array(output[max(0, output.count - Self.distanceMax)...]), Array(input[size.read...]))
             return Array(output[start...])
         }
     }
