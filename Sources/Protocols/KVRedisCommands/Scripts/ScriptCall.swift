@@ -402,7 +402,11 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
                 program.append(to: &bytes, withSource: hasSource)
             }
         }
-        if let key { key.withUnsafeBytes(add) } else { order.visitStoredKeys(first: 1, add) }
+        if key == nil, order.words.keyCount > 0 {
+            order.visitStoredKeys(first: 1, add)
+        } else {
+            (key ?? []).withUnsafeBytes(add)
+        }
         try session.scripts.requireRoom(forProgramOf: batch.bytes.count - start)
         batch.requireForLast(placement.featureLevel)
         attempt = (key, batch.items[0].slot, hasSource)

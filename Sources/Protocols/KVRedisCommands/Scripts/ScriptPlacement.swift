@@ -27,7 +27,7 @@ struct ScriptPlacement {
         case hereWithoutKeys
         /// The script runs on the event loop once its keys have been read; all of them are in the given slot.
         case here(Slot)
-        /// The script runs on the leader of the group that owns its first key.
+        /// The script runs on the leader of the group that owns its first key, or else the empty key.
         case leader
     }
 

@@ -69,6 +69,12 @@ import Testing
         #expect(lines.map { $0.prefix(4) } == [reply[...], reply == "+OK" ? ":2" : ":0"])
     }
 
+    @Test(arguments: [["0"], ["1", "k"]])
+    func `a script gets all of very many arguments`(keys: [String]) throws {
+        let script = encode(["EVAL", "return #ARGV"] + keys + (0..<20_000).map { "\($0)" })
+        #expect(try upgraded().send(script) == ":20000\r\n")
+    }
+
     @Test(arguments: [false, true])
     func `an EXEC that takes several turns runs whole, unless a watched key has changed`(isChanged: Bool) throws {
         let harness = try upgraded()
