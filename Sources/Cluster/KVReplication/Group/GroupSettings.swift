@@ -47,6 +47,8 @@ package struct GroupSettings: Sendable {
     ///
     /// A write that is already logged fails with "outcome unknown", and a read fails with "timeout".
     package var requestTimeoutNanoseconds: UInt64 = 5_000_000_000
+    /// How long reads wait for an entry before they try to pass it; looking into quick entries would only delay them.
+    package var slowEntryNanoseconds: UInt64 = 10_000_000
     /// The limit on bytes applied in one turn; at least one entry is applied.
     package var applyBytesMax = 64 * 1024
     /// The limit on bytes of values returned in one turn; at least one read is served.

@@ -19,10 +19,13 @@ extension [RequestBatch.Item] {
     /// can be joined only to its direct predecessor, and queues accept or refuse the two together.
     mutating func joinByGroup(_ group: (Slot) -> GroupID) {
         for run in chains(where: { _ in true }) {
-            let sorted = self[run].map { (item: $0, group: group($0.slot)) }.sorted { $0.group < $1.group }
-            for (offset, next) in sorted.enumerated() {
-                self[run.lowerBound + offset] = next.item
-                self[run.lowerBound + offset].joinsPrevious = offset > 0 && sorted[offset - 1].group == next.group
+            // Each number is a group and a position, because sorting the items themselves is slow.
+            let items = Array(self[run])
+            var order = items.indices.map { UInt64(group(items[$0].slot).rawValue) << 32 | UInt64($0) }
+            order.sort()
+            for (offset, next) in order.enumerated() {
+                self[run.lowerBound + offset] = items[Int(next & 0xffff_ffff)]
+                self[run.lowerBound + offset].joinsPrevious = offset > 0 && order[offset - 1] >> 32 == next >> 32
             }
         }
     }

@@ -117,6 +117,7 @@ struct SessionPlan: Sendable {
         if !shrinksLimits, random.chance(0.25) { settings.group.atomicLimits.bytesMax = size(2 << 10, 8 << 10) }
         if !shrinksLimits, random.chance(0.15) { settings.group.atomicLimits.readBytesMax = size(4 << 10, 32 << 10) }
         if !shrinksLimits, random.chance(0.2) { settings.group.atomicLimits.working.bytesMax = size(8 << 10, 64 << 10) }
+        if shrinksLimits { settings.group.slowEntryNanoseconds = 0 }
         // An entry must hold one part of a large write.
         for bytes in [Limit.entryRowBytes, .entryPageBytes].compactMap({ limits.values[$0] }) {
             settings.group.atomicLimits.partBytes = min(settings.group.atomicLimits.partBytes, bytes / 2)

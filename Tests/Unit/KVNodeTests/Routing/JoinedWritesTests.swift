@@ -50,6 +50,27 @@ import Testing
         #expect(sent == expected)
     }
 
+    @Test func `leave room for other clients while they are forwarded`() {
+        var proxies = OutgoingProxies(countMax: 20, firstID: 1)
+        let (origin, item) = (Origin(sink: Nobody(), tag: 0, deadline: 9), Self.batch.items[0])
+        Self.batch.bytes.withUnsafeBytes { bytes in
+            let request = RoutedRequest(bytes: bytes, item: item, shard: ShardID(0), epoch: Epoch(1))
+            let hasRoom = [81, 81].map { count in
+                for number in 0..<count {
+                    proxies.add(
+                        request,
+                        origin: origin,
+                        target: NodeID(2),
+                        group: GroupID(1),
+                        joinsPrevious: number > 0
+                    )
+                }
+                return proxies.hasRoom(for: item)
+            }
+            #expect(hasRoom == [true, false])
+        }
+    }
+
     @Test func `are refused by a queue that holds too many bytes, until it has lost them`() throws {
         var waiting = WaitingRequests(countMax: 9, bytesMax: 1)
         var proxies = OutgoingProxies(countMax: 9, bytesMax: 1, firstID: 1)

@@ -23,8 +23,6 @@ struct ApplyPipeline {
     }
 
     static let retryNanoseconds: UInt64 = 1_000_000_000
-    /// How long reads wait for an entry before it counts as slow; looking into the entries would delay quick ones.
-    private static let slowNanoseconds: UInt64 = 10_000_000
     private static let retriesMax = 30
     private static let quarantineNanosecondsMin: UInt64 = 5_000_000_000
     private static let quarantineNanosecondsMax: UInt64 = 320_000_000_000
@@ -104,11 +102,11 @@ struct ApplyPipeline {
         return true
     }
 
-    /// Describes the queued entries if the oldest one has kept reads waiting for some time; nil otherwise.
-    mutating func changesOfSlowEntries(in group: GroupID, now: UInt64) -> UnappliedChanges? {
+    /// Describes the queued entries if the oldest one has kept reads waiting for `patience` nanoseconds; nil otherwise.
+    mutating func changesOfSlowEntries(in group: GroupID, patience: UInt64, now: UInt64) -> UnappliedChanges? {
         guard isBlocked, !isInstalling, let first = queue.first?.index else { return nil }
         if unapplied?.first != first { unapplied = UnappliedChanges(from: first, since: now) }
-        guard let since = unapplied?.since, now >= since + Self.slowNanoseconds else { return nil }
+        guard let since = unapplied?.since, now >= since + patience else { return nil }
         unapplied?.extend(over: queue, of: group)
         return unapplied
     }

@@ -68,7 +68,11 @@ extension GroupReplica {
     @inline(never)
     private func letReadsPassSlowEntry() {
         guard shards != nil, stopReason == nil, !isQuarantined,
-            let changes = pipeline.changesOfSlowEntries(in: id, now: host.clock.monotonicNanoseconds),
+            let changes = pipeline.changesOfSlowEntries(
+                in: id,
+                patience: settings.slowEntryNanoseconds,
+                now: host.clock.monotonicNanoseconds
+            ),
             changes.first == core.log.applied + 1
         else { return }
         let (count, views) = reads.advance(past: changes, applied: core.log.applied)

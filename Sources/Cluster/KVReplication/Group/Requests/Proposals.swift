@@ -55,6 +55,9 @@ struct Proposals {
             return true
         }
 
+        /// Whether all requests are joined to each other, so that they cannot be divided.
+        var isOneRun: Bool { items.dropFirst().allSatisfy { $0.joinsPrevious } }
+
         /// Splits this batch into several entries.
         ///
         /// Requests that are joined to each other must stay in one entry. If they might not all fit into the current
@@ -230,7 +233,7 @@ struct Proposals {
         recallLent()
         guard var filled = filling.popFirst() else { return nil }
         lastEntry = (filled.items.count, filled.entry.size)
-        if filled.mayOverflow, !plantedBugs.contains(.joinsFullEntry) {
+        if filled.mayOverflow, !filled.isOneRun, !plantedBugs.contains(.joinsFullEntry) {
             let parts = filled.divided()
             filling.prepend(contentsOf: Array(parts.dropFirst()))
             filled = parts[0]

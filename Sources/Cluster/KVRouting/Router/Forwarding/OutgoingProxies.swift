@@ -63,6 +63,8 @@ struct OutgoingProxies {
 
     /// The number of requests that are not yet sent or not yet answered.
     private(set) var count = 0
+    /// How many of those join the request before them.
+    private var joinedCount = 0
     private let countMax: Int
     /// The total size of the requests in all unsent and unanswered batches.
     private var byteCount = 0
@@ -76,8 +78,10 @@ struct OutgoingProxies {
     private var hasCaughtUp = false
 
     /// Whether there is room for a request; joined requests are all accepted or all refused.
+    ///
+    /// Eight joined requests count as one, so that the longest MSET or DEL leaves room for other clients.
     mutating func hasRoom(for item: RequestBatch.Item) -> Bool {
-        if !item.joinsPrevious { tookLast = count < countMax && byteCount < bytesMax }
+        if !item.joinsPrevious { tookLast = count - joinedCount / 8 * 7 < countMax && byteCount < bytesMax }
         return tookLast
     }
 
@@ -137,12 +141,14 @@ struct OutgoingProxies {
             batch = Batch(target: target, group: group, deadline: origin.deadline)
             if let filled = filling.updateValue(batch, forKey: key) { full.append(filled) }
         }
+        let isJoined = joinsPrevious && !batch.origins.isEmpty
+        if isJoined { joinedCount += 1 }
         byteCount -= batch.requests.bytes.count
         batch.requests.append(
             request.bytes,
             like: request.item,
             tag: UInt64(batch.origins.count),
-            joinsPrevious: joinsPrevious && !batch.origins.isEmpty
+            joinsPrevious: isJoined
         )
         byteCount += batch.requests.bytes.count
         batch.origins.append(origin)
@@ -195,6 +201,7 @@ struct OutgoingProxies {
         batch.open -= 1
         count -= 1
         let item = batch.requests.items[Int(position)]
+        if item.joinsPrevious { joinedCount -= 1 }
         if item.isWrite, outdated.contains(id) { noteOutdated(origin.sink, by: -1) }
         return (origin, item)
     }
@@ -237,6 +244,7 @@ struct OutgoingProxies {
         guard let batch = sent.removeValue(forKey: id) else { return nil }
         if outdated.remove(id) != nil { noteOutdated(batch, by: -1) }
         count -= batch.open
+        joinedCount -= zip(batch.origins, batch.requests.items).count { $0 != nil && $1.joinsPrevious }
         byteCount -= batch.requests.bytes.count
         return batch
     }
