@@ -152,6 +152,11 @@ package final class FakeService: KeyValueService {
 
     package var heldCount: Int { state.withLock { $0.held.count } }
 
+    /// The interests of the clients whose replies are held.
+    package var heldInterests: [ReadInterest] {
+        state.withLock { $0.held }.compactMap { $0.sink.interest(in: $0.tag) }
+    }
+
     /// Delivers the held replies, optionally in reverse order, and stops holding unless `keepHolding` is set.
     package func release(reversed: Bool = false, keepHolding: Bool = false) {
         var held = state.withLock { state in

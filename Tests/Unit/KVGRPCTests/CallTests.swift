@@ -203,6 +203,28 @@ import Testing
         }
     }
 
+    @Test func `the reads of a connection share a turn, and a cancelled one is dropped`() async throws {
+        try await GRPCHarness.run(Self.cancelOneOfTwoReads)
+    }
+
+    private static func cancelOneOfTwoReads(_ grpc: GRPCHarness) async throws {
+        grpc.service.hold()
+        let cancelled = Task { try await grpc.get("k").found }
+        let kept = Task { try await grpc.get("k").found }
+        while grpc.service.heldCount < 2 { try await Task.sleep(for: .milliseconds(1)) }
+        let interests = grpc.service.heldInterests
+        let clients = Set(interests.map { $0.client })
+        #expect(interests.count == 2 && clients.count == 1)
+
+        cancelled.cancel()
+        while !interests.contains(where: { $0.hasEnded }) { try await Task.sleep(for: .milliseconds(1)) }
+        let endedCount = interests.count { $0.hasEnded }
+        #expect(endedCount == 1)
+        grpc.service.release()
+        let isFound = try await kept.value
+        #expect(!isFound)
+    }
+
     @Test func `a listing comes whole, forwards and backwards, in messages of a bounded size`() async throws {
         var settings = GRPCSettings()
         settings.scanPageLimit = 7

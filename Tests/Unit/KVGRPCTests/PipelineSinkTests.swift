@@ -38,6 +38,14 @@ import Testing
         #expect(second?.first?.error.reason == "TOO_LARGE")
     }
 
+    @Test func `reads are dropped once the call has ended, but not when its input has`() throws {
+        let sink = makeSink(reads: 1)
+        let interest = try #require((sink as any ReplySink).interest(in: 0))
+        #expect(!interest.hasEnded)
+        sink.abandon()
+        #expect(interest.hasEnded)
+    }
+
     @Test func `a pipeline does not end while another thread builds its last answer`() async {
         let reply = OwnedReply(.found, value: [UInt8](repeating: 1, count: 4 << 20))
         for _ in 0..<20 {

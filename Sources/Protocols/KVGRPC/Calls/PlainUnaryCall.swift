@@ -11,13 +11,17 @@ import Synchronization
 /// Answers a unary `PlainCall` on the connection's event loop, without a task.
 ///
 /// SENDABLE: only that event loop uses the state, except for `plan`, which is constant while a reply is pending.
-final class PlainUnaryCall: CallHandler, ReplySink, @unchecked Sendable {
+final class PlainUnaryCall: CallHandler, ReplySink, Requester, @unchecked Sendable {
     private let call: PlainCall
     private let headers: HPACKHeaders
     private let session: ClientSession
     private let stream: CallStream
     private let opener: CallOpener
     private let eventLoop: any EventLoop
+    /// The call's connection.
+    let client: ObjectIdentifier
+    /// Whether the call was cancelled or has passed its deadline.
+    private let isAbandoned = Atomic(false)
     /// The memory reserved for the pending reply.
     private let charge = Mutex<ReplyCharge?>(nil)
     private var deadline: Scheduled<Void>?
@@ -33,7 +37,7 @@ final class PlainUnaryCall: CallHandler, ReplySink, @unchecked Sendable {
         _ opener: CallOpener
     ) {
         (self.call, self.headers, self.session, self.stream, self.opener) = (call, headers, session, stream, opener)
-        eventLoop = stream.connection.eventLoop
+        (eventLoop, client) = (stream.connection.eventLoop, ObjectIdentifier(stream.connection))
     }
 
     private var server: GRPCServerContext { opener.server }
@@ -52,6 +56,7 @@ final class PlainUnaryCall: CallHandler, ReplySink, @unchecked Sendable {
         plan = asked
         if let end = call.timeout?.end(from: stream.startedAt) {
             deadline = eventLoop.assumeIsolated().scheduleTask(deadline: end) { [self] in
+                isAbandoned.store(true, ordering: .relaxed)
                 finish(.failure(.deadline(isWrite: call.method.isWrite)))
             }
         }
@@ -63,7 +68,7 @@ final class PlainUnaryCall: CallHandler, ReplySink, @unchecked Sendable {
     // A submitted request still runs, and finishes in bounded time.
     func serverIsStopping() {}
 
-    func callWasCut() {}
+    func callWasCut() { isAbandoned.store(true, ordering: .relaxed) }
 
     // MARK: Serving
 
@@ -90,6 +95,8 @@ final class PlainUnaryCall: CallHandler, ReplySink, @unchecked Sendable {
         default: return nil
         }
     }
+
+    func hasAbandoned(_ tag: UInt64) -> Bool { isAbandoned.load(ordering: .relaxed) }
 
     func keep(_ charge: ReplyCharge, for tag: UInt64) { self.charge.withLock { $0 = charge } }
 

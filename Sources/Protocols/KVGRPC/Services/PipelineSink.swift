@@ -12,7 +12,7 @@ import Synchronization
 ///
 /// Replies may arrive on any thread. Both tasks must run on one event loop, because the writer submits the writes that
 /// have waited, and the reader's must not overtake them.
-final class PipelineSink: ReplySink {
+final class PipelineSink: ReplySink, Requester {
     /// Called once, on any thread, when the waiting side should try again.
     typealias Wake = @Sendable () -> Void
 
@@ -187,6 +187,8 @@ final class PipelineSink: ReplySink {
     }
 
     // MARK: The service's side
+
+    func hasAbandoned(_ tag: UInt64) -> Bool { state.withLock { $0.isAbandoned } }
 
     func demand(for tag: UInt64, bytes: Int) -> ReplyDemand {
         state.withLock { state in

@@ -182,8 +182,6 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
 
     package func connection(of tag: UInt64) -> UInt32? { max(1, UInt32(truncatingIfNeeded: info.id)) }
 
-    package func interest(in tag: UInt64) -> ReadInterest? { ReadInterest(of: self, in: tag) }
-
     package func hasAbandoned(_ tag: UInt64) -> Bool { tag < abandonedEnd.load(ordering: .relaxed) }
 
     package func demand(for tag: UInt64, bytes: Int) -> ReplyDemand {

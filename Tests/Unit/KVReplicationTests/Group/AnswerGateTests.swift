@@ -18,7 +18,6 @@ struct AnswerGateTests {
         init(abandoningBelow end: UInt64 = 0) { abandonedEnd = end }
 
         func complete(_ tag: UInt64, _ reply: borrowing Reply) {}
-        func interest(in tag: UInt64) -> ReadInterest? { ReadInterest(of: self, in: tag) }
         func hasAbandoned(_ tag: UInt64) -> Bool { tag < abandonedEnd }
     }
 
