@@ -8,17 +8,17 @@ import Testing
 @Suite struct `reads next to a slow entry` {
     private struct Stage {
         let placed: ScriptedCluster
-        let leader: NodeID
         let clients: TurnClients
 
-        /// Commits a write of `a` and `b`, which the leader then prepares for half a second.
-        init(viaViews: Bool) throws {
+        /// Commits a write of `a` and `b`, which the clients' node then prepares for half a second.
+        init(viaViews: Bool, atFollower: Bool) throws {
             placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0) { $0.shardCount = 1 }
-            leader = try placed.leader(of: GroupID(1))
-            clients = try TurnClients(placed, at: leader)
+            let leader = try placed.leader(of: GroupID(1))
+            let node = try #require(placed.running.first { ($0 != leader) == atFollower })
+            clients = try TurnClients(placed, at: node)
             clients.isCurrent = !viaViews
             for key in ["a", "b", "c", "d"] { try placed.put(key, "old", at: leader) }
-            let host = placed.cluster.host(leader)
+            let host = placed.cluster.host(node)
             host.slowReadNanoseconds = 500_000_000
             _ = clients.send([.set("a", to: "new"), .set("b", to: "new")], joining: 2)
             try placed.wait("a worker prepares the entry", seconds: 1) { host.slowReadNanoseconds == nil }
@@ -31,8 +31,8 @@ import Testing
         }
     }
 
-    private func run(viaViews: Bool, _ body: (Stage) throws -> Void) throws {
-        try LimitScope([.stepKeys: 1]).enter { try body(try Stage(viaViews: viaViews)) }
+    private func run(viaViews: Bool, atFollower: Bool = false, _ body: (Stage) throws -> Void) throws {
+        try LimitScope([.stepKeys: 1]).enter { try body(try Stage(viaViews: viaViews, atFollower: atFollower)) }
     }
 
     @Test(arguments: [false, true])
@@ -62,6 +62,15 @@ import Testing
             let (changed, other) = (try stage.read("c"), try stage.read("d"))
             #expect([changed.replies.count, other.replies.count] == [0, 1])
             #expect(try stage.clients.values(of: changed) == ["new"])
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `a follower forwards a read that must wait for the entry`(viaViews: Bool) throws {
+        try run(viaViews: viaViews, atFollower: true) { stage in
+            let reader = try stage.read("a")
+            try stage.clients.run(milliseconds: 100)
+            #expect(try reader.replies.values.map { try $0.get() } == ["new"])
         }
     }
 

@@ -164,7 +164,7 @@ struct PendingReads {
         guard !hasJoined else { return }
         var batch = Batch()
         (batch.began, batch.confirmed, batch.index) = (now, now, barrier.index)
-        (batch.leaderTime, batch.isResumed) = (barrier.leaderTime, true)
+        (batch.leaderTime, batch.isOfFollower, batch.isResumed) = (barrier.leaderTime, barrier.leaderTime != nil, true)
         batch.add(request, origin: origin)
         confirmed.add(batch, at: barrier.index)
     }
