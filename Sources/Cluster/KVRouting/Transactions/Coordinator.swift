@@ -28,6 +28,9 @@ package final class Coordinator: @unchecked Sendable {
     private let finisher: Finisher
     private var phase = Phase.idle
     private var queue = JobQueue()
+    /// The requests whose keys a worker is listing, by number.
+    private var listings: [UInt64: Origin] = [:]
+    private var lastListing: UInt64 = 0
     /// The silent groups at the time when the queue last skipped jobs.
     private var silentGroups: Set<GroupID> = []
     /// The last round of this node's generation; nil if the node must begin a new generation.
@@ -45,8 +48,8 @@ package final class Coordinator: @unchecked Sendable {
         finisher = Finisher(core, calls)
     }
 
-    package var waitingCount: Int { queue.count }
-    package var isIdle: Bool { if case .idle = phase { queue.count == 0 && calls.isIdle } else { false } }
+    package var waitingCount: Int { queue.count + listings.count }
+    package var isIdle: Bool { if case .idle = phase { waitingCount == 0 && calls.isIdle } else { false } }
 
     package func isRunning(_ id: RoundID) -> Bool {
         guard case .running(let round) = phase else { return false }
@@ -61,6 +64,11 @@ package final class Coordinator: @unchecked Sendable {
 
     /// The deadline of a job that begins to wait for a round now.
     private var nextDeadline: UInt64 { core.clock.monotonicNanoseconds + timeoutNanoseconds / 4 * 3 }
+
+    /// A job ends before its request times out, so that its client and those that wait for its locks get a clear answer.
+    private func firstDeadline(of origin: Origin) -> UInt64 {
+        origin.deadline - min(origin.deadline, timeoutNanoseconds / 4)
+    }
 
     private var ownGroup: GroupReplica? { core.groups[core.cluster.shardMap.owner(of: .ofCoordinator).group] }
     private var isLeading: Bool { ownGroup?.isLeader == true && !core.lifecycle.isStopping }
@@ -98,9 +106,12 @@ package final class Coordinator: @unchecked Sendable {
         guard !isOptional, bytes.count > 8 * Limit.stepKeys.value else {
             return enqueue(bytes, item, origin, findKeys(), isOptional: isOptional)
         }
-        core.host.readers.submit { [self, home = core.home] in
+        lastListing += 1
+        listings[lastListing] = origin
+        core.host.readers.submit { [self, home = core.home, number = lastListing] in
             let found = findKeys()
             home.execute { [self] in
+                guard listings.removeValue(forKey: number) != nil else { return }
                 guard !queue.isFull else { return origin.fail(queueIsFull) }
                 enqueue(bytes, item, origin, found, isOptional: false)
                 core.turnEnd.ask()
@@ -121,9 +132,7 @@ package final class Coordinator: @unchecked Sendable {
         isOptional: Bool
     ) {
         let now = core.clock.monotonicNanoseconds
-        // End the job before the request times out, so that its client and the requests that wait for its locks get a
-        // definite answer.
-        var deadline = origin.deadline - min(origin.deadline, timeoutNanoseconds / 4)
+        var deadline = firstDeadline(of: origin)
         if isOptional { deadline = min(deadline, now + electionNanoseconds) }
         guard !isOptional || finisher.silentGroup(among: found.shards) == nil else { return decline(origin) }
         var job = Job(
@@ -175,6 +184,11 @@ package final class Coordinator: @unchecked Sendable {
     }
 
     private func failLateJobs(_ now: UInt64) {
+        for (number, origin) in listings.ordered(by: { $0.key < $1.key }) where firstDeadline(of: origin) <= now {
+            listings[number] = nil
+            let text = "no worker was free for the request across groups, so nothing was done; try again"
+            origin.fail(ServiceError(.overloaded, text))
+        }
         for job in queue.take(where: { $0.deadline <= now }) {
             guard let group = finisher.silentGroup(among: job.shards) else {
                 let text = "the request across groups did not get its locks in time, so nothing was done; try again"

@@ -76,7 +76,8 @@ struct JobQueue {
 
     /// Takes the oldest jobs that can run, and registers their keys with `work` to be locked and fetched.
     ///
-    /// The round itself registers those of a job with many keys. A job that cannot run is skipped until `reconsiderSkipped` is called.
+    /// The round itself registers those of a job with many keys. A job that cannot run is skipped until
+    /// `reconsiderSkipped` is called.
     mutating func takeRound(for work: RoundWork, where canRun: (Job) -> Bool) -> [Job] {
         var taken: [Job] = []
         while let job = jobs.popFirst() {
