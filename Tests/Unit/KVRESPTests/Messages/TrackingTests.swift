@@ -140,6 +140,16 @@ import Testing
         #expect(try client.heard().hasSuffix("out of range >2 invalidate *1 a"))
     }
 
+    @Test func `NOLOOP expects no event of a long MSET that was refused`() throws {
+        let client = try tracking("NOLOOP")
+        try client.ask("GET k0")
+        let value = String(repeating: "v", count: 1_000)
+        let many = encode(["MSET"] + (0..<20_000).flatMap { ["k\($0)", value] })
+        #expect(try harness.send(many, on: client.channel).hasPrefix("-ERR"))
+        harness.report(.set, "k0")
+        #expect(try client.heard() == ">2 invalidate *1 k0")
+    }
+
     @Test func `keys beyond the limits are invalidated and forgotten`() throws {
         let client = try tracking()
         // Tracking each of these keys costs 147 bytes, so only 13 fit in the table.

@@ -113,6 +113,7 @@ final class SlicedKeys: SessionPart, @unchecked Sendable {
         do throws(RESPError) {
             try session.destination.submitLong(whole, from: 0, argumentBytes: argumentBytes, reusing: sequence)
         } catch {
+            session.tracking.distrustOwnWrites()
             session.replies.finish(sequence, .failed) { [text = error.text] output, _ in output.writeError(text) }
         }
     }
