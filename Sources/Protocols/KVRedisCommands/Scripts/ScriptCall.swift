@@ -47,7 +47,10 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
 
     init(_ order: ScriptOrder, _ session: RedisSession, _ sequence: UInt64) {
         (self.order, self.session, self.sequence) = (order, session, sequence)
-        placement = ScriptPlacement(keyCount: order.words.keyCount, argumentCount: order.words.argumentCount)
+        // The leader would give other scripts the lower limits of `ScriptSettings.brief`.
+        let mayStartAtLeader = order.words.keyCount > 0 || session.service.mayUse(.empty)
+        let argumentCount = mayStartAtLeader ? order.words.argumentCount : 0
+        placement = ScriptPlacement(keyCount: order.words.keyCount, argumentCount: argumentCount)
         room = AnswerRoom(for: order.script, session.shared.settings.replies, session.shared.scriptSenders)
     }
 
