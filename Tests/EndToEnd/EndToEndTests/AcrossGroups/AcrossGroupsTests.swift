@@ -9,7 +9,9 @@ extension EndToEnd {
                 { try $0.checkScripts() }, { try $0.checkRandomChoices() }, { try $0.checkListings() },
                 { try $0.checkTraces() }, { try $0.checkBlockedClients() }, { try $0.checkEvents() },
                 { try $0.checkTracking() }, { try $0.checkChangeStream() }, { try $0.checkBacklog(of: 1_000) },
-                { try $0.checkDisconnects() }, { try $0.checkRandomPipelines(seeds: 3...4) },
+                { try $0.checkRandomPipelines(seeds: 3...4) },
+                // The writes of clients that have left could follow a FLUSHALL, so this check comes last.
+                { try $0.checkDisconnects() },
             ]
             try DividedCluster.run(beforeDividing: { try $0.checkRandomPipelines(seeds: 1...2) }, checks)
         }

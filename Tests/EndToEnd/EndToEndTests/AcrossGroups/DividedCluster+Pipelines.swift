@@ -21,7 +21,8 @@ extension DividedCluster {
                 let (ours, theirs) = (try connection.answer(), try redis.client.answer())
                 try #require(ours == theirs, "seed \(seed), command \(position): \(line)")
             }
-            #expect(try connection.contents() == redis.client.contents(), "seed \(seed)")
+            let (stored, expected) = (try connection.contents(), try redis.client.contents())
+            #expect(stored == expected, "seed \(seed)")
             #expect(sequencedCount() > before, "seed \(seed)")
             for one in [connection, redis.client] { try one.run("FLUSHALL") }
         }
