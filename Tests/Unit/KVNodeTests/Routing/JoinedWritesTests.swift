@@ -45,9 +45,23 @@ import Testing
             }
             return true
         }
-        let expected = [room > 0, room > 1, room > 1, room > 1, room > 4]
-        #expect(taken == expected)
-        #expect(sent == expected)
+        #expect(taken == [room > 0, room > 1, room > 1, room > 1, room > 2])
+        #expect(sent == [room > 0, room > 1, room > 1, room > 1, room > 4])
+    }
+
+    @Test(arguments: [(2 << 20, true), (1 << 20, false)])
+    func `leave room for other clients while they wait, unless memory is short`(bytesMax: Int, hasRoom: Bool) {
+        var waiting = WaitingRequests(countMax: 2, bytesMax: bytesMax)
+        func add(_ position: Int) -> Bool {
+            let origin = Origin(sink: Nobody(), tag: 0, deadline: 9)
+            return waiting.add(.empty, item: Self.batch.items[position], origin: origin, until: 9)
+        }
+        for _ in 0..<2 {
+            let taken = [add(1)] + (0..<10_000).map { _ in add(2) }
+            let others = [add(0), add(4)]
+            #expect(!taken.contains(false) && others == [hasRoom, false])
+            while waiting.takeExpired(at: 9) != nil {}
+        }
     }
 
     @Test func `leave room for other clients while they are forwarded`() {
