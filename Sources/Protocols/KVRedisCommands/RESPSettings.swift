@@ -77,6 +77,8 @@ package struct RESPSettings: Sendable {
     package var turnOutputBytesMax = Limit.turnOutputBytes.value
     /// A client's commands wait while that client has this many bytes of unread replies.
     package var unreadBytesMax = Limit.unreadBytes.value
+    /// The most keys that the running commands with very many keys have together, unless one runs alone.
+    package var slicedKeysMax = 32 * Limit.stepKeys.value
     /// How many bytes of waiting commands are read from a client whose socket is full.
     ///
     /// Reading also pauses while half of `buffers` is used.

@@ -130,6 +130,7 @@ package final class RESPShared: Sendable {
     let scripts = ScriptCache()
     let scriptGate = ScriptGate()
     let dumpTurns = DumpTurns()
+    let slicedKeyTurns: Turns
     let spanningScripts = SpanningScripts()
     let scriptSenders = AnswerRoom.Senders()
     let loadedScripts = Mutex(LoadedScripts())
@@ -166,6 +167,7 @@ package final class RESPShared: Sendable {
             partOf: settings.replies == nil ? settings.buffers : nil
         )
         pipelineBytes = settings.replies.map { ByteBudget(bytesMax: $0.bytesMax) }
+        slicedKeyTurns = Turns(weightMax: settings.slicedKeysMax)
         self.logger = logger
         limits = service.requestLimits
         table = settings.sentinel.map { CommandTable(for: $0) } ?? commandTable

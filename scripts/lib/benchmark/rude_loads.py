@@ -131,15 +131,20 @@ def mgets(client_count: int, key_count: int) -> Callable[[Stage], Steps]:
     return steps
 
 
-def long_command(head: list[bytes], count: int, reply: bytes, after_key: tuple[bytes, ...] = ()) -> Load:
-    """One command that names many keys; `reply` ends its reply."""
+def long_command(
+    head: list[bytes], count: int, reply: bytes, after_key: tuple[bytes, ...] = (), clients: int = 1,
+) -> Load:
+    """A command that names many keys, from each client; `reply` ends its reply."""
     def steps(stage: Stage) -> Steps:
         numbers = range(stage.plan.count(count, quick=count // 10))
         request = encoded([*head, *(word for number in numbers for word in (b"k%d" % number, *after_key))])
         yield
-        receive_all(stage.crowd(1, request), ending=reply)
+        receive_all(stage.crowd(clients, request), ending=reply)
 
-    return Load(f"{head[0].decode()} with {count:,} keys or arguments", steps, holds_writes=True)
+    title = f"{head[0].decode()} with {count:,} keys or arguments"
+    if clients == 1:
+        return Load(title, steps, holds_writes=True)
+    return Load(f"{clients} times {title}", steps, {"memory.limit": "512MiB"}, holds_writes=True)
 
 
 def dead_pipelines(stage: Stage) -> Steps:
@@ -238,6 +243,8 @@ LOADS = {
     "long-exists": long_command([b"EXISTS"], 1_000_000, b":0\r\n"),
     "long-del": long_command([b"DEL"], 300_000, b":0\r\n"),
     "longest-del": long_command([b"DEL"], 1_000_000, b":0\r\n"),
+    "many-dels": long_command([b"DEL"], 500_000, b":0\r\n", clients=8),
+    "many-exists": long_command([b"EXISTS"], 1_000_000, b":0\r\n", clients=8),
     "long-mset": long_command([b"MSET"], 500_000, b"+OK\r\n", (b"v",)),
     "long-sunion": long_command([b"SUNION"], 1_000_000, b"*0\r\n"),
     "long-eval": long_command([b"EVAL", b"return 1", b"0"], 1_000_000, b":1\r\n"),

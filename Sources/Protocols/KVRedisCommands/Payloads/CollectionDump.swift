@@ -22,7 +22,7 @@ final class CollectionDump: SessionPart, @unchecked Sendable {
     private let memory: PayloadMemory
     /// Takes the place of `memory` while the payload has an ordinary size.
     private var replyCharge: ReplyCharge?
-    private var turn: DumpTurns.Turn?
+    private var turn: Turns.Turn?
     private var unsent: DumpTurns.UnsentPayload?
     private var firstPage: OwnedReply?
     private var builder: PayloadBuilder?
@@ -44,7 +44,7 @@ final class CollectionDump: SessionPart, @unchecked Sendable {
     /// Delivers the reply's next bytes in a later turn; only the first call can fail.
     func next(_ completion: @escaping Completion) {
         guard !hasBegun else { return loop.execute { [self] in completion(.success(takePiece())) } }
-        shared.dumpTurns.take { [self, eventLoop = session.eventLoop] granted in
+        shared.dumpTurns.encoders.take { [self, eventLoop = session.eventLoop] granted in
             eventLoop.execute { [self] in
                 turn = granted
                 begin(completion)

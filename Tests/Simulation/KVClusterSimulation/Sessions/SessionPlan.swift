@@ -139,6 +139,8 @@ struct SessionPlan: Sendable {
     func shrink(_ settings: inout RESPSettings) {
         // The clients' pipelines are short.
         if !seed.isMultiple(of: 3) { settings.pipelineWaitsMax = 2 }
+        // Their commands have few keys, so these would never wait for a turn.
+        if seed.isMultiple(of: 2) { settings.slicedKeysMax = 1 }
         guard !shrinksLimits else { return }
         let random = SeededRandomness(seed: ~seed)
         if random.chance(0.15) { (settings.queuedBytesMax, settings.argumentBytesMax) = (12 << 10, 12 << 10) }

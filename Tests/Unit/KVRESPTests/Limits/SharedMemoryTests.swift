@@ -1,5 +1,8 @@
 import KVFakeService
 import KVRequests
+import NIOCore
+import NIOEmbedded
+import Synchronization
 import Testing
 
 @testable import KVRedisCommands
@@ -17,6 +20,41 @@ struct SharedMemoryTests {
         harness.service.release()
         let replies = (1...200).map { ":\($0)\r\n" }.joined()
         #expect(try [harness.received(), harness.received(on: other)] == [replies, replies])
+    }
+
+    @Test func `commands take turns in order, and a heavy one runs alone`() {
+        let turns = Turns(weightMax: 10)
+        let running = Mutex<[(weight: Int, turn: Turns.Turn)]>([])
+        for weight in [4, 6, 99, 1, 2] {
+            turns.take(weight: weight) { turn in running.withLock { $0.append((weight, turn)) } }
+        }
+        let rounds = (0..<4).map { _ in
+            // The turns end outside the lock, because that starts the next ones.
+            let round = running.withLock { exchange(&$0, with: []) }
+            return round.map(\.weight)
+        }
+        #expect(rounds == [[4, 6], [99], [1, 2], []])
+    }
+
+    @Test(arguments: ["is answered", "leaves", "stalls"])
+    func `a command with very many keys waits until another one's client`(ending: String) throws {
+        let buffers = ByteBudget(bytesMax: 64 << 20)
+        let harness = try RESPHarness { ($0.buffers, $0.slicedKeysMax) = (buffers, 30_000) }
+        let (other, keys) = (try harness.connect(), (0..<20_000).map { "k\($0)" })
+        _ = try harness.call("SET", "k0", "v")
+        harness.service.hold()
+        _ = try harness.send(encode(["EXISTS"] + keys))
+        _ = try harness.send(encode(["DEL"] + keys), on: other)
+        #expect(harness.service.value("k0") != nil && buffers.bytes > 5 * keys.count)
+        switch ending {
+        case "is answered": harness.service.release(keepHolding: true)
+        case "leaves": harness.channel.close(promise: nil)
+        default: harness.channel.embeddedEventLoop.advanceTime(by: SlicedKeys.turnTime)
+        }
+        _ = try [harness.received(), harness.received(on: other)]
+        #expect(harness.service.value("k0") == nil && buffers.bytes == 0)
+        harness.service.release()
+        #expect(try harness.received(on: other) == ":1\r\n")
     }
 
     @Test func `an idle connection gives scarce places back`() {

@@ -1,10 +1,12 @@
 import KVBase
 import KVListening
 import KVRequests
+import NIOCore
 
 /// Makes the requests of a command with very many keys over several turns, and submits them together.
 ///
-/// The connection's later commands wait for the reply, so nothing else uses its batch meanwhile.
+/// The connection's later commands wait for the reply, so nothing else uses its batch meanwhile. A key needs about
+/// 100 bytes until it is answered, so the commands of a listener take turns.
 ///
 /// SENDABLE: used only on its session's event loop.
 final class SlicedKeys: SessionPart, @unchecked Sendable {
@@ -21,6 +23,9 @@ final class SlicedKeys: SessionPart, @unchecked Sendable {
         fileprivate var shape: ReplyShape { self == .get ? .values : self == .put ? .allOK : .sum }
     }
 
+    /// A turn ends after this time without a reply, so that a stalled client or group does not hold up the others.
+    static let turnTime = TimeAmount.seconds(3)
+
     let session: RedisSession
     private let action: Action
     /// Each argument after its length, and the offset of the first key that has no request.
@@ -30,6 +35,7 @@ final class SlicedKeys: SessionPart, @unchecked Sendable {
     private let sequence: UInt64
     private let aggregate: Aggregate
     private var requests = RequestBatch()
+    private var turn: Turns.Turn?
 
     /// Returns false if the command must be translated in one step, or is short enough for that.
     ///
@@ -40,7 +46,7 @@ final class SlicedKeys: SessionPart, @unchecked Sendable {
         guard !Limit.stepKeys.admits(keyCount), !session.destination.isCapturing, !session.pipeline.isBusy,
             !session.uploads.areHeld
         else { return false }
-        SlicedKeys(action, arguments, keyCount: keyCount, session).continueLater()
+        SlicedKeys(action, arguments, keyCount: keyCount, session).awaitTurn()
         return true
     }
 
@@ -58,11 +64,23 @@ final class SlicedKeys: SessionPart, @unchecked Sendable {
                 rest = UnsafeMutableRawBufferPointer(rebasing: rest[end...])
             }
         }
-        if action == .get { aggregate.values.reserveCapacity(keyCount) }
-        requests.reserve(requests: keyCount, bytes: byteCount + 8 * keyCount)
     }
 
-    private func continueLater() { loop.eventLoop.executeFairly(.commands) { self.advance() } }
+    /// The words count as input while they wait, in place of the input that they were copied from.
+    private func awaitTurn() {
+        let (keyCount, input) = (aggregate.remaining, shared.heldBytes)
+        _ = input.add(words.count)
+        shared.slicedKeyTurns.take(weight: keyCount) { [self, eventLoop = loop.eventLoop] granted in
+            eventLoop.executeFairly(.commands) { [self] in
+                input.remove(words.count)
+                guard !session.isClosed else { return }
+                turn = granted
+                if action == .get { aggregate.values.reserveCapacity(keyCount) }
+                requests.reserve(requests: keyCount, bytes: words.count + 8 * keyCount)
+                advance()
+            }
+        }
+    }
 
     private func advance() {
         guard !session.isClosed else { return }
@@ -70,7 +88,7 @@ final class SlicedKeys: SessionPart, @unchecked Sendable {
         guard offset < words.count else { return finish() }
         addSlice(to: &session.pipeline.batch, consistency: session.consistency)
         session.pipeline.batch.swapRequests(with: &requests)
-        continueLater()
+        loop.eventLoop.executeFairly(.commands) { self.advance() }
     }
 
     private func addSlice(to batch: inout RequestBatch, consistency: Consistency) {
@@ -102,8 +120,15 @@ final class SlicedKeys: SessionPart, @unchecked Sendable {
         } else {
             session.pipeline.reuse(sequence, as: action.shape, action.access, requestCount: count, aggregate)
         }
+        keepTurnUntilReply()
         // Routing takes time for each key too, so it gets a turn of its own.
         loop.eventLoop.executeFairly(.commands) { [session] in session.pipeline.submitBatch() }
+    }
+
+    private func keepTurnUntilReply() {
+        guard session.replies.contains(sequence), let reply = session.replies[aggregateOf: sequence] else { return }
+        reply.turn = turn.take()
+        ConnectionTimer(on: loop.eventLoop, in: Self.turnTime) { [weak reply] in reply?.turn = nil }
     }
 
     private func submitAsTransaction(count: Int) {
