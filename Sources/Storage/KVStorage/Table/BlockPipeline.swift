@@ -112,7 +112,8 @@ final class BlockPipeline: @unchecked Sendable {
         let needsHelper = callsHelper && !isHelped
         isHelped = isHelped || needsHelper
         gate.unlock()
-        if needsHelper { helpers.submit { self.help() } }
+        // The job may wait behind compactions until long after the table is written, so it must not keep the buffers.
+        if needsHelper { helpers.submit { [weak self] in self?.help() } }
         current = spare ?? Piece()
         spare = nil
     }

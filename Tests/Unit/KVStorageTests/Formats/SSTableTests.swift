@@ -2,6 +2,7 @@ import KVBase
 import KVEnvironment
 import KVPosix
 import KVSimulation
+import Synchronization
 import Testing
 
 @testable import KVStorage
@@ -297,7 +298,9 @@ struct IndexFencesTests {
 struct BlockPipelineTests {
     /// A pool that accepts jobs but never runs them.
     private final class Idlers: WorkerPool {
-        func submit(_ job: @escaping @Sendable () -> Void) {}
+        let jobs = Mutex<[@Sendable () -> Void]>([])
+
+        func submit(_ job: @escaping @Sendable () -> Void) { jobs.withLock { $0.append(job) } }
     }
 
     /// Only some values are compressible, and two exceed the pipeline's queue limit.
@@ -337,6 +340,16 @@ struct BlockPipelineTests {
         var bytes = [UInt8](repeating: 0, count: size)
         try bytes.withUnsafeMutableBytes { _ = try file.read(into: $0, at: 0) }
         return bytes
+    }
+
+    @Test func `a helper that has not started keeps no buffers`() {
+        let helpers = Idlers()
+        var pipeline: BlockPipeline? = BlockPipeline(.zstd(level: 1), Compressor(), helpers: helpers)
+        weak let remains = pipeline
+        Self.values[4000].withView { pipeline?.add($0, separator: $0) }
+        pipeline = nil
+        let jobCount = helpers.jobs.withLock { $0.count }
+        #expect(jobCount == 1 && remains == nil)
     }
 
     @Test(arguments: [BlockCodec.none, .zstd(level: 1), .zstdByTrial])
