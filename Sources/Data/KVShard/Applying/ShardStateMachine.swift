@@ -33,6 +33,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     var computed: [ComputedChanges] = []
     package internal(set) var etcd: ShardEtcd?
     package var longPages = LongPages()
+    private var changedKeys = ChangedKeys()
     /// Learns which sessions must be renewed in the other shards; nil in the offline tools.
     package var sessionActivity: SessionActivity?
     /// The inputs that the running commands had on an overlay, if those inputs differ from the shard's current state.
@@ -168,6 +169,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     @inline(__always)
     func endCommit() {
         mark = entry.mark
+        if mark.flags.contains(.holdsCollections) { changedKeys.record(entry.batch) }
         if entry.lock != nil { cachedLock = entry.lock }
         if entry.collections.hasLongRoot { longPages.hasLongRoot = true }
         entry.end()
@@ -178,9 +180,12 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     /// Call this method only between log entries, never while an entry is being applied.
     func continueFrom(_ next: TabletMark, writing batch: WriteBatch) throws(StorageError) {
         try store.write(batch, mark: next)
-        mark = next
+        (mark, changedKeys) = (next, ChangedKeys())
         entry.isReady = false
     }
+
+    /// Returns the keys that were written since the last call, for the collector.
+    package func takeChangedKeys() -> ChangedKeys { changedKeys.take() }
 
     /// Visits the replies to the last prepared entry, in command order.
     ///

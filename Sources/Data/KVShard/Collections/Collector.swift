@@ -8,6 +8,9 @@ package import KVStorage
 /// Deleting, overwriting or expiring a collection changes only its key's row. Each spread collection has a *head* row
 /// that names its key. The collection is an orphan if that key's row does not carry its id. Ids are never reused, so an
 /// orphan stays an orphan.
+///
+/// A *pass* walks over a shard's heads. It looks up only the keys that were written before it began, and since the pass
+/// before it began.
 package struct Collector: Sendable {
     package struct Orphan: Sendable {
         package let head: PageKey
@@ -29,6 +32,8 @@ package struct Collector: Sendable {
     private static let headsMax = 4_096
     /// Opening a shard costs about as much as checking this many heads.
     private static let headsPerShard = 16
+    /// The walk jumps to the next suspect's slot after this many heads in other slots.
+    private static let idleHeadsMax = 32
     /// A value with more pages than this is removed with a range deletion.
     private static var singlePagesMax: Int { min(1_024, halfEntryPages) }
     /// The deletions that fill half a log entry; an order that overfills its entry would fail in every round.
@@ -41,10 +46,11 @@ package struct Collector: Sendable {
     private static let stringRangesMax = 16
 
     private var position = [CollectionFormat.headPrefix]
-    /// The shard's applied index when the current pass began; nil if that pass has found an orphan.
-    private var passStart: LogIndex?
-    /// An applied index at which the shard is known to have no orphans.
-    private var cleanIndex: LogIndex?
+    /// The keys that the current pass checks, and those for the next pass.
+    private var checking = Suspects.empty
+    private var waiting = Suspects.all
+    /// The applied index up to which the suspects include all changes.
+    private var notedIndex: LogIndex?
     /// Whether the last round stopped at a limit, and more orphans are likely to be waiting.
     package private(set) var hasBacklog = false
 
@@ -55,7 +61,14 @@ package struct Collector: Sendable {
 
     /// Whether the shard has no orphans, as far as the rounds so far show.
     package func isClean(at mark: TabletMark) -> Bool {
-        !mark.flags.contains(.holdsCollections) || cleanIndex == mark.appliedIndex
+        !mark.flags.contains(.holdsCollections)
+            || (notedIndex == mark.appliedIndex && checking.isEmpty && waiting.isEmpty)
+    }
+
+    /// Takes the shard's changes from the last call up to `mark`; without them, a round checks every head.
+    package mutating func note(_ changes: ChangedKeys, through mark: TabletMark) {
+        changes.add(to: &waiting)
+        notedIndex = mark.appliedIndex
     }
 
     /// Checks the shard's next head rows for orphans, with a budget of its own.
@@ -72,10 +85,12 @@ package struct Collector: Sendable {
         _ budget: inout Budget
     ) throws(ApplyError) -> [Orphan] {
         hasBacklog = false
+        if notedIndex != shard.mark.appliedIndex { note(ChangedKeys(), through: shard.mark) }
         guard !isClean(at: shard.mark) else { return [] }
-        if isAtStart { passStart = shard.mark.appliedIndex }
+        if checking.isEmpty { swap(&checking, &waiting) }
         var walk = try ShardWalk(shard.reader, lower: position, upper: [CollectionFormat.pagePrefix])
         var (orphans, heads, ranges) = ([Orphan](), 0, (collections: 0, strings: 0))
+        var idleHeads = 0
         defer { budget.heads -= Self.headsPerShard }
         while walk.isInside {
             guard !budget.isSpent, ranges.collections < Self.collectionRangesMax, ranges.strings < Self.stringRangesMax
@@ -84,7 +99,16 @@ package struct Collector: Sendable {
                 hasBacklog = budget.heads > 0 || ranges.strings > 0 || orphans.count * 64 > heads
                 return orphans
             }
-            if let head = PageKey(rowKey: walk.rowKey), try Self.isOrphan(head, owner: walk.rowBytes, shard.reader) {
+            let head = PageKey(rowKey: walk.rowKey)
+            if let head, !checking.contains(head.slot) { idleHeads += 1 } else { idleHeads = 0 }
+            if let head, idleHeads > Self.idleHeadsMax {
+                guard let slot = checking.slot(after: head.slot) else { break }
+                let lower = PageKey(slot: slot, id: 0, part: .head).rowKey
+                walk = try ShardWalk(shard.reader, lower: lower, upper: [CollectionFormat.pagePrefix])
+                (idleHeads, budget.heads) = (0, budget.heads - Self.headsPerShard)
+                continue
+            }
+            if let head, checking.contains(walk.rowBytes), try Self.isOrphan(head, owner: walk.rowBytes, shard.reader) {
                 let (pages, isString) = try Self.pages(of: head, in: shard)
                 if let pages {
                     budget.pages -= pages.count
@@ -94,12 +118,13 @@ package struct Collector: Sendable {
                     ranges.collections += 1
                 }
                 orphans.append(Orphan(head: head, pages: pages))
-                passStart = nil
+                // Its removal may get lost, so the next pass checks it again.
+                waiting.insert(walk.rowBytes, in: head.slot)
             }
             (heads, budget.heads) = (heads + 1, budget.heads - 1)
             try walk.step()
         }
-        (position, cleanIndex) = ([CollectionFormat.headPrefix], passStart)
+        (position, checking) = ([CollectionFormat.headPrefix], .empty)
         return orphans
     }
 

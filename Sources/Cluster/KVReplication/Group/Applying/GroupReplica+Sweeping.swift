@@ -63,9 +63,11 @@ extension GroupReplica {
         guard !pinned.isEmpty else { return }
         let counted = isGoingOn ? nil : pinned.filter { !$0.mark.flags.contains(.released) }
         let (before, applied) = (orphanSearch, core.log.applied)
+        let changes = pinned.map { shards.takeChangedKeys(of: $0.shard) }
         orphanSearch.isRunning = true
         workers.submit { [weak self, home = host.home] in
             var search = before
+            for case (let shard, let keys?) in zip(pinned, changes) { search.note(keys, in: shard) }
             let found = search.round(over: pinned, applied: applied)
             // After an error, the next round counts the same keys again.
             if let counted, let census = try? search.census.afterRound(over: counted) { search.census = census }

@@ -32,6 +32,10 @@ struct OrphanSearch: Sendable {
         index == searchedIndex && isClean && census.passCount >= censusPasses + 2
     }
 
+    mutating func note(_ changes: ChangedKeys, in shard: PinnedShard<Tablet>) {
+        collectors[shard.shard, default: Collector()].note(changes, through: shard.mark)
+    }
+
     /// Searches as many shards as one budget allows, so that garbage does not wait for its shard's turn.
     ///
     /// - Precondition: the shards are in ascending order.

@@ -112,6 +112,9 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// Sets the kinds of key events to record while the following entries are applied.
     func record(_ demand: EventDemand) { applier.demand = demand }
 
+    /// Returns the keys that were written in a shard since the last call.
+    func takeChangedKeys(of shard: ShardID) -> ChangedKeys? { applier[shard]?.takeChangedKeys() }
+
     func takeEvents() -> KeyEvents { applier.takeEvents() }
 
     /// Takes the parts of the long string that a read in the last entry has opened.
