@@ -1,4 +1,5 @@
 import KVConfiguration
+import KVListening
 import KVNodeCore
 import KVPosix
 import Logging
@@ -37,6 +38,7 @@ struct Machine {
             clock: clock,
             randomness: SystemRandomness()
         )
+        environment.hasSpareDescriptors = { !DescriptorReserve.isReached(by: .clients) }
         environment.preparers = ThreadWorkerPool(name: "prepare", growingTo: Self.preparersMax)
         if configuration.groupLoopCount > 1 {
             environment.groupLoops = ThreadLoops(name: "group", count: configuration.groupLoopCount)

@@ -88,6 +88,8 @@ extension NodeMetrics {
         registry.gauge(.foreignBytes).set(Double(storage.foreignBytes))
         registry.gauge(.unindexedTables).set(Double(storage.unindexedTables))
         registry.gauge(.tableIndexBytes).set(Double(storage.indexBytes))
+        registry.gauge(.tablesOpen).set(Double(storage.openTables))
+        registry.counter(.tableOpensTotal).set(storage.tableOpenings)
         registry.gauge(.blockCacheBytes).set(Double(storage.cacheBytes))
         registry.gauge(.blockCacheLimitBytes).set(Double(storage.cacheBytesMax))
         registry.counter(.bloomNegativesTotal).set(storage.filterNegatives)

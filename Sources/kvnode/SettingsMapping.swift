@@ -64,6 +64,7 @@ extension NodeConfiguration {
         settings.group.atomicLimits.readBytesMax = limits.atomicReadBytes ?? 32 * memory.atomicBytes
         settings.tablet.memtableBytes = storage.memtableBytes
         settings.tablet.memoryBudgetBytes = memory.memtableBytes
+        settings.tablet.tablesOpenMax = max(settings.tablet.tablesOpenMax, HostProcess.descriptorsMax / 4)
         settings.tablet.isCompressed = storage.compression == .zstd
         settings.tablet.levelZeroCompactAt = storage.levelZeroCompactAt
         settings.tablet.levelZeroSlowAt = storage.levelZeroSlowAt

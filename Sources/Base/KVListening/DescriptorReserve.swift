@@ -21,7 +21,7 @@ package enum DescriptorReserve {
     ///
     /// The system allocates the lowest free descriptor, so a new descriptor's number shows how many are in use.
     /// Thread-safe.
-    static func isReached(by callers: Callers) -> Bool {
+    package static func isReached(by callers: Callers) -> Bool {
         let part: Int
         switch callers {
         case .clients: part = 1

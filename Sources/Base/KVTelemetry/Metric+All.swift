@@ -32,7 +32,7 @@ extension Metric {
         .memtableLimitBytes,
         .sealedMemtables, .blockCacheHitsTotal, .blockCacheMissesTotal, .blockCacheBytes, .blockCacheLimitBytes,
         .blockInlineReadsTotal, .memoryPlannedBytes, .tableIndexBytes, .clientBufferBytes, .memoryWaiters,
-        .loopBusySecondsTotal,
+        .tablesOpen, .tableOpensTotal, .loopBusySecondsTotal,
         .loopJobsTotal, .groupLoop, .longestTurnSeconds, .longTurnsTotal,
         .bloomNegativesTotal, .bloomFalsePositivesTotal, .shardBytes, .shardMemtableBytes, .shardMovesTotal,
         .shards, .shardSplitsTotal, .foreignBytes,

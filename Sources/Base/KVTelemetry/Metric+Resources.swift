@@ -13,6 +13,12 @@ extension Metric {
         .bytes,
         help: "Memory used by the indexes and filters of open tables."
     )
+    package static let tablesOpen = Metric("kv_tables_open", .gauge, help: "Tables that are open.")
+    package static let tableOpensTotal = Metric(
+        "kv_table_opens_total",
+        .counter,
+        help: "Times that a table was opened, which reads its index and filter."
+    )
     package static let clientBufferBytes = Metric(
         "kv_client_buffer_bytes",
         .gauge,

@@ -100,7 +100,8 @@ package struct NodeOpener {
             indexBytesMax: settings.indexBytes,
             accessBytesMax: settings.accessBytes,
             memtableBytesMax: min(settings.tablet.memoryBudgetBytes, Int(clamping: reserve.rules.memtableBytesMax)),
-            reserve: reserve
+            reserve: reserve,
+            hasSpareDescriptors: environment.hasSpareDescriptors
         )
         let reporter = FlushReporter(environment.home)
         var groups: [OpenedGroup] = []

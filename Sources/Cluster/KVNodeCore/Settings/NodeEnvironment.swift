@@ -40,6 +40,8 @@ package struct NodeEnvironment: Sendable {
     package var groupLoops: (any ParallelLoops)?
     package var clock: any Clock
     package var randomness: any Randomness
+    /// Whether the process may keep a further file open without using its reserve; called on any thread.
+    package var hasSpareDescriptors: @Sendable () -> Bool = { true }
 
     package init(
         fileSystem: any FileSystem,

@@ -21,7 +21,8 @@ package struct TabletSettings: Sendable {
     package var levelZeroSlowAt = 8
     /// The number of level 0 tables at which writes stop.
     package var levelZeroStopAt = 20
-    package var tablesOpenMax = 512
+    /// The number of tables that may stay open in all tablets together.
+    package var tablesOpenMax = SSTableCache.reservedOpenCount
 
     package init() {}
 

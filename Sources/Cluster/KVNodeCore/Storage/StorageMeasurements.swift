@@ -36,6 +36,8 @@ package struct StorageMeasurements: Sendable {
     package var foreignBytes: UInt64 = 0
     /// The total size of the indexes and filters of all open SSTables, in bytes.
     package var indexBytes: UInt64 = 0
+    package var openTables = 0
+    package var tableOpenings: UInt64 = 0
     /// Blocks not found in the block cache.
     package var cacheMisses: UInt64 = 0
     package var cacheBytes: UInt64 = 0

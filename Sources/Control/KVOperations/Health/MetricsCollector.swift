@@ -153,6 +153,7 @@ package final class MetricsCollector: @unchecked Sendable {
         storage.expiryDelayMilliseconds = core.groups.sorted.map(\.expiryDelayMilliseconds).max() ?? 0
         storage.unindexedTables = core.groups.sorted.flatMap(\.tablets).reduce(0) { $0 + $1.tablet.unindexedTableCount }
         storage.indexBytes = UInt64(shared.tableCache.bytes)
+        (storage.openTables, storage.tableOpenings) = (shared.tableCache.openCount, shared.tableCache.openingCount)
         storage.cacheBytes = UInt64(max(0, shared.blockCache.bytes))
         storage.cacheBytesMax = UInt64(max(0, shared.blockCache.bytesMax))
         storage.checkedBytes = self.core.storage.checkedBytes

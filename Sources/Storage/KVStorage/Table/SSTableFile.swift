@@ -21,7 +21,7 @@ final class SSTableFile: Sendable {
     }
 
     deinit {
-        slot.abandon()
+        environment.tableCache.remove(slot)
         environment.tableCache.links.remove(metadata.uid)
         if obsolete.load(ordering: .acquiring) { environment.obsolete.add(metadata) }
     }

@@ -30,17 +30,19 @@ package final class SharedResources: Sendable {
     /// quarter of the block cache's size.
     package init(
         blockCacheBytes: Int = 256 << 20,
-        tablesOpenMax: Int = 512,
+        tablesOpenMax: Int = SSTableCache.reservedOpenCount,
         indexBytesMax: Int? = nil,
         accessBytesMax: Int? = nil,
         memtableBytesMax: Int = 512 << 20,
-        reserve: DiskReserve? = nil
+        reserve: DiskReserve? = nil,
+        hasSpareDescriptors: @escaping @Sendable () -> Bool = { true }
     ) {
         blockCache = BlockCache(bytesMax: blockCacheBytes)
         accesses = AccessTable(bytesMax: accessBytesMax ?? blockCacheBytes / 4)
         tableCache = SSTableCache(
             openMax: tablesOpenMax,
-            bytesMax: indexBytesMax ?? max(Self.tableBytesMin, blockCacheBytes / 2)
+            bytesMax: indexBytesMax ?? max(Self.tableBytesMin, blockCacheBytes / 2),
+            hasSpareDescriptors: hasSpareDescriptors
         )
         self.memtableBytesMax = memtableBytesMax
         self.reserve = reserve

@@ -5,22 +5,44 @@ import Synchronization
 /// Each `SSTableFile` keeps its reader in a slot. The cache closes readers by the CLOCK algorithm, so recording a use
 /// costs one relaxed store. Thread-safe.
 package final class SSTableCache: Sendable {
+    /// This many tables may stay open even if the process is short of file descriptors.
+    package static let reservedOpenCount = 512
+
     let links = TableLinks()
     package let openMax: Int
     /// The memory limit for the indexes and filters of open tables.
     package let bytesMax: Int
+    private let hasSpareDescriptors: @Sendable () -> Bool
     private let ring = Mutex(Ring())
 
     private struct Ring {
-        var residents: [Resident] = []
-        var bytes = 0
-        var hand = 0
+        private(set) var residents: [Resident] = []
+        private var positions: [ObjectIdentifier: Int] = [:]
+        private(set) var bytes = 0
+        private(set) var openingCount: UInt64 = 0
+        private var hand = 0
 
-        mutating func forget(at index: Int) { bytes -= residents.remove(at: index).bytes }
+        mutating func add(_ resident: Resident) {
+            positions[ObjectIdentifier(resident.slot)] = residents.count
+            residents.append(resident)
+            (bytes, openingCount) = (bytes + resident.bytes, openingCount + 1)
+        }
 
-        mutating func forgetAbsent() {
-            residents.removeAll { $0.slot.isAbandoned }
-            bytes = residents.reduce(0) { $0 + $1.bytes }
+        /// Removes a slot, and moves the last resident to its position.
+        mutating func remove(_ slot: ReaderSlot) {
+            guard let position = positions.removeValue(forKey: ObjectIdentifier(slot)) else { return }
+            residents.swapAt(position, residents.count - 1)
+            bytes -= residents.removeLast().bytes
+            if position < residents.count { positions[ObjectIdentifier(residents[position].slot)] = position }
+        }
+
+        /// Moves the hand on, and returns the slot that it has passed.
+        ///
+        /// - Precondition: the ring is not empty.
+        mutating func nextCandidate() -> ReaderSlot {
+            if hand >= residents.count { hand = 0 }
+            defer { hand += 1 }
+            return residents[hand].slot
         }
     }
 
@@ -31,14 +53,19 @@ package final class SSTableCache: Sendable {
 
     /// Creates an empty cache.
     ///
-    /// The cache always allows at least one open table, even if that table alone exceeds `bytesMax`.
-    package init(openMax: Int, bytesMax: Int) {
+    /// The cache always allows at least one open table, even if that table alone exceeds `bytesMax`. It grows beyond
+    /// `reservedOpenCount` only while `hasSpareDescriptors` returns true; that is called on any thread.
+    package init(openMax: Int, bytesMax: Int, hasSpareDescriptors: @escaping @Sendable () -> Bool = { true }) {
         precondition(openMax > 0, "a table cache of \(openMax) tables")
         self.openMax = openMax
         self.bytesMax = bytesMax
+        self.hasSpareDescriptors = hasSpareDescriptors
     }
 
-    package var openCount: Int { ring.withLock { $0.residents.count { $0.slot.isOpen } } }
+    package var openCount: Int { ring.withLock { $0.residents.count } }
+
+    /// How often a table has been opened.
+    package var openingCount: UInt64 { ring.withLock { $0.openingCount } }
 
     /// How many bytes the indexes and filters of open tables take.
     package var bytes: Int { ring.withLock { $0.bytes } }
@@ -47,28 +74,25 @@ package final class SSTableCache: Sendable {
     ///
     /// The `bytes` argument is the size of the table's index and filter.
     func opened(_ slot: ReaderSlot, bytes: Int) {
+        let mayGrow = openCount < Self.reservedOpenCount || hasSpareDescriptors()
         ring.withLock { ring in
-            ring.residents.append(Resident(slot: slot, bytes: bytes))
-            ring.bytes += bytes
-            guard isOver(ring) else { return }
-            ring.forgetAbsent()
-            var passes = ring.residents.count * 2
-            while isOver(ring), passes > 0 {
-                passes -= 1
-                if ring.hand >= ring.residents.count { ring.hand = 0 }
-                let candidate = ring.residents[ring.hand].slot
-                if candidate === slot || candidate.wasUsedSinceLastAsked() {
-                    ring.hand += 1
-                } else {
-                    candidate.close()
-                    ring.forget(at: ring.hand)
-                }
+            let countMax = mayGrow ? openMax : min(openMax, max(Self.reservedOpenCount, ring.residents.count))
+            ring.add(Resident(slot: slot, bytes: bytes))
+            for _ in 0..<2 * ring.residents.count {
+                let count = ring.residents.count
+                guard count > countMax || (ring.bytes > bytesMax && count > 1) else { break }
+                let candidate = ring.nextCandidate()
+                guard candidate !== slot, !candidate.wasUsedSinceLastAsked() else { continue }
+                candidate.close()
+                ring.remove(candidate)
             }
         }
     }
 
-    private func isOver(_ ring: Ring) -> Bool {
-        ring.residents.count > openMax || (ring.bytes > bytesMax && ring.residents.count > 1)
+    /// Closes a table that no longer exists.
+    func remove(_ slot: ReaderSlot) {
+        ring.withLock { $0.remove(slot) }
+        slot.close()
     }
 }
 
@@ -78,12 +102,6 @@ package final class SSTableCache: Sendable {
 final class ReaderSlot: Sendable {
     private let reader = Mutex<SSTableReader?>(nil)
     private let used = Atomic<Bool>(false)
-    private let abandoned = Atomic<Bool>(false)
-
-    var isOpen: Bool { reader.withLock { $0 != nil } }
-
-    /// Whether the table that owned this slot no longer exists.
-    var isAbandoned: Bool { abandoned.load(ordering: .relaxed) }
 
     /// Returns the reader if the table is open, and marks it as used.
     @inline(__always)
@@ -105,15 +123,9 @@ final class ReaderSlot: Sendable {
 
     func wasUsedSinceLastAsked() -> Bool { used.exchange(false, ordering: .relaxed) }
 
-    func close() {
+    fileprivate func close() {
         // Reads in progress hold their own references, so the file closes when they finish.
         let closed = reader.withLock { $0.take() }
         withExtendedLifetime(closed) {}
-    }
-
-    /// Closes the slot permanently.
-    func abandon() {
-        abandoned.store(true, ordering: .relaxed)
-        close()
     }
 }
