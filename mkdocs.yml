@@ -88,6 +88,7 @@ nav:
           - design/payloads.md
           - design/threats.md
           - design/transactions.md
+          - design/value-files.md
       - Formats:
           - formats/README.md
           - formats/access.md
@@ -117,6 +118,7 @@ nav:
           - formats/request.md
           - formats/setup.md
           - formats/sstable.md
+          - formats/value-file.md
           - formats/standby.md
           - formats/status.md
           - formats/streams.md

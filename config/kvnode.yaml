@@ -373,8 +373,8 @@ log:
     # Limits the age of the log kept for slow followers. log.retain.bytes also applies. 0ms means no limit.
     # Takes a duration from 0ms to 8760h. Environment: KVNODE_LOG_RETAIN_TIME. Live.
     time: 0ms
-  # How large the log may grow while a snapshot is being sent. Beyond this size, the follower also gets a newer
-  # snapshot, without the tables that it already has. At least log.retain.bytes.
+  # How large the log may grow while a snapshot is being sent. Beyond this size, the follower gets the newly
+  # flushed tables instead of the log. At least log.retain.bytes.
   # Takes a size from 4MiB to 4TiB. Environment: KVNODE_LOG_RETAINED_MAX. Live.
   retained_max: 2GiB
 
@@ -405,10 +405,10 @@ storage:
   # Takes one of zstd, none. Environment: KVNODE_STORAGE_COMPRESSION.
   compression: zstd
   l0:
-    # The number of level-0 tables that triggers a compaction.
+    # The number of level-0 tables that triggers a compaction. Small tables are first merged with each other.
     # Takes a number from 2 to 100. Environment: KVNODE_STORAGE_L0_COMPACT_AT. Live.
     compact_at: 4
-    # The number of level-0 tables at which kv_storage_pressure starts to rise. More than storage.l0.compact_at.
+    # The number of level-0 tables above which writes are slowed. More than storage.l0.compact_at.
     # Takes a number from 3 to 200. Environment: KVNODE_STORAGE_L0_SLOW_AT. Live.
     slow_at: 8
     # The number of level-0 tables at which writes stall. Writes that stall too long are refused as overloaded.

@@ -16,6 +16,8 @@ struct Machine {
     private static let backgroundNiceness: Int32 = 10
     /// How many groups can prepare large entries before another group has to wait for a thread.
     private static let preparersMax = 16
+    /// A small flush waits for its syncs about half of the time, so a single thread would limit the rate of writes.
+    private static let flushersCount = 3
 
     init(_ configuration: NodeConfiguration, home: any EventLoop, clock: PosixClock) {
         self.home = home
@@ -34,7 +36,7 @@ struct Machine {
             sweepers: sweepers,
             errands: ThreadWorkerPool(name: "errand", count: 2),
             background: compactors,
-            flushers: ThreadWorkerPool(name: "flush", count: 1, niceness: Self.backgroundNiceness),
+            flushers: ThreadWorkerPool(name: "flush", count: Self.flushersCount, niceness: Self.backgroundNiceness),
             clock: clock,
             randomness: SystemRandomness()
         )

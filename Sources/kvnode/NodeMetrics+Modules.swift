@@ -34,6 +34,7 @@ extension NodeMetrics {
         registry.counter(.snapshotsInstalledTotal).set(node.status.storage.snapshotsInstalled)
         registry.counter(.snapshotsSentTotal).set(node.snapshots.sent)
         registry.counter(.snapshotsFailedTotal).set(node.snapshots.failed)
+        registry.counter(.snapshotsExtendedTotal).set(node.snapshots.extended)
         registry.gauge(.snapshotTransfers).set(Double(node.snapshots.transfers))
         registry.counter(.snapshotSentBytesTotal).set(node.snapshotBytes.sent)
         registry.counter(.snapshotReceivedBytesTotal).set(node.snapshotBytes.received)
@@ -68,6 +69,9 @@ extension NodeMetrics {
         registry.counter(.logCutsTotal).set(told.logCuts)
         registry.gauge(.tables).set(Double(told.tables))
         registry.gauge(.tableBytes).set(Double(told.tableBytes))
+        registry.gauge(.valueFiles).set(Double(storage.valueFiles))
+        registry.gauge(.valueFileBytes).set(Double(storage.valueFileBytes))
+        registry.gauge(.valueFileGarbageBytes).set(Double(storage.deadValueBytes))
         for level in storage.tablesPerLevel.indices {
             registry.gauge(.levelFileCount, "\(level)").set(Double(storage.tablesPerLevel[level]))
             registry.gauge(.levelSizeBytes, "\(level)").set(Double(storage.bytesPerLevel[level]))

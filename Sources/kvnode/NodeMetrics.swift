@@ -187,6 +187,7 @@ final class NodeMetrics: Sendable {
         registry.counter(.raftFollowerReadsTotal, id).set(group.readsAtFollower)
         registry.counter(.raftFollowerReadsForwardedTotal, id).set(group.readsPassedToLeader)
         registry.counter(.writeStallSecondsTotal, id).set(group.stalledNanoseconds)
+        registry.counter(.writeSlowdownSecondsTotal, id).set(group.throttledNanoseconds)
         registry.counter(.leaderScriptsTotal, id).set(group.programs)
         registry.counter(.unloggedScriptsTotal, id).set(group.unloggedPrograms)
         registry.counter(.executorWritesTotal, id).set(group.plainWritesInRounds)

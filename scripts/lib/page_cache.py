@@ -17,7 +17,7 @@ def tables_in_page_cache(node):
     Some virtual machines evict idle pages although memory is free. Locking needs root, or a high `ulimit -l`.
     """
     with contextlib.ExitStack() as maps:
-        for path in pathlib.Path(node.data).rglob("*.sst"):
+        for path in (*pathlib.Path(node.data).rglob("*.sst"), *pathlib.Path(node.data).rglob("*.blob")):
             # A compaction may have removed the file, or not yet written to it.
             with contextlib.suppress(FileNotFoundError, ValueError), open(path, "rb") as file:
                 maps.enter_context(mmap.mmap(file.fileno(), 0, mmap.MAP_SHARED | mmap.MAP_POPULATE, mmap.PROT_READ))

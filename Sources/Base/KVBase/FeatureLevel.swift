@@ -31,4 +31,8 @@ package enum FeatureLevel {
     package static let sequences: UInt8 = 14
     /// The feature level that introduces trimming in place, and etcd's deletions of over 100,000 keys.
     package static let largeRemovals: UInt8 = 14
+    /// A node may ask another for an estimate of its keys.
+    package static let estimates: UInt8 = 14
+    /// Value files and partitioned indexes.
+    package static let extendedTables: UInt8 = 14
 }

@@ -281,8 +281,8 @@ enum Schema {
             \.log.retainedMax,
             "2GiB",
             4 << 20...1 << 42,
-            "How large the log may grow while a snapshot is being sent. Beyond this size, the follower also gets "
-                + "a newer snapshot, without the tables that it already has. At least log.retain.bytes."
+            "How large the log may grow while a snapshot is being sent. Beyond this size, the follower gets "
+                + "the newly flushed tables instead of the log. At least log.retain.bytes."
         ),
     ]
 
@@ -328,14 +328,14 @@ enum Schema {
             \.storage.levelZeroCompactAt,
             "4",
             2...100,
-            "The number of level-0 tables that triggers a compaction."
+            "The number of level-0 tables that triggers a compaction. Small tables are first merged with each other."
         ),
         .count(
             "storage.l0.slow_at",
             \.storage.levelZeroSlowAt,
             "8",
             3...200,
-            "The number of level-0 tables at which kv_storage_pressure starts to rise. More than storage.l0.compact_at."
+            "The number of level-0 tables above which writes are slowed. More than storage.l0.compact_at."
         ),
         .count(
             "storage.l0.stop_at",

@@ -32,6 +32,7 @@ extension Metric {
         .memtableLimitBytes,
         .sealedMemtables, .blockCacheHitsTotal, .blockCacheMissesTotal, .blockCacheBytes, .blockCacheLimitBytes,
         .blockInlineReadsTotal, .memoryPlannedBytes, .tableIndexBytes, .clientBufferBytes, .memoryWaiters,
+        .valueFiles, .valueFileBytes, .valueFileGarbageBytes, .writeSlowdownSecondsTotal, .snapshotsExtendedTotal,
         .tablesOpen, .tableOpensTotal, .loopBusySecondsTotal,
         .loopJobsTotal, .groupLoop, .longestTurnSeconds, .longTurnsTotal,
         .bloomNegativesTotal, .bloomFalsePositivesTotal, .shardBytes, .shardMemtableBytes, .shardMovesTotal,

@@ -104,6 +104,11 @@ extension Metric {
         .counter,
         help: "Outgoing snapshots that were aborted or refused."
     )
+    package static let snapshotsExtendedTotal = Metric(
+        "kv_snapshots_extended_total",
+        .counter,
+        help: "Times that an outgoing snapshot continued with the tables that were flushed during its transfer."
+    )
     package static let snapshotSentBytesTotal = Metric(
         "kv_snapshot_sent_bytes_total",
         .counter,

@@ -13,6 +13,26 @@ extension Metric {
         .bytes,
         help: "Memory used by the indexes and filters of open tables."
     )
+    package static let valueFiles = Metric("kv_value_files", .gauge, help: "Value files of all tablets.")
+    package static let valueFileBytes = Metric(
+        "kv_value_file_bytes",
+        .gauge,
+        .bytes,
+        help: "Bytes of all value files. `kv_table_bytes` includes them."
+    )
+    package static let valueFileGarbageBytes = Metric(
+        "kv_value_file_garbage_bytes",
+        .gauge,
+        .bytes,
+        help: "Estimated bytes in value files that no table refers to."
+    )
+    package static let writeSlowdownSecondsTotal = Metric(
+        "kv_write_slowdown_seconds_total",
+        .counter,
+        .seconds,
+        labels: [.group],
+        help: "Time that the leader paused its writes, so that compactions could catch up."
+    )
     package static let tablesOpen = Metric("kv_tables_open", .gauge, help: "Tables that are open.")
     package static let tableOpensTotal = Metric(
         "kv_table_opens_total",

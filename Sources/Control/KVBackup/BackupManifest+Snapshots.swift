@@ -35,7 +35,8 @@ extension BackupManifest {
         setFormat(
             atLeast: format,
             etcd: snapshots.contains(where: \.hasEtcd),
-            longStrings: snapshots.contains(where: \.hasLongStrings)
+            longStrings: snapshots.contains(where: \.hasLongStrings),
+            extendedTables: snapshots.contains(where: \.hasExtendedTables)
         )
         guard tablets.contains(where: { $0.slots != nil }) else { return }
         (format, initialShardCount, shardCount) = (max(format, Self.formatWithSplits), shardCount, tablets.count)

@@ -1,6 +1,7 @@
 package import KVAdminModel
 import KVBase
 import KVController
+import KVStorage
 
 /// A backup's `manifest.json`, which lists its contents and is written last (docs/formats/backup.md).
 package struct BackupManifest: Codable, Equatable, Sendable {
@@ -97,6 +98,8 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     static let formatWithEtcd = 5
     /// Older releases cannot read strings in pages, or the requests that write them.
     static let formatWithLongStrings = 6
+    /// Older releases cannot read value files or partitioned indexes.
+    static let formatWithExtendedTables = 7
     package static let fileName = "manifest.json"
 
     package var format = BackupManifest.formatNumber
@@ -142,12 +145,14 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     /// Whether the tablets or the tail have an etcd keyspace.
     package var hasEtcd: Bool { format == Self.formatWithEtcd || includesEtcd == true }
     /// Whether the tablets or the tail may have strings in pages.
-    package var hasLongStrings: Bool { format == Self.formatWithLongStrings }
+    package var hasLongStrings: Bool { format >= Self.formatWithLongStrings }
+    package var hasExtendedTables: Bool { format >= Self.formatWithExtendedTables }
 
     /// Sets the oldest format that keeps out the releases without these features.
-    mutating func setFormat(atLeast usual: Int, etcd: Bool, longStrings: Bool) {
+    mutating func setFormat(atLeast usual: Int, etcd: Bool, longStrings: Bool, extendedTables: Bool) {
         format = longStrings ? Self.formatWithLongStrings : etcd ? Self.formatWithEtcd : usual
-        includesEtcd = longStrings && etcd ? true : nil
+        if extendedTables { format = Self.formatWithExtendedTables }
+        includesEtcd = format > Self.formatWithEtcd && etcd ? true : nil
     }
 
     package var tablets: [Tablet] { groups.flatMap(\.tablets) }
@@ -166,6 +171,9 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         }
     }
 
+    /// Whether a tablet's file is a table or a value file, which never change.
+    package static func isTable(_ name: String) -> Bool { SSTableCheck.isTable(name) }
+
     /// A file's path relative to the backup's folder.
     package static func path(_ group: UInt32, _ shard: UInt32, _ name: String) -> String {
         "data/\(group)/\(shard)/\(name)"
@@ -181,7 +189,7 @@ extension BackupManifest {
     /// Decodes a manifest, and validates the names and numbers that a restore will use.
     /// - Throws: `damage` if it is corrupt, `usage` for another format version.
     package init(decoding bytes: [UInt8], _ path: String) throws(BackupError) {
-        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithLongStrings, path)
+        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithExtendedTables, path)
         if let fault { throw BackupError(.damage, "\(path): \(fault)") }
     }
 

@@ -107,7 +107,7 @@ package struct BackupWriter: Sendable {
         size: UInt64
     ) -> BackupManifest.File? {
         // Only tables are immutable. Other files must be fetched again.
-        guard name.hasSuffix(".sst"), let baseName,
+        guard BackupManifest.isTable(name), let baseName,
             let file = known[Self.key(group, shard, directory, name)], file.size == size
         else { return nil }
         let path = BackupManifest.path(group, shard, name)

@@ -91,6 +91,11 @@ extension Node: KeyValueService {
         completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     ) { requests.scans.census(consistency, of: database, in: slots, for: interest, completion: completion) }
 
+    package func estimateKeys(
+        in slots: SlotSet?,
+        completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
+    ) { requests.scans.estimateKeys(in: slots, completion: completion) }
+
     package var messageHub: MessageHub? { requests.messageRelay.messageHub }
 
     package func digest(completion: @escaping @Sendable (Result<[TabletDigest], ServiceError>) -> Void) {

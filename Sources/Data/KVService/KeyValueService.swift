@@ -39,6 +39,9 @@ package protocol KeyValueService: ChangeService {
         completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     )
 
+    /// Like a stale `census` of all databases, but may estimate, so that its cost does not grow with the data.
+    func estimateKeys(in slots: SlotSet?, completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void)
+
     /// Remembers the key at which a SCAN resumes, and returns a cursor that works on every node.
     ///
     /// `previous` is the cursor of the current page, or 0 for the first page. It stays valid, but older cursors do not.
@@ -165,6 +168,12 @@ extension KeyValueService {
 
     /// Whether all members are known to support collections; until they do, no collection can be stored.
     package var hasCollections: Bool { featureLevel >= FeatureLevel.collections }
+
+    /// By default, a service counts exactly.
+    package func estimateKeys(
+        in slots: SlotSet?,
+        completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
+    ) { census(.stale, of: nil, in: slots, for: nil, completion: completion) }
 
     /// Counts the keys of all shards and databases.
     package func count(

@@ -33,6 +33,25 @@ enum StorageSeeds {
         return disk.allFiles().filter { $0.hasSuffix(".sst") }.compactMap { disk.content(of: $0) }
     }
 
+    @Sendable static func extendedTablets() -> [[UInt8]] {
+        let disk = extendedTablet()
+        var seed: [UInt8] = []
+        for path in disk.allFiles() where SSTableFormat.isTable(path) {
+            seed.append(piece: disk.content(of: path) ?? [])
+        }
+        return [seed]
+    }
+
+    /// The disk of an uncompressed tablet with value files and partitions.
+    static func extendedTablet() -> SimulatedFileSystem {
+        tablet {
+            ($0.upperCodec, $0.bottomCodec, $0.blockBytes) = (.none, .none, 64)
+            ($0.values, $0.separatedBytesMin) = (RowValues { _, _, _, _ in 2 }, 8)
+            ($0.wholeIndexBytesMax, $0.partitionBytes) = (0, 32)
+            $0.shared.writesExtendedTables = true
+        }
+    }
+
     /// Real uncompressed tables, split into their blocks.
     @Sendable static func tableParts() -> [[UInt8]] {
         let disk = tablet {
@@ -74,14 +93,15 @@ enum StorageSeeds {
     }
 
     @Sendable static func edits() -> [[UInt8]] {
-        let disk = tablet { _ in }
         var seeds: [[UInt8]] = []
-        for path in disk.allFiles() where path.contains("MANIFEST") {
-            var seed: [UInt8] = []
-            _ = try? LogReader.read(disk, path: path) { record in
-                if record.kind == .versionEdit { seed.append(piece: Array(record.payload)) }
+        for disk in [tablet { _ in }, extendedTablet()] {
+            for path in disk.allFiles() where path.contains("MANIFEST") {
+                var seed: [UInt8] = []
+                _ = try? LogReader.read(disk, path: path) { record in
+                    if record.kind == .versionEdit { seed.append(piece: Array(record.payload)) }
+                }
+                seeds.append(seed)
             }
-            seeds.append(seed)
         }
         return seeds
     }

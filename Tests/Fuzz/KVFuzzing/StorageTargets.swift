@@ -11,6 +11,7 @@ enum StorageTargets {
     static let all = [
         FuzzTarget(name: "block", seeds: StorageSeeds.blocks) { readBlock($0) },
         FuzzTarget(name: "table", seeds: StorageSeeds.tables) { readTable(Array($0)) },
+        FuzzTarget(name: "extended-tablet", seeds: StorageSeeds.extendedTablets) { readExtendedTablet($0) },
         FuzzTarget(name: "table-parts", seeds: StorageSeeds.tableParts) { readTableOfParts($0) },
         FuzzTarget(name: "expiry-index", seeds: StorageSeeds.expiryIndexes) { readExpiryIndex($0) },
         FuzzTarget(name: "manifest", seeds: StorageSeeds.manifests) { readManifest($0) },
@@ -110,6 +111,25 @@ enum StorageTargets {
     static func readTableOfParts(_ bytes: UnsafeRawBufferPointer) {
         var input = FuzzInput(bytes)
         readTable(SSTableOfParts.make(&input))
+    }
+
+    /// The input is a tablet's tables and value files; valid checksums are added, so that mutations reach the decoders.
+    static func readExtendedTablet(_ bytes: UnsafeRawBufferPointer) {
+        let disk = StorageSeeds.extendedTablet()
+        var input = FuzzInput(bytes)
+        for path in disk.allFiles() where SSTableFormat.isTable(path) {
+            guard var file = disk.content(of: path) else { continue }
+            let piece = input.piece().prefix(file.count)
+            file.replaceSubrange(0..<piece.count, with: piece)
+            SSTableOfParts.seal(&file)
+            disk.setContent(file, of: path)
+        }
+        for table in ManifestInspection.read(disk, "t").tables {
+            guard let inspector = try? SSTableInspector(disk, path: table.path, expected: table) else { continue }
+            var merge = SSTableMerge([inspector])
+            while let key = merge.next() { consume(key.visible) }
+        }
+        open(disk)
     }
 
     // MARK: Manifests
@@ -215,6 +235,22 @@ enum SSTableOfParts {
         let checksum = SSTableChecksum.ofFooter(footer)
         withUnsafeBytes(of: checksum.littleEndian) { footer.replaceSubrange(52..<56, with: $0) }
         return file + footer
+    }
+
+    /// Corrects the checksums of a table's blocks, as far as their lengths lead.
+    static func seal(_ file: inout [UInt8]) {
+        let (uid, end) = (file.number(UInt64.self, at: 16), file.count - SSTableFormat.footerSize)
+        var offset = SSTableFormat.headerSize
+        while offset + SSTableFormat.blockHeaderSize <= end {
+            let next = offset + SSTableFormat.blockHeaderSize + Int(file.number(UInt32.self, at: offset + 4))
+            guard next <= end else { return }
+            let checksum = SSTableChecksum.ofBlock(uid: uid, offset: UInt64(offset), stored: Array(file[offset..<next]))
+            // A raw length beyond the file would only test the allocator.
+            if file.number(UInt32.self, at: offset + 8) < 1 << 16 {
+                file.store(littleEndian: checksum, at: offset + 12)
+            }
+            offset = next
+        }
     }
 
     private static func header(_ uid: UInt64) -> [UInt8] {

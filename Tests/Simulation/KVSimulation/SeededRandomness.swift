@@ -41,3 +41,10 @@ package final class SeededRandomness: Randomness, RandomNumberGenerator, @unchec
         SeededRandomness(seed: next())
     }
 }
+
+extension SeededRandomness {
+    /// Bytes that cannot be compressed.
+    ///
+    /// Tests draw millions of them, so the loop belongs in this module, which is optimized.
+    package func bytes(count: Int) -> [UInt8] { (0..<count).map { _ in UInt8(truncatingIfNeeded: next()) } }
+}

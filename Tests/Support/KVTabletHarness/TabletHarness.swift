@@ -71,7 +71,11 @@ package final class TabletHarness {
         options.baseLevelBytes = 6 << 10
         options.levelMultiplier = 3
         options.onDurable = { durable.index = max(durable.index, $0.appliedIndex) }
+        // Most values go to value files, and most indexes are partitioned, unless a test sets `values` to nil.
+        options.values = RowValues { _, _, _, count in min(8, count - 1) }
+        (options.separatedBytesMin, options.wholeIndexBytesMax, options.partitionBytes) = (16, 0, 64)
         adjust(&options)
+        options.shared.writesExtendedTables = options.values != nil
         return options
     }
 

@@ -68,7 +68,7 @@ struct LongStringBackupTests {
     @Test func `format 6 keeps older releases out, and still tells of an etcd keyspace`() throws {
         var manifest = try script.folder.manifest()
         for etcd in [true, false] {
-            manifest.setFormat(atLeast: 3, etcd: etcd, longStrings: true)
+            manifest.setFormat(atLeast: 3, etcd: etcd, longStrings: true, extendedTables: false)
             let bytes = try manifest.encoded()
             let decoded = try BackupManifest(decoding: bytes, "m")
             #expect(decoded.format == 6 && decoded.hasLongStrings && decoded.hasEtcd == etcd)

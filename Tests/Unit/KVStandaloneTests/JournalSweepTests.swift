@@ -153,7 +153,7 @@ struct JournalSweepTests {
         var cut = 0
         for path in harness.disk.allFiles() {
             let bits = (harness.disk.content(of: path)?.count ?? 0) * 8
-            for bit in stride(from: 3, to: bits, by: path.hasSuffix(".sst") ? Effort.step(211) : Effort.step(29)) {
+            for bit in stride(from: 3, to: bits, by: SSTableFormat.isTable(path) ? Effort.step(211) : Effort.step(29)) {
                 let disk = harness.disk.copy(seed: 1)
                 disk.flipBit(bit, of: path)
                 let context = "bit \(bit) of \(path)"
@@ -210,7 +210,7 @@ struct JournalSweepTests {
     private func checkFiles(_ harness: TabletHarness, _ context: String) throws {
         let version = harness.tablet.currentView.version
         let expected = Set(
-            version.allFiles.map { SSTableFormat.name($0.file.metadata.number) }
+            version.allFiles.map(\.file.metadata.name)
                 + ["CURRENT", ManifestFormat.name(harness.tablet.manifest.number), "log"]
         )
         let found = Set(try harness.disk.list("t")).filter { !$0.lowercased().contains("ballast") }

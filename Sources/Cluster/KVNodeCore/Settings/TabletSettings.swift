@@ -14,6 +14,11 @@ package struct TabletSettings: Sendable {
     package var tableBytes: UInt64 = 32 << 20
     /// The size above which level 1 is compacted into the next level.
     package var baseLevelBytes: UInt64 = 256 << 20
+    /// Strings of at least this size go to value files.
+    package var separatedBytesMin = 2 << 10
+    /// The size above which the index and filter of a table are always partitioned, and that of each partition.
+    package var wholeIndexBytesMax = 4 << 20
+    package var partitionBytes = 8 << 10
     package var isCompressed = true
     /// The number of SSTables in level 0 at which a compaction starts.
     package var levelZeroCompactAt = 4
@@ -50,6 +55,9 @@ package struct TabletSettings: Sendable {
         options.rewrittenPrefix = TabletRows.rewrittenPrefix
         options.expiry = TabletRows.expiry
         options.slots = TabletRows.slots
+        options.values = TabletRows.values
+        options.separatedBytesMin = separatedBytesMin
+        (options.wholeIndexBytesMax, options.partitionBytes) = (wholeIndexBytesMax, partitionBytes)
         options.tableBytes = tableBytes
         options.baseLevelBytes = baseLevelBytes
         options.levelZeroCompactAt = levelZeroCompactAt

@@ -19,6 +19,9 @@ package struct StorageMeasurements: Sendable {
     package var pressure: Double = 0
     package var tablesPerLevel: [UInt64] = []
     package var bytesPerLevel: [UInt64] = []
+    package var valueFiles = 0
+    package var valueFileBytes: UInt64 = 0
+    package var deadValueBytes: UInt64 = 0
     package var memtableBytes: UInt64 = 0
     package var memtableBytesMax: UInt64 = 0
     /// Blocks found in the cache.

@@ -251,7 +251,7 @@ package final class ClusterView: @unchecked Sendable {
     package var hasCoordinator: Bool { supports(FeatureLevel.transactions) }
 
     /// Whether a feature level is in use, or this node and all connected nodes support it.
-    func supports(_ level: UInt8) -> Bool {
+    package func supports(_ level: UInt8) -> Bool {
         featureLevel >= level
             || (settings.featureLevel >= level && connected.values.allSatisfy { $0.featureLevel >= level })
     }

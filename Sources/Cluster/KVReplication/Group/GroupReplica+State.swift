@@ -55,6 +55,7 @@ extension GroupReplica {
     package var damagedEntriesReceived: UInt64 { counters.damagedAppends }
     package var strayMessages: UInt64 { counters.strayMessages }
     package var stalledTicks: UInt64 { counters.stalledTicks }
+    package var throttledNanoseconds: UInt64 { counters.throttledNanoseconds }
     package var leaseReads: UInt64 { counters.leaseReads }
     package var readsPastSlowEntries: UInt64 { counters.readsPastSlowEntries }
     package var readsAtFollower: UInt64 { counters.readsAtFollower }

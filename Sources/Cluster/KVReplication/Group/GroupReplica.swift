@@ -165,6 +165,7 @@ package final class GroupReplica: @unchecked Sendable {
             isBehind: tablets.contains { $0.tablet.pressure >= 1 } || Tablet.oweSpace(tablets.lazy.map(\.tablet))
         )
         for hosted in tablets {
+            local.slowdown = max(local.slowdown, hosted.tablet.levelZeroPressure)
             switch hosted.tablet.state {
             case .readOnly: (local.isReadOnly, local.hasFailedJob) = (true, true)
             case .retrying: local.hasFailedJob = true

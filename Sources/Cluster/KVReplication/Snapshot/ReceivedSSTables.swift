@@ -72,6 +72,11 @@ struct ReceivedSSTables: Sendable {
         do throws(FileError) { try fileSystem.link(held, to: path) } catch { try fileSystem.rename(held, to: path) }
     }
 
+    /// Undoes `link`, if that had to move the table.
+    func takeBack(_ name: String, from path: String) throws(FileError) {
+        if !fileSystem.exists(folder + "/" + name), fileSystem.exists(path) { try take(path, as: name) }
+    }
+
     /// Deletes all tables, first renaming their folder to `strays` so that they disappear atomically.
     func removeAll(strays: String) throws(FileError) {
         guard fileSystem.exists(folder) else { return }

@@ -29,15 +29,19 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     private var changedSettings: GroupSettings?
     /// The checkpoints being created, with their indexes.
     private var preparing: [Target: LogIndex] = [:]
-    private var incoming: [GroupID: SnapshotReceiver] = [:]
+    /// The rounds of each outgoing transfer; they outlast a sender only while the next round is due.
+    private var rounds: [Target: SnapshotRounds] = [:]
+    private let incoming: IncomingSnapshots
     private var groups: [GroupID: GroupReplica] = [:]
     private var lastTransfer: UInt64
     /// How many snapshots were installed here.
-    package private(set) var installedCount: UInt64 = 0
+    package var installedCount: UInt64 { incoming.installedCount }
     /// How many snapshots from this node were installed by their receivers.
     package private(set) var sentCount: UInt64 = 0
     /// How many outgoing transfers were aborted or refused.
     package private(set) var failedCount: UInt64 = 0
+    /// How often an outgoing transfer went into a further round.
+    package private(set) var extendedCount: UInt64 = 0
     package var sentBytes: UInt64 { outgoing.values.reduce(sentBefore) { $0 + $1.sentBytes } }
     private var sentBefore: UInt64 = 0
     /// How many bytes arrived from other nodes.
@@ -45,14 +49,10 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     /// The number of bytes that did not have to be sent, because the receivers kept them from an earlier transfer.
     package private(set) var reusedBytes: UInt64 = 0
     /// The total size of the tables that were received but not installed.
-    package var keptBytes: UInt64 {
-        incoming.values.reduce(leftTables.values.reduce(0) { $0 + $1.bytes }) { $0 + $1.tableBytes }
-    }
+    package var keptBytes: UInt64 { incoming.keptBytes }
     /// How many incoming and outgoing transfers are in progress.
     package var transferCount: Int { outgoing.count + preparing.count + incoming.count }
 
-    /// A transfer without progress for this long is aborted.
-    private static let patienceNanoseconds: UInt64 = 30_000_000_000
     /// How long the entries after an installed snapshot are kept, so that the receiver can catch up.
     private static let lingerNanoseconds: UInt64 = 30_000_000_000
 
@@ -64,8 +64,6 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     private var lingering: [Target: (first: LogIndex, until: UInt64)] = [:]
     /// The followers to which this node keeps failing to deliver a snapshot, with the reasons.
     package var givenUp: [Target: String] { retries.filter(\.value.isAlarming).mapValues(\.reason) }
-    /// For each group, the SSTables left over from snapshots that this node received but did not install.
-    private var leftTables: [GroupID: LeftSSTables] = [:]
     /// For each group, a damaged table found while sending a snapshot.
     ///
     /// It is recorded only if no other replica can take over as leader.
@@ -77,14 +75,14 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         self.host = host
         self.fileSystem = fileSystem
         self.workers = workers
+        incoming = IncomingSnapshots(host: host, workers: workers, fileSystem: fileSystem)
         lastTransfer = host.clock.wallMilliseconds
     }
 
     /// Registers a replica with the coordinator, so that the replica can receive snapshots.
     package func host(_ group: GroupReplica) {
         groups[group.id] = group
-        // A read error is ignored here, and surfaces when a snapshot arrives.
-        if let bytes = try? tables(of: group).bytes(), bytes > 0 { leave(bytes, of: group) }
+        incoming.host(group)
     }
 
     /// Ends all transfers of a group whose replica on this node is being deleted.
@@ -92,10 +90,10 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         // Forget the replica first, so that it is not told about the transfers that end.
         groups[id] = nil
         for target in outgoing.keys.ordered() where target.group == id { end(target, succeeded: false) }
-        incoming[id] = nil
-        leftTables[id] = nil
+        incoming.forget(id)
         damages[id] = nil
         lingering = lingering.filter { $0.key.group != id }
+        rounds = rounds.filter { $0.key.group != id }
     }
 
     /// Whether `name` is a temporary folder of a snapshot or backup, which may be deleted after a restart.
@@ -140,7 +138,10 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             return false
         }
         guard outgoing[target] == nil else { return false }
-        guard hasRoomToSend(group, to: request.replica) else {
+        if rounds[target]?.canContinue(group) != true {
+            rounds[target] = nil
+        }
+        guard rounds[target] != nil || hasRoomToSend(group, to: request.replica) else {
             // Too many transfers are running. The Raft core requests the snapshot again after the next heartbeat.
             group.snapshotFailed(to: request.replica)
             return false
@@ -153,12 +154,16 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         preparing[target] = group.appliedIndex
         lastTransfer += 1
         let transfer = lastTransfer
-        GroupCheckpoint.create(of: group, named: "outgoing-\(transfer)", on: workers) { [weak self] result in
+        let continued = rounds[target] ?? SnapshotRounds(of: group)
+        rounds[target] = continued
+        GroupCheckpoint.create(of: group, named: "outgoing-\(transfer)", following: continued.trails, on: workers) {
+            [weak self] result in
             guard let self else { return }
             self.preparing[target] = nil
             guard self.groups[group.id] === group else { return }
             switch result {
             case .failure(let error):
+                if self.rounds[target]?.count == 0 { self.rounds[target] = nil }
                 self.note(Self.setback(error), target)
                 group.snapshotFailed(to: request.replica)
             case .success(let checkpoint): self.begin(transfer, checkpoint, group, request.replica, target)
@@ -194,10 +199,10 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     /// Whether data is on its way to a replica in the main site.
     private var isRepairing: Bool { outgoing.contains { $0.value.isFlowing && !isStandby($0.key) } }
 
-    /// The size of the log above which a transfer is aborted.
+    /// The size of the log above which it no longer keeps entries for a transfer.
     ///
-    /// All groups share the log. During a repair, a transfer to the standby gives up early, so that the entries that it
-    /// retains do not abort the repair too.
+    /// All groups share the log. During a repair, a transfer to the standby lets go early, so that the entries that it
+    /// retains do not cost the repair a round too.
     private func logBytesMax(for target: Target, _ group: GroupReplica) -> UInt64 {
         let (usual, most) = (settings(of: group).retainedLogBytes, settings(of: group).snapshotLogBytesMax)
         return isStandby(target) && isRepairing ? min(most, usual / 2 + most / 2) : most
@@ -229,8 +234,16 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     }
 
     private func outgrown(_ bytes: UInt64) -> String {
-        "the log retained for the snapshot grew to \(bytes) bytes, past log.retained_max: raise that limit or "
-            + "peer.bulk_bytes_per_second\(host.standbyNodes.isEmpty ? "" : " and peer.standby_bytes_per_second"), or lower the load"
+        "the log has \(bytes) bytes, which is past log.retained_max: \(remedy)"
+    }
+
+    private var outrunText: String {
+        "the log outgrew log.retained_max, and the snapshot could not catch up with the writes: \(remedy)"
+    }
+
+    private var remedy: String {
+        let standby = host.standbyNodes.isEmpty ? "" : " and peer.standby_bytes_per_second"
+        return "raise that limit or peer.bulk_bytes_per_second\(standby), or lower the load"
     }
 
     private func begin(
@@ -253,7 +266,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             home: host.home,
             now: host.clock.monotonicNanoseconds,
             send: { [host] chunk in host.outbox.sendNow(.snapshotChunk(chunk), to: target.node) },
-            delivered: { group.snapshotDelivered(to: replica, manifest) },
+            delivered: { [weak self] in self?.finishRound(target, group, replica) },
             failed: { [weak self] error in
                 self?.end(target, succeeded: false)
                 guard case StorageError.corruption = error else { return }
@@ -270,9 +283,52 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     private var replicas: [Target: ReplicaID] = [:]
 
-    private func end(_ target: Target, succeeded: Bool) {
+    /// Has the snapshot installed once all its files have arrived, unless the log has moved on too far.
+    private func finishRound(_ target: Target, _ group: GroupReplica, _ replica: ReplicaID) {
+        guard let sender = outgoing[target] else { return }
+        let (usual, most) = (settings(of: group).retainedLogBytes, logBytesMax(for: target, group))
+        if rounds[target]?.canContinue(group) != true { rounds[target] = nil }
+        let hasLog = group.core.firstIndex <= sender.manifest.index + 1
+        let next = rounds[target]?.arrived(
+            sentBytes: sender.totalBytes - sender.heldBytes,
+            hasLog: hasLog,
+            isLogLong: !sender.retainsLog || host.log.retainedBytes > usual / 2 + most / 2,
+            in: group
+        )
+        switch next ?? (hasLog ? .install : .giveUp) {
+        case .install:
+            (sender.retainsLog, rounds[target]) = (true, nil)
+            group.snapshotDelivered(to: replica, sender.manifest)
+        case .anotherRound:
+            extendedCount += 1
+            stop(target)
+            // The Raft core requests the snapshot again after the next heartbeat.
+            group.snapshotFailed(to: replica)
+        case .giveUp: giveUp(sender, to: target, group)
+        }
+    }
+
+    private func giveUp(_ sender: SnapshotSender, to target: Target, _ group: GroupReplica) {
+        let left =
+            sender.totalBytes - min(sender.arrivedBytes, sender.totalBytes) + (rounds[target]?.addedBytes(group) ?? 0)
+        note(.outgrown(bytesLeft: left, outrunText), target)
+        end(target, succeeded: false)
+    }
+
+    private func stop(_ target: Target) {
         guard let sender = outgoing.removeValue(forKey: target) else { return }
-        let replica = replicas.removeValue(forKey: target)
+        replicas[target] = nil
+        sentBefore += sender.sentBytes
+        sender.end()
+        workers.discard(sender.folder, on: fileSystem)
+    }
+
+    private func end(_ target: Target, succeeded: Bool) {
+        guard let sender = outgoing[target] else { return }
+        let replica = replicas[target]
+        stop(target)
+        // A receiver that was busy with another transfer still has the earlier rounds.
+        if sender.wasAnswered || rounds[target]?.count == 0 { rounds[target] = nil }
         if succeeded {
             sentCount += 1
             let until = host.clock.monotonicNanoseconds + Self.lingerNanoseconds
@@ -285,9 +341,6 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             // just have been busy.
             failedCount += 1
         }
-        sentBefore += sender.sentBytes
-        sender.end()
-        discard(sender.folder)
         if !succeeded, let replica { groups[target.group]?.snapshotFailed(to: replica) }
     }
 
@@ -347,118 +400,11 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     package func receive(_ chunk: SnapshotChunk, from node: NodeID) {
         receivedBytes += UInt64(chunk.bytes.count)
         guard let group = groups[chunk.group] else { return }
-        let now = host.clock.monotonicNanoseconds
-        if let known = incoming[chunk.group], known.transfer == chunk.transfer, known.sender == node {
-            known.receive(chunk, now: now)
-            return
-        }
-        // Only a manifest starts a transfer; leftover chunks of an older transfer are dropped.
-        guard chunk.file == SnapshotManifest.fileName else {
-            // This node restarted or aborted the transfer, so tell the sender to start over.
-            let nothing = SnapshotProgress(group: chunk.group, transfer: chunk.transfer, state: .receiving, chunks: 0)
-            return host.report(nothing, to: node)
-        }
-        // Only the current leader may replace a running transfer. Otherwise a deposed leader could keep interrupting
-        // the new leader's transfer.
-        if incoming[chunk.group] != nil, let leader = group.leaderNode, leader != node { return }
-        // If too many transfers are running, ignore the manifest. The sender will repeat it.
-        let bytes = chunk.announcedBytes
-        guard hasRoomToReceive(bytes, of: group, now: now) else { return }
-        let receiver = SnapshotReceiver(
-            group: chunk.group,
-            transfer: chunk.transfer,
-            sender: node,
-            folder: group.store.path("incoming-\(chunk.transfer)"),
-            tables: tables(of: group),
-            fileSystem: fileSystem,
-            workers: workers,
-            home: host.home,
-            now: now,
-            report: { [host] in host.report($0, to: node) }
-        )
-        receiver.announcedBytes = bytes
-        if let old = incoming[chunk.group] { discard(old.folder) }
-        leftTables[chunk.group] = nil
-        incoming[chunk.group] = receiver
-        receiver.receive(chunk, now: now)
-    }
-
-    private func hasRoomToReceive(_ bytes: UInt64, of group: GroupReplica, now: UInt64) -> Bool {
-        guard host.isPlacementOn, group.id != .controller else { return true }
-        let others = incoming.values.filter {
-            $0.group != group.id && !$0.isComplete && !$0.isRefused
-                && now < $0.lastHeard + TransferLimits.silenceNanoseconds
-        }
-        return TransferLimits(chunkBytes: settings(of: group).snapshotChunkBytes).admits(
-            .incoming,
-            bytes: bytes,
-            isForVoter: group.configuration.isVoter(group.replica),
-            running: others.map(\.announcedBytes)
-        )
-    }
-
-    private func tables(of group: GroupReplica) -> ReceivedSSTables {
-        ReceivedSSTables(fileSystem, ofGroupIn: group.store.directory, lease: group.store.lease)
-    }
-
-    /// Keeps the received tables, so that the next transfer can reuse them.
-    private func leave(_ bytes: UInt64, of group: GroupReplica) {
-        let now = host.clock.monotonicNanoseconds
-        leftTables[group.id] = LeftSSTables(bytes: bytes, lastIndex: group.lastIndex, since: now)
-    }
-
-    private func removeTables(of group: GroupReplica) {
-        leftTables[group.id] = nil
-        lastTransfer += 1
-        let (tables, strays) = (tables(of: group), group.store.path("incoming-old-\(lastTransfer)"))
-        // Any leftovers are removed with the next snapshot, or when the group is opened.
-        workers.submit { try? tables.removeAll(strays: strays) }
-    }
-
-    /// Removes tables that no snapshot will need.
-    private func removeLeftTables(now: UInt64) {
-        for (id, left) in leftTables {
-            guard let group = groups[id] else { continue }
-            let areUseful = left.areUseful(
-                appliedIndex: group.appliedIndex,
-                isDiskFull: host.log.isDiskFull || group.tablets.contains(where: \.tablet.isDiskFull),
-                now: now
-            )
-            if !areUseful { removeTables(of: group) }
-        }
-    }
-
-    private func discard(_ folder: String) {
-        let fileSystem = fileSystem
-        // Any leftovers are removed when the group is opened.
-        workers.submit { try? fileSystem.removeTree(folder) }
+        incoming.receive(chunk, from: node, chunkBytes: settings(of: group).snapshotChunkBytes)
     }
 
     /// Installs a received snapshot at the core's request.
-    package func install(_ group: GroupReplica, _ offer: SnapshotOffer) {
-        guard let receiver = incoming[group.id], receiver.isComplete, let manifest = receiver.manifest,
-            manifest.index == offer.index, manifest.term == offer.term
-        else {
-            group.snapshotRefused()
-            return
-        }
-        incoming[group.id] = nil
-        let installation = SnapshotInstallation(group: group, manifest: manifest) { [weak self] isInstalled in
-            guard let self, self.groups[group.id] === group else { return }
-            if isInstalled { self.installedCount += 1 }
-            if isInstalled { self.removeTables(of: group) } else { self.leave(receiver.tableBytes, of: group) }
-            let state: SnapshotProgress.State = isInstalled ? .installed : .refused
-            let progress = SnapshotProgress(
-                group: group.id,
-                transfer: receiver.transfer,
-                state: state,
-                chunks: receiver.chunks
-            )
-            self.discard(receiver.folder)
-            self.host.report(progress, to: receiver.sender)
-        }
-        installation.begin(from: receiver.folder, on: workers)
-    }
+    package func install(_ group: GroupReplica, _ offer: SnapshotOffer) { incoming.install(group, offer) }
 
     // MARK: Status
 
@@ -503,18 +449,19 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             guard let sender = outgoing[target] else { continue }
             let isLeader = groups[target.group]?.isLeader == true
             let isCancelled = host.isPlacementOn && !isOwed(target)
-            if !isLeader || isCancelled || now > sender.lastHeard + Self.patienceNanoseconds {
+            if !isLeader || isCancelled || now > sender.lastHeard + TransferLimits.patienceNanoseconds {
                 end(target, succeeded: false)
-            } else if let group = groups[target.group], host.log.retainedBytes > logBytesMax(for: target, group) {
-                let left = sender.totalBytes - min(sender.arrivedBytes, sender.totalBytes)
-                let text = outgrown(host.log.retainedBytes)
-                note(.outgrown(bytesLeft: left, text), target)
-                end(target, succeeded: false)
-            } else {
+            } else if let group = groups[target.group] {
+                if host.log.retainedBytes > logBytesMax(for: target, group) { sender.retainsLog = false }
+                guard sender.retainsLog || rounds[target] != nil else {
+                    giveUp(sender, to: target, group)
+                    continue
+                }
                 pace(sender, to: target, now: now)
                 sender.tick(now: now)
             }
         }
+        if !rounds.isEmpty { rounds = rounds.filter { isWorthKeeping($0.value, for: $0.key, now: now) } }
         if !lingering.isEmpty { lingering = lingering.filter { $0.value.until > now } }
         if !retries.isEmpty { retries = retries.filter { isOwed($0.key) && !isOver($0, now) } }
         for group in damages.keys.ordered() {
@@ -523,31 +470,27 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             damages[group] = nil
             replica.quarantine(damage)
         }
-        // Fully received snapshots time out too, because the sender may abandon a snapshot without notice.
-        for (group, receiver) in incoming where now > receiver.lastHeard + Self.patienceNanoseconds {
-            incoming[group] = nil
-            discard(receiver.folder)
-            if let replica = groups[group] { leave(receiver.tableBytes, of: replica) }
-        }
-        removeLeftTables(now: now)
+        incoming.tick(now: now)
+    }
+
+    private func isWorthKeeping(_ rounds: SnapshotRounds, for target: Target, now: UInt64) -> Bool {
+        guard let group = groups[target.group], rounds.canContinue(group)
+        else { return false }
+        return outgoing[target] != nil || preparing[target] != nil
+            || isOwed(target) && !rounds.hasWaitedTooLong(now: now)
     }
 
     /// The lowest log index that any receiver of the group's snapshots will need.
     ///
     /// Nil if there is no receiver, or if the log already exceeds `snapshotLogBytesMax`.
     package func retainFrom(_ group: GroupID) -> LogIndex? {
-        let sending = outgoing.filter { $0.key.group == group }.values.map { $0.manifest.index + 1 }
+        let sending = outgoing.filter { $0.key.group == group && $0.value.retainsLog }.values.map {
+            $0.manifest.index + 1
+        }
         guard let group = groups[group], host.log.retainedBytes <= settings(of: group).snapshotLogBytesMax else {
             return nil
         }
         let beingPrepared = preparing.filter { $0.key.group == group.id }.values.map { $0 + 1 }
         return (sending + beingPrepared + lingering.filter { $0.key.group == group.id }.values.map(\.first)).min()
-    }
-}
-
-extension GroupHost {
-    fileprivate func report(_ progress: SnapshotProgress, to node: NodeID) {
-        outbox.add(.snapshotProgress(progress), to: node)
-        turnEnd.ask()
     }
 }

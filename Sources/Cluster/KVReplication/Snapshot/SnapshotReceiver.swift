@@ -64,6 +64,8 @@ final class SnapshotReceiver: @unchecked Sendable {
         /// The tables that this node has, with their paths in the snapshot.
         var held: [(table: String, path: String)] = []
         var tableBytes: UInt64 = 0
+        /// The folder and the tables of a complete snapshot that this one replaces.
+        var previous: (folder: String, held: [(table: String, path: String)])?
 
         init(_ tables: ReceivedSSTables) { self.tables = tables }
     }
@@ -91,6 +93,9 @@ final class SnapshotReceiver: @unchecked Sendable {
         state = FileState(tables)
         lastHeard = now
     }
+
+    /// Takes over the tables and the folder of a complete snapshot that was not installed; call it before `receive`.
+    func succeed(_ old: SnapshotReceiver) { state.previous = (old.folder, old.state.held) }
 
     func receive(_ chunk: SnapshotChunk, now: UInt64) {
         guard !isRefused else { return }
@@ -161,9 +166,10 @@ final class SnapshotReceiver: @unchecked Sendable {
 
     /// Deletes the tables that this snapshot does not use, in the background so that the sender need not wait.
     private func removeStrays() {
-        let (fileSystem, folder) = (fileSystem, Self.strays(folder))
-        // Any leftovers are removed when the group is opened.
-        workers.submit { try? fileSystem.removeTree(folder) }
+        workers.discard(Self.strays(folder), on: fileSystem)
+        if let previous = state.previous.take(), previous.folder != folder {
+            workers.discard(previous.folder, on: fileSystem)
+        }
     }
 
     // MARK: On the worker
@@ -249,6 +255,9 @@ final class SnapshotReceiver: @unchecked Sendable {
         manifest.loggedTime = chunk.loggedTime
         guard manifest.index == chunk.index, manifest.term == chunk.term else {
             throw Refusal(reason: "the manifest's index differs from the snapshot's")
+        }
+        if let previous = state.previous {
+            for (table, path) in previous.held { try state.tables.takeBack(table, from: previous.folder + "/" + path) }
         }
         try fileSystem.removeTree(folder)
         let strayBytes = try sort(manifest.files, uids: chunk.tableUIDs, state, strays: strays(folder))

@@ -26,6 +26,8 @@ final class SnapshotSender: @unchecked Sendable {
     private(set) var isDelivered = false
     /// Whether the receiver has been told a second time to install the snapshot.
     var wasToldAgain = false
+    /// Whether the log keeps the entries after this snapshot; it stops once it has outgrown its limit.
+    var retainsLog = true
 
     /// The size of future chunks; changing it does not affect the chunks that were already read.
     var chunkBytes: Int

@@ -16,6 +16,8 @@ struct TransferLimits {
     /// A transfer that has been silent for this long no longer counts toward the limits, because the node at its other
     /// end may be dead.
     static let silenceNanoseconds: UInt64 = 5_000_000_000
+    /// A transfer without progress for this long is aborted.
+    static let patienceNanoseconds: UInt64 = 30_000_000_000
     /// Snapshots of up to this many chunks finish quickly, so they are exempt from the limits.
     private static let smallChunksMax: UInt64 = 32
 
@@ -33,7 +35,7 @@ extension GroupReplica {
     /// An estimate of how large a snapshot of this replica would be.
     var snapshotBytes: UInt64 {
         machine.activeTablets.reduce(0) {
-            $0 + $1.tablet.statistics.bytesPerLevel.reduce(UInt64($1.tablet.activeMemtableBytes), +)
+            $0 + $1.tablet.statistics.fileBytes + UInt64($1.tablet.activeMemtableBytes)
         }
     }
 }

@@ -29,6 +29,9 @@ final class QueryRun: @unchecked Sendable {
         if let scan = query.scan {
             return ShardFindings(ids, page: try ShardScan.page(scan, over: shards, clock: &clock))
         }
+        if query.mayEstimate, counting == nil, KeyCensus.isCostly(over: shards) {
+            return ShardFindings(ids, census: try KeyCensus(estimating: shards))
+        }
         var walk = counting.take() ?? CensusWalk(prefix: query.censusPrefix ?? [], over: shards)
         guard try walk.advance(bytesMax: Limit.listingPartBytes.value, clock: &clock) else {
             counting = walk

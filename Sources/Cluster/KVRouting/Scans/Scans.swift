@@ -77,6 +77,14 @@ package final class Scans: @unchecked Sendable {
         }
     }
 
+    /// Like `census` for all databases, but nodes with much data estimate their keys.
+    package func estimateKeys(
+        in slots: SlotSet?,
+        completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
+    ) {
+        query(nil, censusPrefix: [], mayEstimate: true, .stale, in: slots) { completion($0.map(\.census)) }
+    }
+
     private func count(_ question: SharedCounts.Question, for askers: [SharedCounts.Asker]) {
         let audience = CountAudience(askers.map(\.interest))
         query(nil, censusPrefix: question.prefix, for: audience, question.consistency, in: question.slots) {
@@ -93,6 +101,7 @@ package final class Scans: @unchecked Sendable {
     private func query(
         _ scan: ScanRequest?,
         censusPrefix: [UInt8]? = nil,
+        mayEstimate: Bool = false,
         for audience: CountAudience? = nil,
         _ consistency: Consistency,
         in slots: SlotSet?,
@@ -104,6 +113,7 @@ package final class Scans: @unchecked Sendable {
             let shards = ranges.shards.filter { slots?.overlaps(ranges.slots(of: $0)) ?? true }
             var query = ShardQuery(scan: scan, consistency: consistency, shards: shards, censusPrefix: censusPrefix)
             query.audience = audience
+            query.mayEstimate = mayEstimate && core.cluster.supports(FeatureLevel.estimates)
             for shard in shards { query.markedSlots[shard] = ranges.markedSlots(of: shard) }
             let deadline = deadline ?? core.clock.monotonicNanoseconds + core.settings.shardWaitNanoseconds
             // After a split, start over with the new shards.
@@ -117,6 +127,7 @@ package final class Scans: @unchecked Sendable {
                     self.query(
                         scan,
                         censusPrefix: censusPrefix,
+                        mayEstimate: mayEstimate,
                         for: audience,
                         consistency,
                         in: slots,

@@ -13,6 +13,8 @@ package struct ShardQuery: Sendable, Equatable {
     ///
     /// If nil, the query asks for a single total, which nodes of earlier versions also support.
     var censusPrefix: [UInt8]?
+    /// Whether a node may estimate a count of all keys, if it has much data.
+    var mayEstimate = false
     /// For each shard that the sender knows to be split, the slots that the sender expects the shard to have.
     var markedSlots: [ShardID: Range<Int>] = [:]
 
@@ -31,7 +33,7 @@ package struct ShardQuery: Sendable, Equatable {
     /// hashing spreads keys evenly.
     func part(_ some: [ShardID], isShortened: Bool) -> ShardQuery {
         var part = ShardQuery(scan: scan, consistency: consistency, shards: some, censusPrefix: censusPrefix)
-        part.audience = audience
+        (part.audience, part.mayEstimate) = (audience, mayEstimate)
         for shard in some { part.markedSlots[shard] = markedSlots[shard] }
         if isShortened { part.scan?.limit = min(limit, limit * some.count / shards.count * 5 / 4 + 32) }
         return part

@@ -16,8 +16,9 @@ extension ShardQuery {
         static let known: Flags = [.scan, .reversed, .keysOnly, .hasEnd]
         /// Asks for the number of keys in each database.
         ///
-        /// This flag cannot be combined with any other flag.
+        /// This flag can be combined only with `estimate`.
         static let census = Flags(rawValue: 16)
+        static let estimate = Flags(rawValue: 32)
     }
 
     /// A flag in the consistency byte; if it is set, `markedSlots` follows the list of shards.
@@ -29,7 +30,7 @@ extension ShardQuery {
         if !markedSlots.isEmpty { bytes.append(fields: markedSlots.keys.ordered()) }
         for (_, slots) in markedSlots.ordered(by: { $0.key < $1.key }) { bytes.append(slotRange: slots) }
         if let censusPrefix {
-            bytes.append(Flags.census.rawValue)
+            bytes.append(Flags.census.union(mayEstimate ? .estimate : []).rawValue)
             bytes.append(lengthPrefixed: censusPrefix)
             return bytes
         }
@@ -58,8 +59,12 @@ extension ShardQuery {
             for shard in try reader.readShards() { query.markedSlots[shard] = try reader.readSlotRange() }
         }
         let flags = Flags(rawValue: try reader.readByte())
-        if flags == .census { query.censusPrefix = Array(try reader.readLengthPrefixed()) }
-        if flags.isEmpty || flags == .census { return query }
+        if flags.subtracting(.estimate) == .census {
+            query.censusPrefix = Array(try reader.readLengthPrefixed())
+            query.mayEstimate = flags.contains(.estimate)
+            return query
+        }
+        if flags.isEmpty { return query }
         guard flags.contains(.scan), flags.isSubset(of: .known) else {
             throw .invalid(offset: reader.offset - 1, what: "query flags \(flags.rawValue)")
         }

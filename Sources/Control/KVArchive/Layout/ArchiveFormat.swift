@@ -8,6 +8,8 @@ enum ArchiveFormat {
     static let versionWithEtcd = 3
     /// The version of a backup's record if a shard has stored a string in pages.
     static let versionWithLongStrings = 4
+    /// The version of a backup's record if a table has a partitioned index or refers to value files.
+    static let versionWithExtendedTables = 5
 
     static let ownerName = "kv-cluster"
     static let backupsPrefix = "backups/"

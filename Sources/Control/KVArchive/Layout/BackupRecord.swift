@@ -24,9 +24,10 @@ package struct BackupRecord: Document {
     /// The earliest time that can be restored, in milliseconds since 1970.
     var fromMs: UInt64
 
-    package static let formatVersionMax = ArchiveFormat.versionWithLongStrings
+    package static let formatVersionMax = ArchiveFormat.versionWithExtendedTables
 
     package var formatVersion: Int {
+        if snapshots.contains(where: \.hasExtendedTables) { return ArchiveFormat.versionWithExtendedTables }
         if snapshots.contains(where: \.hasLongStrings) { return ArchiveFormat.versionWithLongStrings }
         if snapshots.contains(where: \.hasEtcd) { return ArchiveFormat.versionWithEtcd }
         return snapshots.contains { $0.initialShardCount != nil }
@@ -97,5 +98,5 @@ struct SourceFile: Codable, Equatable, Sendable {
     var folderPath: String { BackupManifest.path(group, shard, name) }
     var content: ArchiveName.Content { .file(tablet: tablet, name: name) }
     /// Only tables never change, so only they can be shared between backups.
-    var isTable: Bool { name.hasSuffix(".sst") }
+    var isTable: Bool { BackupManifest.isTable(name) }
 }

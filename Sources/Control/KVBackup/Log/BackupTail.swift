@@ -128,7 +128,12 @@ extension BackupManifest {
         let needsTail = rounds == nil || hasMoves
         let hasSplits = initialShardCount != nil || routes.contains { !$0.splits(within: indexes).isEmpty }
         let usual = hasSplits ? Self.formatWithSplits : needsTail ? Self.formatWithTail : Self.formatWithRounds
-        setFormat(atLeast: usual, etcd: hasEtcd || cut.hasEtcd, longStrings: hasLongStrings || cut.hasLongStrings)
+        setFormat(
+            atLeast: usual,
+            etcd: hasEtcd || cut.hasEtcd,
+            longStrings: hasLongStrings || cut.hasLongStrings,
+            extendedTables: hasExtendedTables
+        )
         guard needsTail else { return }
         let visited = Set(routes.flatMap { $0.stays(within: indexes) }.map(\.group))
         let others = lastEntries.filter { visited.contains($0.key) }.ordered { $0.key < $1.key }

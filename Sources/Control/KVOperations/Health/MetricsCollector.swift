@@ -58,7 +58,10 @@ package final class MetricsCollector: @unchecked Sendable {
             timings: core.host.timings,
             log: core.host.log.timings,
             logSegments: core.host.log.segmentCount,
-            snapshots: (core.snapshots.sentCount, core.snapshots.failedCount, core.snapshots.transferCount)
+            snapshots: (
+                core.snapshots.sentCount, core.snapshots.failedCount, core.snapshots.extendedCount,
+                core.snapshots.transferCount
+            )
         )
         found.snapshotBytes = (
             core.snapshots.sentBytes, core.snapshots.receivedBytes, core.snapshots.reusedBytes, core.snapshots.keptBytes
@@ -104,6 +107,7 @@ package final class MetricsCollector: @unchecked Sendable {
                 readsAtFollower: group.readsAtFollower,
                 readsPassedToLeader: group.readsPassedToLeader,
                 stalledNanoseconds: group.stalledTicks * core.settings.group.tickNanoseconds,
+                throttledNanoseconds: group.throttledNanoseconds,
                 programs: group.programsRun,
                 unloggedPrograms: group.unloggedPrograms,
                 plainWritesInRounds: group.plainWritesInRounds,
@@ -127,7 +131,7 @@ package final class MetricsCollector: @unchecked Sendable {
             NodeMeasurements.Shard(
                 group: group,
                 shard: hosted.shard,
-                bytes: statistics.bytesPerLevel.reduce(0, +),
+                bytes: statistics.fileBytes,
                 memtableBytes: UInt64(statistics.activeMemtableBytes)
             )
         )
@@ -138,6 +142,9 @@ package final class MetricsCollector: @unchecked Sendable {
         found.storage.pressure = max(found.storage.pressure, hosted.tablet.pressure)
         found.storage.tablesPerLevel.add(statistics.tablesPerLevel.map { UInt64($0) })
         found.storage.bytesPerLevel.add(statistics.bytesPerLevel)
+        found.storage.valueFiles += statistics.valueFileCount
+        found.storage.valueFileBytes += statistics.valueFileBytes
+        found.storage.deadValueBytes += statistics.deadValueBytes
     }
 
     private func addShared(to storage: inout StorageMeasurements) {

@@ -25,6 +25,8 @@ package struct NodeMeasurements: Sendable {
         package var readsPassedToLeader: UInt64
         /// The total time for which proposals were paused because storage was behind.
         package var stalledNanoseconds: UInt64
+        /// The total time for which proposals were held back to slow writes down.
+        package var throttledNanoseconds: UInt64 = 0
         /// The number of scripts that this replica has run as leader.
         package var programs: UInt64
         package var unloggedPrograms: UInt64
@@ -103,8 +105,8 @@ package struct NodeMeasurements: Sendable {
     /// The durations and sizes of log writes and syncs.
     package var log: LogTimings
     package var logSegments: Int
-    /// Counts of outgoing snapshots: those sent, those that failed, and those currently being transferred.
-    package var snapshots: (sent: UInt64, failed: UInt64, transfers: Int)
+    /// Counts of outgoing snapshots: those sent, those that failed, further rounds, and those being transferred.
+    package var snapshots: (sent: UInt64, failed: UInt64, extended: UInt64, transfers: Int)
     /// Byte counts for snapshot transfers.
     ///
     /// The field `reused` counts bytes that the receiver already had, and `kept` counts bytes that this node has

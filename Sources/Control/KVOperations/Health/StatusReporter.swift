@@ -152,7 +152,7 @@ package final class StatusReporter: @unchecked Sendable {
                 storage.flushes += statistics.flushes
                 storage.compactions += statistics.compactions
                 storage.tables += UInt64(statistics.tablesPerLevel.reduce(0, +))
-                storage.tableBytes += statistics.bytesPerLevel.reduce(0, +)
+                storage.tableBytes += statistics.fileBytes
                 storage.dataBytes += statistics.ownBytes
             }
         }

@@ -53,6 +53,9 @@ package final class ClusterFounder: @unchecked Sendable {
                 plan.featureLevel = max(plan.featureLevel, UInt32(FeatureLevel.longStrings))
             }
         }
+        if core.groups.data.flatMap(\.tablets).contains(where: \.tablet.hasExtendedTables) {
+            plan.featureLevel = max(plan.featureLevel, UInt32(FeatureLevel.extendedTables))
+        }
         // A restore may have written users, settings and eviction rules that need a higher level.
         plan.featureLevel = max(plan.featureLevel, UInt32(core.controller.savedState.featureLevel))
         group.proposeControl(ControllerCommand.initialize(plan).encoded)

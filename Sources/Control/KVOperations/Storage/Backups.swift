@@ -168,7 +168,8 @@ package final class Backups: @unchecked Sendable {
                 lastRound: rounds[part.name.shard].map { .init(generation: $0.generation, counter: $0.counter) },
                 slots: part.mark.slots,
                 hasEtcd: part.mark.flags.contains(.holdsEtcd),
-                hasLongStrings: part.mark.flags.contains(.holdsLongStrings)
+                hasLongStrings: part.mark.flags.contains(.holdsLongStrings),
+                hasExtendedTables: part.hasExtendedTables
             )
         }
         return (folder, .init(id: group.id, index: checkpoint.index, term: checkpoint.term, tablets: tablets))

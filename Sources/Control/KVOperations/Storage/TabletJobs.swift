@@ -52,7 +52,7 @@ package final class TabletJobs: @unchecked Sendable {
             return completion(rest.isEmpty ? .success(done) : .failure(core.lifecycle.stoppingError))
         }
         let tablet = next.hosted.tablet
-        let before = tablet.statistics.bytesPerLevel.reduce(0, +)
+        let before = tablet.statistics.fileBytes
         tablet.flush()
         tablet.compactAll { [weak self] result in
             guard let self else { return completion(.failure(ServiceError(.unavailable, "the node has stopped"))) }
@@ -67,7 +67,7 @@ package final class TabletJobs: @unchecked Sendable {
                         group: next.group,
                         shard: next.hosted.shard,
                         bytesBefore: before,
-                        bytesAfter: tablet.statistics.bytesPerLevel.reduce(0, +)
+                        bytesAfter: tablet.statistics.fileBytes
                     )
                     compactNext(rest.dropFirst(), done + [outcome], completion)
                 }

@@ -379,6 +379,9 @@ package struct MissingRows<Store: RowStore>: Sendable {
     /// A closure that the worker calls if this shard's prepared batch is large.
     var build: (@Sendable () -> LargeCommit?)?
 
+    /// Whether the entry is prepared, and waits only for a worker to build its batch.
+    package var isPrepared: Bool { build != nil }
+
     /// Whether `fetch` may keep the worker busy for seconds.
     package var mayTakeLong: Bool { prepare != nil || build != nil }
 
@@ -391,9 +394,8 @@ package struct MissingRows<Store: RowStore>: Sendable {
         var fetched = FetchedRows()
         (fetched.prepared, fetched.largeCommit) = (prepare?(), build?())
         for key in keys {
-            let bytesMax = heads.contains(key) ? TabletRows.headerBytesMax : Int.max
             fetched.rows.updateValue(
-                try store.copyOfRow(key, memoryOnly: false, bytesMax: bytesMax) ?? nil,
+                try store.copyOfRow(key, memoryOnly: false, isHeaderEnough: heads.contains(key)) ?? nil,
                 forKey: key
             )
         }

@@ -41,7 +41,7 @@ extension ShardStateMachine {
             guard let row else { return .absent }
             entry.arena.append(contentsOf: row)
         } else {
-            let presence = try reader.withRow(key, !isOnWorker) { row in
+            let presence = try reader.withRow(key, wantsValue: needsValue, !isOnWorker) { row, _ in
                 entry.arena.append(contentsOf: UnsafeRawBufferPointer(rebasing: row.prefix(bytesMax)))
             }
             switch presence {

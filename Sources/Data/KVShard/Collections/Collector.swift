@@ -88,7 +88,12 @@ package struct Collector: Sendable {
         if notedIndex != shard.mark.appliedIndex { note(ChangedKeys(), through: shard.mark) }
         guard !isClean(at: shard.mark) else { return [] }
         if checking.isEmpty { swap(&checking, &waiting) }
-        var walk = try ShardWalk(shard.reader, lower: position, upper: [CollectionFormat.pagePrefix])
+        var walk = try ShardWalk(
+            shard.reader,
+            lower: position,
+            upper: [CollectionFormat.pagePrefix],
+            readsStrings: false
+        )
         var (orphans, heads, ranges) = ([Orphan](), 0, (collections: 0, strings: 0))
         var idleHeads = 0
         defer { budget.heads -= Self.headsPerShard }
@@ -104,7 +109,12 @@ package struct Collector: Sendable {
             if let head, idleHeads > Self.idleHeadsMax {
                 guard let slot = checking.slot(after: head.slot) else { break }
                 let lower = PageKey(slot: slot, id: 0, part: .head).rowKey
-                walk = try ShardWalk(shard.reader, lower: lower, upper: [CollectionFormat.pagePrefix])
+                walk = try ShardWalk(
+                    shard.reader,
+                    lower: lower,
+                    upper: [CollectionFormat.pagePrefix],
+                    readsStrings: false
+                )
                 (idleHeads, budget.heads) = (0, budget.heads - Self.headsPerShard)
                 continue
             }
@@ -148,7 +158,7 @@ package struct Collector: Sendable {
         // Further parts of a large write may be in the log already, and a list would miss them.
         guard !LoggedParts.isID(head.id) else { return (nil, false) }
         let bounds = head.pageBounds
-        var walk = try ShardWalk(shard.reader, lower: bounds.lower, upper: bounds.upper)
+        var walk = try ShardWalk(shard.reader, lower: bounds.lower, upper: bounds.upper, readsStrings: false)
         var pages: [PageKey] = []
         while walk.isInside, pages.count < singlePagesMax, let page = PageKey(rowKey: walk.rowKey) {
             if page.part == .bytes {

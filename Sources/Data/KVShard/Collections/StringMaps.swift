@@ -10,7 +10,7 @@ struct StringMaps {
     init<Store: RowStore>(of head: PageKey, _ reader: ShardReader<Store>) throws(ApplyError) {
         self.head = head
         let end = PageKey(slot: head.slot, id: head.id, part: .node)
-        var walk = try ShardWalk(reader, lower: head.pageBounds.lower, upper: end.rowKey)
+        var walk = try ShardWalk(reader, lower: head.pageBounds.lower, upper: end.rowKey, readsStrings: false)
         while walk.isInside, let map = PageKey(rowKey: walk.rowKey) {
             maps.append((map.number, Array(walk.rowBytes)))
             try walk.step()

@@ -24,7 +24,8 @@ package struct KeyCounts: Sendable, Equatable {
 /// Counts the keys and bytes of a group by type, a bounded piece at a time.
 ///
 /// Writes continue during a pass, so the result is an estimate. A pass skips shards that have not changed, and a group
-/// that never stored a collection is not read at all.
+/// that never stored a collection is not read at all. Beyond the first few megabytes, the census reads only as fast as
+/// the group is written to.
 package struct TypeCensus: Sendable {
     /// How many more rows and bytes one call of `afterRound` may read.
     package struct Budget {
@@ -39,6 +40,11 @@ package struct TypeCensus: Sendable {
     /// The number of rounds for which the census pauses after it has counted all shards.
     static let restingRounds = 10
 
+    /// The bytes that the census may read are saved up to this limit.
+    private static let creditMax = 8 << 20
+    private static let creditPerRound = 128 << 10
+    private static let creditPerWrite = 4 << 10
+
     /// The result of the last complete pass.
     package private(set) var counts: KeyCounts?
     /// The number of complete passes, including those that had no collections to count.
@@ -47,6 +53,9 @@ package struct TypeCensus: Sendable {
     /// The shard in which the last round stopped.
     private var current: ShardCount?
     private var roundsToRest = 0
+    private var credit = creditMax
+    /// The sum of the shards' revisions in the last round.
+    private var revisions: UInt64 = 0
 
     package init() {}
 
@@ -71,11 +80,14 @@ package struct TypeCensus: Sendable {
             passCount += 1
             return
         }
+        earnCredit(shards.reduce(0) { $0 &+ $1.mark.revision })
         guard roundsToRest == 0 else {
             roundsToRest -= 1
             return
         }
-        var budget = budget
+        let granted = min(budget.bytes, credit)
+        var budget = Budget(rows: budget.rows, bytes: granted)
+        defer { credit -= granted - budget.bytes }
         let paused = exchange(&current, with: nil)
         for shard in shards where shard.shard >= paused?.shard ?? ShardID(0) {
             var count = ShardCount(shard: shard.shard, at: shard.mark)
@@ -98,12 +110,20 @@ package struct TypeCensus: Sendable {
         roundsToRest = Self.restingRounds
         passCount += 1
     }
+
+    private mutating func earnCredit(_ revisionsNow: UInt64) {
+        let writes = revisionsNow - min(revisionsNow, exchange(&revisions, with: revisionsNow))
+        let earned = Self.creditPerRound + Int(min(writes, UInt64(Self.creditMax))) * Self.creditPerWrite
+        credit = min(Self.creditMax, credit + earned)
+    }
 }
 
 /// The counts for one shard, and how far its scan has progressed.
 private struct ShardCount: Sendable {
     /// Opening a cursor, or looking up a collection's key, costs about as much as reading this many rows.
     private static let rowsPerLookup = 32
+    /// The key of a collection is usually in a block that no other lookup needs.
+    private static let bytesPerLookup = 4 << 10
 
     let shard: ShardID
     /// The shard's applied index when the count began.
@@ -120,7 +140,7 @@ private struct ShardCount: Sendable {
         _ budget: inout TypeCensus.Budget
     ) throws(ApplyError) -> Bool {
         guard !budget.isSpent else { return false }
-        var walk = try ShardWalk(pinned.reader, lower: position, upper: [CollectionFormat.end])
+        var walk = try ShardWalk(pinned.reader, lower: position, upper: [CollectionFormat.end], readsStrings: false)
         var owner: (id: UInt64, type: ValueType?) = (0, nil)
         defer { budget.rows -= Self.rowsPerLookup }
         while walk.isInside {
@@ -128,11 +148,12 @@ private struct ShardCount: Sendable {
                 position = Array(walk.rowKey)
                 return false
             }
-            let size = walk.rowKey.count + walk.rowBytes.count
+            let (size, bytesRead) = (walk.rowKey.count + walk.rowLength, walk.rowKey.count + walk.rowBytes.count)
             if let page = PageKey(rowKey: walk.rowKey) {
                 if page.id != owner.id {
                     owner = (page.id, try type(ofOwner: page, pinned.reader))
                     budget.rows -= Self.rowsPerLookup
+                    budget.bytes -= Self.bytesPerLookup
                 }
                 // Skip the pages of a long string. They were counted with its key, unless it is an orphan.
                 if page.part == .bytes {
@@ -140,8 +161,13 @@ private struct ShardCount: Sendable {
                         let pageCount = try StringMaps(of: page, pinned.reader).pageCount
                         counts.orphanedBytes += UInt64(pageCount * StringPageSize.standard.bytes)
                     }
-                    walk = try ShardWalk(pinned.reader, lower: page.pageBounds.upper, upper: [CollectionFormat.end])
-                    (budget.rows, budget.bytes) = (budget.rows - Self.rowsPerLookup, budget.bytes - size)
+                    walk = try ShardWalk(
+                        pinned.reader,
+                        lower: page.pageBounds.upper,
+                        upper: [CollectionFormat.end],
+                        readsStrings: false
+                    )
+                    (budget.rows, budget.bytes) = (budget.rows - Self.rowsPerLookup, budget.bytes - bytesRead)
                     continue
                 }
             } else {
@@ -157,7 +183,7 @@ private struct ShardCount: Sendable {
                 counts.orphanedBytes += UInt64(size)
             }
             budget.rows -= 1
-            budget.bytes -= size
+            budget.bytes -= bytesRead
             try walk.step()
         }
         return true

@@ -191,3 +191,15 @@ extension [UInt8] {
         append(lengthPrefixed: key)
     }
 }
+
+extension [UInt8] {
+    /// Calls `body` with each command of this entry payload, and with the command's request.
+    ///
+    /// It stops at a malformed command. Payloads that this node has built or applied have none.
+    package func forEachCommand(_ body: (EntryCommand, UnsafeRawBufferPointer) -> Void) {
+        withUnsafeBytes { payload in
+            var reader = EntryReader(payload)
+            while let command = try? reader.next() { body(command, command.request(in: payload)) }
+        }
+    }
+}

@@ -36,9 +36,9 @@ struct ScopeWalk {
         var goesOn = true
         while let start = nextStart {
             budget.spendOnSeek()
-            var walk = try ShardWalk(shard.reader, lower: start)
+            var walk = try ShardWalk(shard.reader, lower: start, readsStrings: false)
             while walk.isInside, databases.contains(Database(of: walk.userKey)) {
-                goesOn = body(walk.userKey, try walk.row(), walk.rowBytes.count)
+                goesOn = body(walk.userKey, try walk.row(), walk.rowLength)
                 budget.spendOnRow(bytes: walk.rowKey.count + walk.rowBytes.count)
                 guard goesOn, !budget.isSpent else {
                     position = Array(walk.rowKey) + [0]

@@ -68,14 +68,14 @@ final class ShardMeter {
         budget.spendOnSeek()
         try key.withUnsafeBufferPointer { (key) throws(ApplyError) in
             let key = UnsafeRawBufferPointer(key)
-            _ = try shard.reader.withRow(key, false) { bytes in
-                found = (try? StoredValue(bytes)).map { KeyFacts(key, $0, rowBytes: bytes.count) }
+            _ = try shard.reader.withRow(key, wantsValue: false, false) { bytes, omitted in
+                found = (try? StoredValue(bytes)).map { KeyFacts(key, $0, rowBytes: bytes.count + omitted) }
             }
         }
         if let owner = found, let id = owner.collection {
             let bounds = PageKey(slot: Slot(key: key), id: id, part: .head).pageBounds
             let start = resume.flatMap { $0.id == id ? $0.rowKey : nil } ?? bounds.lower
-            var pages = try ShardWalk(shard.reader, lower: start, upper: bounds.upper)
+            var pages = try ShardWalk(shard.reader, lower: start, upper: bounds.upper, readsStrings: false)
             while pages.isInside {
                 note(.page(of: owner, pages.rowKey, pages.rowBytes), in: Database(of: key))
                 budget.spendOnRow(bytes: pages.rowBytes.count)

@@ -68,7 +68,7 @@ package struct RowFetch<Store: RowStore>: Sendable {
 
     private func read(_ stretch: RowQuery.Stretch, _ room: inout Int) throws -> (end: [UInt8], rows: [Grant.Row]) {
         let valueBytesMax = stretch.lower.first == TabletRows.userPrefix ? TabletRows.headerBytesMax : .max
-        var walk = try ShardWalk(reader, lower: stretch.lower, upper: stretch.upper)
+        var walk = try ShardWalk(reader, lower: stretch.lower, upper: stretch.upper, readsStrings: true)
         var rows: [Grant.Row] = []
         let roomMin = max(0, room - stretch.bytesMax)
         while walk.isInside, room > roomMin {

@@ -30,7 +30,12 @@ struct KeyMerge<Store: RowStore> {
     init(_ overlays: [ShardStateMachine<Store>], _ range: KeyRange) throws(ApplyError) {
         let upper = range.end.map { [TabletRows.userPrefix] + $0 } ?? [TabletRows.userEnd]
         for overlay in overlays {
-            let walk = try ShardWalk(overlay.reader, lower: [TabletRows.userPrefix] + range.start, upper: upper)
+            let walk = try ShardWalk(
+                overlay.reader,
+                lower: [TabletRows.userPrefix] + range.start,
+                upper: upper,
+                readsStrings: false
+            )
             let known = overlay.entry.known
             let present = known.positions.compactMap { known[$0].state == .present ? Array(known.key(at: $0)) : nil }
             let staged = present.filter(range.contains).sorted { $1.lexicographicallyPrecedes($0) }

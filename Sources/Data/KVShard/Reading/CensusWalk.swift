@@ -29,7 +29,7 @@ package struct CensusWalk<Store: RowStore> {
             if let begun = paused.take() {
                 walk = begun
             } else {
-                walk = try ShardWalk(shard.reader, lower: bounds.lower, upper: bounds.upper)
+                walk = try ShardWalk(shard.reader, lower: bounds.lower, upper: bounds.upper, readsStrings: false)
             }
             while walk.isInside {
                 guard bytes < bytesMax else {

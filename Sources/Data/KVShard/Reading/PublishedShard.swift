@@ -51,14 +51,34 @@ package final class PublishedShard: Sendable {
             return item.operation == .transaction ? readTransaction(request, body) : readCollection(request, body)
         }
         guard let key = Request.key(of: request) else { return false }
-        return withRow(of: key) { row in
-            guard let row else {
-                body(Reply(.absent))
-                return true
+        guard item.operation == .get else { return readHead(of: key, body) }
+        return withRow(of: key) { answer($0, of: key, wantsValue: true, omittedBytes: 0, body) }
+    }
+
+    @inline(never)
+    private func readHead(of key: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) -> Bool {
+        TabletRows.withRowKey(of: key) { rowKey in
+            let isRead = try? rows.getHead(rowKey) { result, omitted in
+                Self.decode(result) { answer($0, of: key, wantsValue: false, omittedBytes: omitted, body) }
             }
-            accesses.noteRead(of: key)
-            return row.answer(wantsValue: item.operation == .get, clocks, body)
+            return isRead == true
         }
+    }
+
+    @inline(__always)
+    private func answer(
+        _ row: StoredValue?,
+        of key: UnsafeRawBufferPointer,
+        wantsValue: Bool,
+        omittedBytes: Int,
+        _ body: (borrowing Reply) -> Void
+    ) -> Bool {
+        guard let row else {
+            body(Reply(.absent))
+            return true
+        }
+        accesses.noteRead(of: key)
+        return row.answer(wantsValue: wantsValue, omittedBytes: omittedBytes, clocks, body)
     }
 
     @inline(never)
@@ -100,15 +120,23 @@ package final class PublishedShard: Sendable {
     /// Returns the result of `body`, which gets nil for an absent key; false if the row cannot be read from memory.
     @inline(__always)
     private func withRow(of key: UnsafeRawBufferPointer, _ body: (StoredValue?) -> Bool) -> Bool {
-        TabletRows.withRowKey(of: key) { rowKey in
-            let isRead = try? rows.get(rowKey) { result in
-                switch result {
-                case .found(let bytes): (try? StoredValue(bytes)).map(body) ?? false
-                case .absent: body(nil)
-                case .needsDisk: false
-                }
-            }
-            return isRead == true
+        guard let row = find(key) else { return false }
+        defer { withExtendedLifetime(self) { withExtendedLifetime(row) {} } }
+        return Self.decode(row.result, body)
+    }
+
+    /// Kept apart, so that `read` is small enough to be inlined together with its closure.
+    @inline(never)
+    private func find(_ key: UnsafeRawBufferPointer) -> PinnedRow? {
+        TabletRows.withRowKey(of: key) { try? rows.find($0) }
+    }
+
+    @inline(__always)
+    private static func decode(_ result: GetResult, _ body: (StoredValue?) -> Bool) -> Bool {
+        switch result {
+        case .found(let bytes): (try? StoredValue(bytes)).map(body) ?? false
+        case .absent: body(nil)
+        case .needsDisk: false
         }
     }
 }

@@ -102,10 +102,10 @@ package struct ShardReader<Store: RowStore>: Sendable {
     ) throws(ApplyError) -> Progress {
         var progress = Progress.answered
         var damage: DecodingError?
-        let presence = try withRow(key, memoryOnly) { row in
+        let presence = try withRow(key, wantsValue: wantsValue, memoryOnly) { row, omitted in
             do throws(DecodingError) {
                 let stored = try StoredValue(row)
-                guard !stored.answer(wantsValue: wantsValue, clocks, body) else { return }
+                guard !stored.answer(wantsValue: wantsValue, omittedBytes: omitted, clocks, body) else { return }
                 if stored.isExpired(at: clocks.wall) { progress = .needsTime } else { paged = KeyRow(stored) }
             } catch {
                 damage = error
@@ -128,9 +128,23 @@ package struct ShardReader<Store: RowStore>: Sendable {
         _ memoryOnly: Bool,
         _ body: (UnsafeRawBufferPointer) -> Void
     ) throws(ApplyError) -> RowPresence {
+        try withRow(userKey, wantsValue: true, memoryOnly) { row, _ in body(row) }
+    }
+
+    /// Unless `wantsValue`, the row may lack the bytes of a long string, and `body` then gets their number.
+    @inline(__always)
+    package func withRow(
+        _ userKey: UnsafeRawBufferPointer,
+        wantsValue: Bool,
+        _ memoryOnly: Bool,
+        _ body: (UnsafeRawBufferPointer, _ omittedBytes: Int) -> Void
+    ) throws(ApplyError) -> RowPresence {
         let result = TabletRows.withRowKey(of: userKey) { key -> Result<RowPresence, StorageError> in
             do throws(StorageError) {
-                return .success(try store.withRow(key, at: moment, memoryOnly: memoryOnly, body))
+                guard wantsValue else {
+                    return .success(try store.withHead(key, at: moment, memoryOnly: memoryOnly, body))
+                }
+                return .success(try store.withRow(key, at: moment, memoryOnly: memoryOnly) { body($0, 0) })
             } catch {
                 return .failure(error)
             }
@@ -149,7 +163,12 @@ extension StoredValue {
 
     /// Answers a `get` or a `head`; returns false if the key has expired only by the leader's clock, or if pages must be read.
     @inline(__always)
-    func answer(wantsValue: Bool, _ clocks: (logged: UInt64, wall: UInt64), _ body: (borrowing Reply) -> Void) -> Bool {
+    func answer(
+        wantsValue: Bool,
+        omittedBytes: Int,
+        _ clocks: (logged: UInt64, wall: UInt64),
+        _ body: (borrowing Reply) -> Void
+    ) -> Bool {
         if isExpired(at: clocks.logged) {
             body(Reply(.absent))
         } else if isExpired(at: clocks.wall) {
@@ -160,7 +179,7 @@ extension StoredValue {
             guard !wantsValue, let length = pagedLength else { return false }
             body(Reply(.found, version: version, expiresAt: expiresAt, integer: Int64(length)))
         } else {
-            let (length, value) = (Int64(bytes.count), wantsValue ? bytes : nil)
+            let (length, value) = (Int64(bytes.count &+ omittedBytes), wantsValue ? bytes : nil)
             body(Reply(.found, version: version, expiresAt: expiresAt, integer: length, value: value, type: kind.type))
         }
         return true

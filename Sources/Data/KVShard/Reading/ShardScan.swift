@@ -122,7 +122,13 @@ package enum ShardScan {
         var page = ScanPage(rows: [], hasMore: false)
         guard lower.lexicographicallyPrecedes(upper) else { return page }
         var walks = try shards.map { (shard) throws(ApplyError) in
-            try ShardWalk(shard.reader, lower: lower, upper: upper, isReversed: request.isReversed)
+            try ShardWalk(
+                shard.reader,
+                lower: lower,
+                upper: upper,
+                isReversed: request.isReversed,
+                readsStrings: !request.keysOnly
+            )
         }
         let limit = min(max(request.limit, 1), ScanRequest.limitMax)
         var bytes = 0
@@ -169,7 +175,7 @@ package enum ShardScan {
         of shard: PinnedShard<Store>,
         group: GroupID
     ) throws(ApplyError) -> TabletDigest {
-        var walk = try ShardWalk(shard.reader)
+        var walk = try ShardWalk(shard.reader, readsStrings: true)
         var hash = ContentHash()
         var keys: UInt64 = 0
         while walk.isInside {
@@ -184,7 +190,7 @@ package enum ShardScan {
         }
         for (lower, upper) in [(TabletRows.userEnd, CollectionFormat.end), (EtcdRowFormat.prefix, EtcdRowFormat.end)]
         where lower != EtcdRowFormat.prefix || shard.mark.flags.contains(.holdsEtcd) {
-            walk = try ShardWalk(shard.reader, lower: [lower], upper: [upper])
+            walk = try ShardWalk(shard.reader, lower: [lower], upper: [upper], readsStrings: true)
             while walk.isInside {
                 hash.add(walk.rowKey)
                 hash.add(walk.rowBytes)
@@ -217,70 +223,5 @@ private struct WalkQueue {
         // Keys from different shards are never equal, so "not before" means "after".
         let index = heads.partitionPoint { key.lexicographicallyPrecedes($0.key) == isReversed }
         heads.insert((position, key), at: index)
-    }
-}
-
-/// Iterates in one direction over a shard's rows between two row keys.
-struct ShardWalk<Store: RowStore> {
-    /// Whether the cursor is at a row within the bounds.
-    private(set) var isInside = false
-    private let shard: ShardID
-    private var cursor: Store.Cursor
-    private let lower: [UInt8]
-    private let upper: [UInt8]
-    private let isReversed: Bool
-
-    /// Creates an iterator over the rows between the bounds, which by default include all user keys.
-    init(
-        _ reader: ShardReader<Store>,
-        lower: [UInt8] = [TabletRows.userPrefix],
-        upper: [UInt8] = [TabletRows.userEnd],
-        isReversed: Bool = false
-    ) throws(ApplyError) {
-        shard = reader.shard
-        self.lower = lower
-        self.upper = upper
-        self.isReversed = isReversed
-        do {
-            cursor = try reader.store.makeCursor(at: reader.moment)
-            if isReversed { try cursor.seek(before: upper) } else { try cursor.seek(to: lower) }
-        } catch {
-            throw .storage(reader.shard, error)
-        }
-        settle()
-    }
-
-    /// The current row's user key; valid until the cursor moves.
-    var userKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: cursor.key[1...]) }
-
-    /// The current row's key and value as they are stored; valid until the cursor moves.
-    var rowKey: UnsafeRawBufferPointer { cursor.key }
-    var rowBytes: UnsafeRawBufferPointer { cursor.value }
-
-    /// Decodes the current row; the result is valid until the cursor moves.
-    func row() throws(ApplyError) -> StoredValue {
-        do {
-            return try StoredValue(cursor.value)
-        } catch {
-            throw .damagedRow(shard, error)
-        }
-    }
-
-    mutating func step() throws(ApplyError) {
-        do {
-            if isReversed { try cursor.previous() } else { try cursor.next() }
-        } catch {
-            throw .storage(shard, error)
-        }
-        settle()
-    }
-
-    private mutating func settle() {
-        guard cursor.isValid else {
-            isInside = false
-            return
-        }
-        isInside =
-            isReversed ? !cursor.key.lexicographicallyPrecedes(lower) : cursor.key.lexicographicallyPrecedes(upper)
     }
 }

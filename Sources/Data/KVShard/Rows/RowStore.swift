@@ -29,6 +29,14 @@ package protocol RowStore: AnyObject, Sendable {
         _ body: (UnsafeRawBufferPointer) -> Void
     ) throws(StorageError) -> RowPresence
 
+    /// Like `withRow`, but may leave out the bytes of a long string, and then passes their number to `body`.
+    func withHead(
+        _ key: UnsafeRawBufferPointer,
+        at moment: Snapshot?,
+        memoryOnly: Bool,
+        _ body: (UnsafeRawBufferPointer, _ omittedBytes: Int) -> Void
+    ) throws(StorageError) -> RowPresence
+
     /// Writes a batch and its mark atomically.
     ///
     /// - Throws: `memtablesFull` if the write can be retried; any other error is final.
@@ -97,6 +105,9 @@ package protocol RowStore: AnyObject, Sendable {
     /// - Throws: if the store is closed or a file cannot be read.
     func makeCursor(at snapshot: Snapshot?) throws(StorageError) -> Cursor
 
+    /// Like `makeCursor`, but the cursor may leave out the bytes of long strings and of their pages.
+    func makeCursorOverHeads(at snapshot: Snapshot?) throws(StorageError) -> Cursor
+
     /// A cursor that ends before `end`, for rows that are read often.
     ///
     /// The bound keeps the cursor from scanning the deleted rows that follow the range.
@@ -104,22 +115,43 @@ package protocol RowStore: AnyObject, Sendable {
 }
 
 extension RowStore {
-    /// Copies up to `bytesMax` bytes of a row.
+    /// Copies up to `bytesMax` bytes of a row, or only the bytes that can belong to the header of a user's row.
     ///
     /// Returns `.some(nil)` if the row is absent, and nil if `memoryOnly` is set and the lookup needs the disk.
     func copyOfRow(
         _ key: [UInt8],
         at moment: Snapshot? = nil,
         memoryOnly: Bool,
-        bytesMax: Int = .max
+        bytesMax: Int = .max,
+        isHeaderEnough: Bool = false
     ) throws(StorageError) -> [UInt8]?? {
         var row: [UInt8]?
         let presence = try key.withUnsafeBufferPointer { (key) throws(StorageError) in
-            try withRow(UnsafeRawBufferPointer(key), at: moment, memoryOnly: memoryOnly) {
-                row = Array(UnsafeRawBufferPointer(rebasing: $0.prefix(bytesMax)))
+            let key = UnsafeRawBufferPointer(key)
+            guard isHeaderEnough else {
+                return try withRow(key, at: moment, memoryOnly: memoryOnly) {
+                    row = Array(UnsafeRawBufferPointer(rebasing: $0.prefix(bytesMax)))
+                }
+            }
+            return try withHead(key, at: moment, memoryOnly: memoryOnly) { head, _ in
+                row = Array(head.prefix(TabletRows.headerBytesMax))
             }
         }
         return presence == .needsDisk ? nil : .some(row)
+    }
+
+    /// By default, a store leaves nothing out.
+    package func withHead(
+        _ key: UnsafeRawBufferPointer,
+        at moment: Snapshot?,
+        memoryOnly: Bool,
+        _ body: (UnsafeRawBufferPointer, _ omittedBytes: Int) -> Void
+    ) throws(StorageError) -> RowPresence {
+        try withRow(key, at: moment, memoryOnly: memoryOnly) { body($0, 0) }
+    }
+
+    package func makeCursorOverHeads(at snapshot: Snapshot?) throws(StorageError) -> Cursor {
+        try makeCursor(at: snapshot)
     }
 
     /// Throws by default; only etcd keyspaces need this cursor, and a store has none by default.
@@ -169,12 +201,18 @@ package protocol RowCursor {
     var key: UnsafeRawBufferPointer { get }
     /// The row's value; valid until the cursor moves.
     var value: UnsafeRawBufferPointer { get }
+    /// The length of the whole value, which exceeds that of `value` if the cursor leaves bytes out.
+    var valueLength: Int { get }
     /// Goes to the first row at or after `key`.
     mutating func seek(to key: [UInt8]) throws(StorageError)
     /// Goes to the last row before `key`.
     mutating func seek(before key: [UInt8]) throws(StorageError)
     mutating func next() throws(StorageError)
     mutating func previous() throws(StorageError)
+}
+
+extension RowCursor {
+    package var valueLength: Int { value.count }
 }
 
 /// Why a committed entry could not be applied.

@@ -8,14 +8,17 @@ extension Tablet: RowStore {
         memoryOnly: Bool,
         _ body: (UnsafeRawBufferPointer) -> Void
     ) throws(StorageError) -> RowPresence {
-        try get(key, at: moment, memoryOnly: memoryOnly) { result in
-            switch result {
-            case .found(let value):
-                body(value)
-                return .found
-            case .absent: return .absent
-            case .needsDisk: return .needsDisk
-            }
+        try get(key, at: moment, memoryOnly: memoryOnly) { $0.presence(body) }
+    }
+
+    package func withHead(
+        _ key: UnsafeRawBufferPointer,
+        at moment: Snapshot?,
+        memoryOnly: Bool,
+        _ body: (UnsafeRawBufferPointer, _ omittedBytes: Int) -> Void
+    ) throws(StorageError) -> RowPresence {
+        try getHead(key, at: moment, memoryOnly: memoryOnly) { result, omittedBytes in
+            result.presence { body($0, omittedBytes) }
         }
     }
 
@@ -36,8 +39,26 @@ extension Tablet: RowStore {
         try makeIterator(snapshot, fillCache: false)
     }
 
+    package func makeCursorOverHeads(at snapshot: Snapshot?) throws(StorageError) -> TabletIterator {
+        try makeIterator(snapshot, fillCache: false, readsValues: false)
+    }
+
     package func makeCursor(at snapshot: Snapshot?, below end: [UInt8]) throws(StorageError) -> TabletIterator {
         try makeIterator(snapshot, upper: end)
+    }
+}
+
+extension GetResult {
+    /// Passes a value that was found to `body`.
+    @inline(__always)
+    fileprivate func presence(_ body: (UnsafeRawBufferPointer) -> Void) -> RowPresence {
+        switch self {
+        case .found(let value):
+            body(value)
+            return .found
+        case .absent: return .absent
+        case .needsDisk: return .needsDisk
+        }
     }
 }
 

@@ -108,6 +108,18 @@ package enum TabletRows {
         TabletRows.firstExpiry(.init(start: key, count: keyCount), .init(start: row, count: rowCount))
     }
 
+    /// Tells the storage engine which values may move into value files: strings, and the pages of long strings.
+    ///
+    /// A string's header stays in the table. The pages of collections stay too, because most are soon replaced.
+    package static let values = RowValues(piecePrefix: CollectionFormat.pagePrefix) { key, keyCount, row, rowCount in
+        let key = UnsafeRawBufferPointer(start: key, count: keyCount)
+        guard key.first == TabletRows.userPrefix else { return PageKey(rowKey: key)?.part == .bytes ? 0 : -1 }
+        guard let stored = try? StoredValue(.init(start: row, count: rowCount)), stored.kind.type == .string,
+            !stored.kind.isSpread
+        else { return -1 }
+        return rowCount - stored.bytes.count
+    }
+
     /// Tells the storage engine which half of a split keeps a row.
     ///
     /// The engine drops rows by this rule, so changing it changes the storage format.

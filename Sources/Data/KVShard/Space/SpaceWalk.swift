@@ -71,13 +71,14 @@ package struct SpaceWalk<Store: RowStore> {
         var keys = try ShardWalk(
             shard.reader,
             lower: [TabletRows.userPrefix] + (range.contains(cursor.key) ? cursor.key : range.start),
-            upper: range.end.map { [TabletRows.userPrefix] + $0 } ?? [TabletRows.userEnd]
+            upper: range.end.map { [TabletRows.userPrefix] + $0 } ?? [TabletRows.userEnd],
+            readsStrings: false
         )
         while keys.isInside {
             let (key, row) = (keys.userKey, try keys.row())
             if budget.isSpent { return SpaceCursor(key: Array(key)) }
-            let rowBytes = key.count + keys.rowBytes.count
-            budget.spendOnRow(bytes: rowBytes)
+            let rowBytes = key.count + keys.rowLength
+            budget.spendOnRow(bytes: key.count + keys.rowBytes.count)
             if !row.isExpired(at: shard.loggedTime) {
                 var pageBytes = UInt64(row.stringPageBytes)
                 if row.isSpreadCollection, let page = try measurePages(of: key, row, into: &pageBytes) {
@@ -105,7 +106,7 @@ package struct SpaceWalk<Store: RowStore> {
             (lower, bytes) = (cursor.page, cursor.pageBytes)
         }
         budget.spendOnSeek()
-        var pages = try ShardWalk(shard.reader, lower: lower, upper: upper)
+        var pages = try ShardWalk(shard.reader, lower: lower, upper: upper, readsStrings: false)
         while pages.isInside {
             let size = pages.rowKey.count + pages.rowBytes.count
             bytes &+= UInt64(size)

@@ -66,7 +66,7 @@ final class KeyCount: Sendable {
     }
 
     private func count(_ service: any KeyValueService, _ moment: KeyCounting.Moment) {
-        service.census(.stale, of: nil, in: moment.slots, for: nil) { [self] result in
+        service.estimateKeys(in: moment.slots) { [self] result in
             let now = NIODeadline.now().uptimeNanoseconds
             let (count, answers, next) = state.withLock { state in
                 // If counting failed, the previous count is kept.

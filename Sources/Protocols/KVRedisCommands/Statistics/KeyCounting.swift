@@ -5,7 +5,7 @@ import KVService
 
 /// Decides when to count the keys for INFO.
 ///
-/// Monitoring tools call INFO often, and counting reads all data, so the result is reused until a write is applied.
+/// Monitoring tools call INFO often, and counting reads much data, so the result is reused until a write is applied.
 /// After a write, the keys are counted again on demand if the last count was quick. If it was slow, counting is
 /// throttled to 1 % of the time, and callers get the previous result in between.
 struct KeyCounting {

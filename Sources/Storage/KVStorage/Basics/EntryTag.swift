@@ -9,6 +9,8 @@ package enum WriteKind {
     /// This kind appears only in batches, because memtables and tables store range deletions separately from point
     /// entries.
     package static let deleteRange: UInt8 = 2
+    /// A put whose value is in a value file; this kind appears only in tables.
+    package static let separated: UInt8 = 3
 }
 
 /// The sequence and the kind of an entry in one number: `sequence << 8 | kind`.
@@ -26,6 +28,14 @@ package enum EntryTag {
 
     @inline(__always)
     static func kind(_ tag: UInt64) -> UInt8 { UInt8(truncatingIfNeeded: tag) }
+
+    /// Whether the entry is a put, wherever its value is stored.
+    @inline(__always)
+    static func holdsValue(_ tag: UInt64) -> Bool { kind(tag) | 2 == WriteKind.separated }
+
+    /// Whether the entry stores a `ValueReference` instead of its value.
+    @inline(__always)
+    static func isSeparated(_ tag: UInt64) -> Bool { kind(tag) == WriteKind.separated }
 
     /// Seeking to this tag finds the newest entry that is visible at `sequence`.
     @inline(__always)

@@ -25,6 +25,16 @@ package struct RowExpiry: Sendable {
     /// When an entry expires; 0 for never.
     @inline(__always)
     func moment(_ key: ByteView, _ tag: UInt64, _ value: ByteView) -> UInt64 {
-        EntryTag.kind(tag) == WriteKind.put ? read(key.base, key.count, value.base, value.count) : 0
+        if EntryTag.kind(tag) == WriteKind.put { return moment(key, value) }
+        return EntryTag.isSeparated(tag) ? moment(key, reference: value) : 0
+    }
+
+    /// When a row expires, given its value or only the head of that value.
+    @inline(__always)
+    func moment(_ key: ByteView, _ value: ByteView) -> UInt64 { read(key.base, key.count, value.base, value.count) }
+
+    @inline(never)
+    private func moment(_ key: ByteView, reference: ByteView) -> UInt64 {
+        ValueReference(reference).map { moment(key, $0.head) } ?? 0
     }
 }

@@ -4,6 +4,7 @@ import KVEnvironment
 struct CompactionOptions: Sendable {
     // For choosing tables.
     let levelZeroCompactAt: Int
+    let levelZeroSlowAt: Int
     let baseLevelBytes: UInt64
     let levelMultiplier: UInt64
     let tableBytes: UInt64
@@ -13,6 +14,13 @@ struct CompactionOptions: Sendable {
     let blockBytes: Int
     let restartInterval: Int
     let expiry: RowExpiry?
+    let values: RowValues?
+    /// `Int.max` if no value may move into a value file.
+    var separatedBytesMin: Int
+    let valueCodec: BlockCodec
+    /// Nil if the tablet may not partition an index.
+    let wholeIndexBytesMax: Int?
+    let partitionBytes: Int
     let clock: any Clock
     let randomness: any Randomness
 }

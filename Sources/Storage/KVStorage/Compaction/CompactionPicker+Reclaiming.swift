@@ -26,7 +26,7 @@ extension CompactionPicker {
     /// Whether level 0 has deletions, and is at least a third as large as the levels below it.
     func wastesSpace(_ version: Version) -> Bool {
         let top = version.levels[0]
-        return top.bytes >= max(options.reclaimBytesMin, version.bytesBelowLevelZero / 3)
+        return top.weight >= max(options.reclaimBytesMin, version.weightBelowLevelZero / 3)
             && top.files.contains(where: \.metadata.hasDeletions)
     }
 
@@ -74,7 +74,7 @@ extension CompactionPicker {
     /// Whether the deletions in level 0 remove a significant part of the tablet's data.
     private func isWorthReclaiming(_ files: [SSTableFile], _ version: Version, _ share: UInt64) -> Bool {
         guard files.contains(where: \.metadata.hasDeletions) else { return false }
-        guard version.bytes >= options.reclaimBytesMin else { return false }
+        guard version.weight >= options.reclaimBytesMin else { return false }
         if files.contains(where: { $0.metadata.rangeCount > 0 }) { return true }
         return files.reduce(0) { $0 + $1.metadata.tombstoneCount } * share >= version.entryCount
     }

@@ -4,12 +4,13 @@
 /// that count with the current count is enough.
 struct ForeignTables {
     private let tables: [(level: Int, file: SSTableFile)]
+    private let version: Version
     private let slotCount: Int
     private let rule: RowSlots
 
     init(_ version: Version, _ rule: RowSlots, slots: Range<Int>) {
-        tables = version.allFiles.filter { $0.file.metadata.mayHoldRows(outside: slots, rule) }
-        (slotCount, self.rule) = (slots.count, rule)
+        tables = version.allTables.filter { $0.file.metadata.mayHoldRows(outside: slots, rule) }
+        (self.version, slotCount, self.rule) = (version, slots.count, rule)
     }
 
     var isEmpty: Bool { tables.isEmpty }
@@ -19,9 +20,10 @@ struct ForeignTables {
         let initial = initialSlotCount > slotCount ? initialSlotCount : 2 * slotCount
         return tables.reduce(0) { sum, table in
             let metadata = table.file.metadata
-            if rule.isInLastPrefix(metadata.smallest) { return sum + metadata.size }
-            let own = Double(metadata.size) * Double(slotCount) / Double(metadata.slotCount ?? initial)
-            return sum + metadata.size - UInt64(own)
+            let space = version.space(of: metadata)
+            if rule.isInLastPrefix(metadata.smallest) { return sum + space }
+            let own = Double(space) * Double(slotCount) / Double(metadata.slotCount ?? initial)
+            return sum + space - UInt64(own)
         }
     }
 

@@ -7,7 +7,8 @@ import KVBase
 /// *purge* compacts these deletions at a lower threshold.
 struct GarbageLedger: Sendable {
     struct Table: Sendable {
-        var samples: [RowSample]
+        /// Nil if they were not kept, to save memory.
+        var samples: [RowSample]?
         /// The tablet's sequence number when this table was last surveyed.
         var sequence: UInt64
         /// Whether the writes up to `sequence` made so much of the table obsolete that it should be rewritten.
@@ -16,6 +17,8 @@ struct GarbageLedger: Sendable {
 
     /// The maximum number of tables that are sampled for garbage at a time.
     private static let tablesMax = 16
+    /// The samples of at most this many tables stay in memory.
+    private static let sampledTablesMax = 128
     /// The minimum number of deletions for a purge; fewer do not slow down scans noticeably.
     private static let deletionsMin: UInt64 = 512
     /// A purge starts at the latest when scans have skipped this many tombstones.
@@ -27,6 +30,8 @@ struct GarbageLedger: Sendable {
 
     /// The sampling results for each table, keyed by table number.
     var tables: [UInt64: Table] = [:]
+    /// The tables from this number on were written since the tablet was opened.
+    var firstNewNumber: UInt64 = 0
     var nextSurveyNanoseconds: UInt64 = 0
     /// The running purge removes tombstones up to this sequence number; nil if no purge is running.
     var purgeSequence: UInt64?
@@ -46,8 +51,8 @@ struct GarbageLedger: Sendable {
     /// A table is skipped if the tablet has had no writes since that table was last sampled.
     func tablesToSurvey(_ version: Version, sequence: UInt64, bytesMin: UInt64) -> [SSTableFile] {
         func surveyed(_ file: SSTableFile) -> UInt64 { tables[file.metadata.number]?.sequence ?? 0 }
-        let due = version.allFiles.map(\.file).filter {
-            $0.metadata.size >= bytesMin && surveyed($0) < sequence && tables[$0.metadata.number]?.isWasteful != true
+        let due = version.allTables.map(\.file).filter {
+            $0.metadata.weight >= bytesMin && surveyed($0) < sequence && tables[$0.metadata.number]?.isWasteful != true
         }
         // For a table that was never sampled, use the sequence number of its newest row.
         func waiting(_ file: SSTableFile) -> UInt64 { max(surveyed(file), file.metadata.sequenceMax) }
@@ -72,12 +77,23 @@ struct GarbageLedger: Sendable {
         return Table(samples: isWasteful ? live : samples, sequence: sequence, isWasteful: isWasteful)
     }
 
+    /// Records a table's survey.
+    mutating func record(_ verdict: Table, of number: UInt64) {
+        var verdict = verdict
+        if !verdict.isWasteful, tables[number]?.samples == nil,
+            tables.values.count(where: { $0.samples != nil }) >= Self.sampledTablesMax
+        {
+            verdict.samples = nil
+        }
+        tables[number] = verdict
+    }
+
     /// Plans to rewrite a table that contains much garbage.
     ///
     /// All writes up to `settledSequence` must be flushed and visible to every snapshot.
     func planRewrite(_ version: Version, settledSequence: UInt64) -> CompactionPlan? {
         let due = tables.filter { $0.value.isWasteful && $0.value.sequence <= settledSequence }
-        guard !due.isEmpty, let (level, file) = version.allFiles.first(where: { due[$0.file.metadata.number] != nil })
+        guard !due.isEmpty, let (level, file) = version.allTables.first(where: { due[$0.file.metadata.number] != nil })
         else { return nil }
         var plan = CompactionPlan(inPlace: file, level: level)
         plan.shadowing = version.tables(above: file)
@@ -91,6 +107,14 @@ struct GarbageLedger: Sendable {
         guard now >= nextCountNanoseconds else { return false }
         nextCountNanoseconds = now + interval
         return true
+    }
+
+    /// Brings the next survey forward by `nanosecondsEach` for each deletion that is new since the last count.
+    mutating func hastenSurvey(deletions: UInt64, nanosecondsEach: UInt64) {
+        let (earned, isHuge) = (deletions - min(deletions, lastDeletions)).multipliedReportingOverflow(
+            by: nanosecondsEach
+        )
+        nextSurveyNanoseconds -= isHuge ? nextSurveyNanoseconds : min(nextSurveyNanoseconds, earned)
     }
 
     /// Starts a purge after a burst of deletions has ended, or after scans have had to skip many deletions.

@@ -1,20 +1,15 @@
-import KVEnvironment
-
-/// Writes the output tables of a flush or compaction.
+/// Writes the output tables of a flush or compaction, and moves their large values into value files.
 ///
 /// Outputs are split only between keys, so all versions of a key stay in one table. Range deletions are clipped to each
 /// output, so the outputs are disjoint.
 struct SSTableWriting {
-    let environment: SSTableEnvironment
-    let options: CompactionOptions
+    let files: JobFiles
+    var options: CompactionOptions
     let level: Int
-    let reason: SSTableReason
-    let job: UInt64
     let codec: BlockCodec
     /// The size at which a new table is started; nil for no limit.
     var tableBytesMax: UInt64?
     let grandparents: [SSTableFile]
-    let makeNumber: () -> UInt64
     /// If this is not nil, only the merge's last input is rewritten, and this property holds that input's range
     /// deletions.
     ///
@@ -26,43 +21,34 @@ struct SSTableWriting {
     var foreign: ForeignRows?
     /// Throttles the writing; nil to write at full speed.
     var pace: WorkPace?
-    /// An optional pool whose idle threads help to compress blocks.
-    var helpers: (any WorkerPool)?
     /// Returns true if writing must stop early because the tablet is closing.
     let isCancelled: () -> Bool
 
-    /// Writes and syncs each table, and then syncs the directory.
+    /// Writes and syncs each file, and then syncs the directory.
     ///
     /// On failure, the newly created files are removed.
-    func run(_ merge: MergeCursor, _ rules: DropRules) throws(StorageError) -> [SSTableMetadata] {
-        var made: [UInt64] = []
-        do throws(StorageError) {
-            var tables = try write(merge, rules, &made)
+    func run(_ merge: MergeCursor, _ rules: DropRules) throws(StorageError) -> JobOutput {
+        try files.complete { () throws(StorageError) in
+            var output = JobOutput()
+            let values = ValueFileWriter(files, options)
+            var tables = try write(merge, rules, values, &output)
             for index in tables.indices { tables[index].slotCount = slotCount }
-            if !tables.isEmpty {
-                do throws(FileError) { try environment.fileSystem.synchronizeDirectory(environment.directory) } catch {
-                    throw .file(error)
-                }
-            }
-            return tables
-        } catch {
-            for number in made { environment.removeTable(number) }
-            throw error
+            output.files = try tables + values.finish()
+            return output
         }
     }
 
     private func write(
         _ merge: MergeCursor,
         _ rules: DropRules,
-        _ made: inout [UInt64]
-    )
-        throws(StorageError) -> [SSTableMetadata]
-    {
+        _ values: ValueFileWriter,
+        _ output: inout JobOutput
+    ) throws(StorageError) -> [SSTableMetadata] {
         var rules = rules
         var ranges =
             lastRunOnly.map { DropRules(snapshots: rules.snapshots, ranges: $0, below: rules.below).keptRanges()[...] }
             ?? rules.keptRanges()[...]
-        let compressor = Compressor()
+        let separatedBytesMin = options.separatedBytesMin
         var tables: [SSTableMetadata] = []
         var builder: SSTableBuilder?
         var grandparent = 0
@@ -99,11 +85,19 @@ struct SSTableWriting {
                     }
                 }
                 if builder == nil {
-                    builder = try makeBuilder(compressor, &made)
+                    builder = try files.makeTable(level: level, codec: codec)
                     grandparentBytes = 0
                 }
-                try builder?.add(key, merge.tag, merge.value)
-                pace?.wrote(bytes: key.count + merge.value.count)
+                var (tag, value) = (merge.tag, merge.value)
+                pace?.wrote(bytes: key.count + value.count)
+                if value.count >= separatedBytesMin, EntryTag.kind(tag) == WriteKind.put,
+                    let reference = try values.separate(key, tag, value)
+                {
+                    (tag, value) = (EntryTag.make(EntryTag.sequence(tag), WriteKind.separated), reference)
+                }
+                try builder?.add(key, tag, value)
+            } else if EntryTag.isSeparated(merge.tag), lastRunOnly == nil || merge.isInLastRun {
+                output.release(try ValueReference(merge.value, in: files.directory))
             }
             sinceCheck += 1
             if sinceCheck == 1024 {
@@ -113,7 +107,7 @@ struct SSTableWriting {
             try merge.next()
         }
         if !ranges.isEmpty {
-            if builder == nil { builder = try makeBuilder(compressor, &made) }
+            if builder == nil { builder = try files.makeTable(level: level, codec: codec) }
             for range in ranges { builder?.addRange(range) }
         }
         if let builder { tables.append(try builder.finish()) }
@@ -136,37 +130,5 @@ struct SSTableWriting {
             }
         }
         ranges = rest[...]
-    }
-
-    private func makeBuilder(_ compressor: Compressor, _ made: inout [UInt64]) throws(StorageError) -> SSTableBuilder {
-        let number = makeNumber()
-        let path = environment.directory + "/" + SSTableFormat.name(number)
-        let file: any File
-        do throws(FileError) {
-            file = try environment.fileSystem.open(path, .createNew)
-        } catch { throw .file(error) }
-        made.append(number)
-        let settings = SSTableBuilder.Settings(
-            number: number,
-            uid: options.randomness.next(),
-            createdMilliseconds: options.clock.wallMilliseconds,
-            blockBytes: options.blockBytes,
-            restartInterval: options.restartInterval,
-            codec: codec,
-            level: level,
-            reason: reason,
-            job: job,
-            expiry: options.expiry
-        )
-        return try SSTableBuilder(file, settings, compressor, helpers: helpers)
-    }
-}
-
-extension SSTableEnvironment {
-    /// Removes a table's file.
-    ///
-    /// Failures are ignored, because the next open removes all files that the manifest does not list.
-    func removeTable(_ number: UInt64) {
-        try? fileSystem.remove(directory + "/" + SSTableFormat.name(number))
     }
 }

@@ -47,7 +47,7 @@ package struct ExpiryScan: Sendable {
 
     package var isAtEnd: Bool { memtables.isEmpty && tables.isEmpty }
 
-    /// Examines one memtable entry or one block, and calls `body` with the key and value of each row found.
+    /// Examines one memtable entry or one block, and calls `body` with the key and at least the head of each row found.
     ///
     /// - Returns: The work done, where one unit equals one row lookup.
     package mutating func step(_ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void) -> Int {
@@ -121,10 +121,10 @@ package struct ExpiryScan: Sendable {
             return false
         }
         if let foreign, foreign.contains(key) { return false }
-        try tablet.get(key.buffer) { result in
+        try tablet.getHead(key.buffer) { result, _ in
             // Skip the key if it has since been deleted or given a different expiry. A new expiry has its own index
             // entry.
-            guard case .found(let row) = result, expiry.moment(key, tag, ByteView(row)) == moment else { return }
+            guard case .found(let row) = result, expiry.moment(key, ByteView(row)) == moment else { return }
             body(key.buffer, row)
         }
         return true

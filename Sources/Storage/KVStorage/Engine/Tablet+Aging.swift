@@ -23,7 +23,7 @@ extension Tablet {
     private var isWorthReclaiming: Bool {
         let version = background.withLock { $0.version }
         let entries = UInt64(active.entryCount) + version.entryCount
-        guard UInt64(active.used) + version.bytes >= options.reclaimBytesMin else { return false }
+        guard UInt64(active.used) + version.weight >= options.reclaimBytesMin else { return false }
         if active.rangeTombstones != nil { return true }
         return active.tombstoneCount > 0 && UInt64(active.tombstoneCount) * CompactionPicker.reclaimShare >= entries
     }

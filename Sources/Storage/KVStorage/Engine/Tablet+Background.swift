@@ -63,14 +63,14 @@ extension Tablet {
         let version = state.version
         guard options.compactsAutomatically, !state.compactsAll,
             let plan = planCollecting(state) ?? planIndexing(version)
+                ?? picker.planMerging(version.values, valueLimits(state, mayUseReserve: false))
         else { return nil }
         return plan.bytesWrittenMax <= options.shared.reserve?.rules.bytesForCompaction ?? .max ? plan : nil
     }
 
     /// Plans the next compaction; if it does not fit on the disk, falls back to smaller steps that free space.
     func plan(_ state: borrowing BackgroundState) -> CompactionPlan? {
-        let usual =
-            usualPlan(state) ?? (state.compactsAll ? picker.planForced(state.version) ?? planCleaning(state) : nil)
+        let usual = usualPlan(state) ?? (state.compactsAll ? planForced(state) : nil)
         guard let rules = options.shared.reserve?.rules else { return usual }
         if let usual, usual.bytesWrittenMax <= rules.bytesForCompaction { return usual }
         if rules.isOutOfInodes, let merge = picker.planFewerTables(state.version),
@@ -79,22 +79,55 @@ extension Tablet {
             return merge
         }
         guard usual != nil || options.shared.isRoomWanted else { return nil }
-        return picker.planFrugal(
+        if let values = planValues(state, allowing: .least, mayUseReserve: true) { return values }
+        let frugal = picker.planFrugal(
             state.version,
             bytesMax: rules.bytesForReclaiming,
             judged: state.judgedThrough,
             oldestSnapshot: snapshots.oldest,
             countsOverwrites: state.compactsAll
         )
+        guard frugal == nil, options.shared.isRoomWanted else { return frugal }
+        return planValues(state, allowing: .lastResort, mayUseReserve: true)
     }
 
     private func usualPlan(_ state: borrowing BackgroundState) -> CompactionPlan? {
         let quietNanoseconds = options.clock.monotonicNanoseconds &- state.sealedAtNanoseconds
-        return picker.plan(
-            state.version,
-            oldestSnapshot: snapshots.oldest,
-            isQuiet: quietNanoseconds >= options.reclaimAgeNanoseconds
-        ) ?? (options.shared.savesSpace ? picker.planSavingSpace(state.version) : nil)
+        let (picker, savesSpace) = (picker, options.shared.savesSpace)
+        let isQuiet = quietNanoseconds >= options.reclaimAgeNanoseconds
+        let tables =
+            picker.plan(state.version, oldestSnapshot: snapshots.oldest, isQuiet: isQuiet)
+            ?? (savesSpace ? picker.planSavingSpace(state.version) : nil)
+        // Only compactions of tables add garbage to value files, so removing it first cannot starve them.
+        return planValues(state, allowing: tables?.inputLevel == 0 ? .urgent : savesSpace ? .little : .usual) ?? tables
+    }
+
+    func hasValuesToRewrite(_ state: borrowing BackgroundState) -> Bool { planValues(state, allowing: .usual) != nil }
+
+    private func planForced(_ state: borrowing BackgroundState) -> CompactionPlan? {
+        picker.planForced(state.version) ?? planCleaning(state) ?? planValues(state, allowing: .least)
+    }
+
+    private func planValues(
+        _ state: borrowing BackgroundState,
+        allowing garbage: CompactionPicker.ValueGarbage,
+        mayUseReserve: Bool = false
+    ) -> CompactionPlan? {
+        guard state.version.values.deadSizeMax > 0 else { return nil }
+        return picker.planValues(
+            state.version.values,
+            allowing: garbage,
+            valueLimits(state, mayUseReserve: mayUseReserve)
+        )
+    }
+
+    private func valueLimits(_ state: borrowing BackgroundState, mayUseReserve: Bool) -> CompactionPicker.ValueLimits {
+        let rules = options.shared.reserve?.rules
+        return CompactionPicker.ValueLimits(
+            bytesMax: (mayUseReserve ? rules?.bytesForReclaiming : rules?.bytesForCompaction) ?? .max,
+            flushedOriginMin: state.isFlushing ? state.firstFlushedNumber : .max,
+            isDiskFull: mayUseReserve || options.shared.isRoomWanted
+        )
     }
 
     /// Reports a full disk if there is no space to compact level 0.
@@ -181,6 +214,19 @@ extension Tablet {
         }
     }
 
+    /// The options for a job that writes files.
+    ///
+    /// On a full disk, values stay in the tables, because a value file would take a further inode.
+    var writingOptions: CompactionOptions {
+        var compaction = options.compaction
+        if options.shared.isRoomWanted { compaction.separatedBytesMin = .max }
+        return compaction
+    }
+
+    func makeFiles(_ reason: SSTableReason, job: UInt64) -> JobFiles {
+        JobFiles(environment, options.compaction, reason: reason, job: job) { self.makeFileNumber() }
+    }
+
     func removeObsoleteFiles() {
         let obsolete = environment.obsolete.takeAll()
         if obsolete.isEmpty { return }
@@ -188,9 +234,9 @@ extension Tablet {
         // the reserve, and its cached blocks are still in use.
         let unused = Set(obsolete.map(\.uid).filter { options.shared.tableCache.links.count(of: $0) == 0 })
         for file in obsolete {
-            let path = environment.directory + "/" + SSTableFormat.name(file.number)
+            let path = environment.directory + "/" + file.name
             let isKept = unused.contains(file.uid) && options.shared.reserve?.keep(path) == true
-            if !isKept { environment.removeTable(file.number) }
+            if !isKept { environment.removeFile(file.name) }
         }
         options.shared.forgetBlocks(of: unused)
     }

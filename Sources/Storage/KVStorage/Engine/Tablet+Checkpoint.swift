@@ -30,17 +30,21 @@ extension Tablet {
     ///
     /// Call it in the same loop turn as `sealForCheckpoint`, or later flushes may be included. Pass `mark` if the new
     /// tablet will follow a different log, or have fewer slots. In that case a group is waiting for the checkpoint, so
-    /// the work runs on `urgentWorkers` instead of queuing behind compactions.
+    /// the work runs on `urgentWorkers` instead of queuing behind compactions. With a `trail`, the new tablet
+    /// shares as much as possible with that trail's previous checkpoint.
     package func checkpoint(
         _ ticket: CheckpointTicket,
         into directory: String,
         as mark: TabletMark? = nil,
+        following trail: FlushTrail? = nil,
         _ completion: @escaping @Sendable (Result<TabletMark, StorageError>) -> Void
     ) {
         awaitFlushed(through: ticket.memtableID) { result in
             switch result {
             case .failure(let error): completion(.failure(error))
-            case .success(let flushed):
+            case .success(let last):
+                let version = trail?.advance(to: last) ?? last.version
+                let flushed = FlushedState(version: version, mark: last.mark, lastSequence: last.lastSequence)
                 let urgent = mark == nil ? nil : self.options.urgentWorkers
                 (urgent ?? self.options.workers).submit { completion(self.writeCheckpoint(flushed, directory, mark)) }
             }
@@ -54,10 +58,11 @@ extension Tablet {
     package func checkpoint(
         into directory: String,
         as mark: TabletMark? = nil,
+        following trail: FlushTrail? = nil,
         _ completion: @escaping @Sendable (Result<TabletMark, StorageError>) -> Void
     ) {
         do throws(StorageError) {
-            checkpoint(try sealForCheckpoint(), into: directory, as: mark, completion)
+            checkpoint(try sealForCheckpoint(), into: directory, as: mark, following: trail, completion)
         } catch {
             completion(.failure(error))
         }
@@ -70,19 +75,18 @@ extension Tablet {
         _ mark: TabletMark?
     ) -> Result<TabletMark, StorageError> {
         let fileSystem = options.fileSystem
-        let files = (isDiscardable(flushed.mark) ? .empty : flushed.version).allFiles
+        let version = isDiscardable(flushed.mark) ? .empty : flushed.version
+        let files = version.allFiles
         do throws(StorageError) {
             do throws(FileError) {
                 try fileSystem.removeTree(directory)
                 try fileSystem.createDirectory(directory)
                 for (_, file) in files {
-                    try fileSystem.shareFile(file.path, to: directory + "/" + SSTableFormat.name(file.metadata.number))
+                    try fileSystem.shareFile(file.path, to: directory + "/" + file.metadata.name)
                 }
             } catch { throw .file(error) }
-            var edit = VersionEdit()
-            edit.isSnapshot = true
+            var edit = VersionEdit(listing: version)
             edit.identity = options.randomness.next()
-            edit.added = files.map { VersionEdit.Added(level: $0.level, table: $0.file.recordedMetadata) }
             edit.mark = mark ?? flushed.mark
             edit.lastSequence = flushed.lastSequence
             let number = (files.map(\.file.metadata.number).max() ?? 0) + 1
@@ -93,6 +97,10 @@ extension Tablet {
                 throw .file(error)
             }
             return .success(mark ?? flushed.mark)
-        } catch { return .failure(error) }
+        } catch {
+            guard let damage = missingFile(among: files.map(\.file), after: error) else { return .failure(error) }
+            noteReadError(damage)
+            return .failure(damage)
+        }
     }
 }

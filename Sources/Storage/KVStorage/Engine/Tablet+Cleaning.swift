@@ -41,7 +41,7 @@ extension Tablet {
     ///
     /// The bound includes the whole active memtable, and the whole of each table that holds any such row. Thread-safe.
     package var indivisibleBytes: UInt64 {
-        let tables = background.withLock { $0.version }.allFiles.lazy.map { $0.file.metadata }
+        let tables = background.withLock { $0.version }.allTables.lazy.map { $0.file.metadata }
         return tables.reduce(UInt64(activeBytes.load(ordering: .relaxed))) {
             $0 + (options.slots?.isInLastPrefix($1.largest) == true ? $1.size : 0)
         }

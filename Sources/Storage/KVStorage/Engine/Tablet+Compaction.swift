@@ -25,11 +25,12 @@ extension Tablet {
         do throws(StorageError) {
             if plan.isTrivialMove {
                 move(plan)
+            } else if plan.inputLevel == Version.valueLevel {
+                try install(plan, rewriteValues(plan, version, job), version)
             } else if !plan.shadowing.isEmpty {
                 try reclaim(plan, version, job)
             } else {
-                let tables = try rewrite(plan, version, job, pace)
-                install(plan, tables)
+                try install(plan, rewrite(plan, version, job, pace), version)
             }
         } catch {
             compactionFailed(error, plan)
@@ -93,26 +94,31 @@ extension Tablet {
         let below = plan.outputLevel == 0 ? nil : Array(version.levels[(plan.outputLevel + 1)...])
         let isBottom = below?.allSatisfy { $0.files.isEmpty } ?? false
         let held = snapshots.sequences
-        var tables: [SSTableMetadata] = []
-        if !RangeTombstoneSet(newer).deletesAll(of: file.metadata, held) {
+        var output = JobOutput()
+        if RangeTombstoneSet(newer).deletesAll(of: file.metadata, held) {
+            try output.releaseAll(of: file)
+        } else {
             options.shared.reserve?.lend(file.metadata.size + file.metadata.size / 8)
             let runs = (plan.shadowing + [file]).map { SSTableRun(Level([$0]), 0..<1, fillCache: false) }
             var writing = makeWriting(plan, job, isBottom: isBottom)
+            // Keep the values where they are, so that the weights show what the rewrite saves.
+            writing.options.separatedBytesMin = .max
             writing.lastRunOnly = own ?? RangeTombstoneSet([])
             // Do not split output that stays in level 0. Level-0 tables are ordered by sequence number, and the pieces
             // would have overlapping sequence ranges.
             if plan.outputLevel == 0 { writing.tableBytesMax = nil }
             let ranges = RangeTombstoneSet(newer + (own?.tombstones ?? []))
-            tables = try writing.run(
+            output = try writing.run(
                 MergeCursor(memtables: [], runs: runs),
                 DropRules(snapshots: held, ranges: ranges, below: below)
             )
         }
         // If the rewrite saves too little, skip this table until there are newer deletions.
         let through = plan.shadowing.map(\.metadata.sequenceMax).max() ?? 0
-        let isWorthIt = tables.reduce(0) { $0 + $1.size } <= file.metadata.size / 16 * 15
+        let tables = output.files
+        let isWorthIt = tables.reduce(0) { $0 + $1.weight } <= file.metadata.valueBytes + file.metadata.size / 16 * 15
         background.withLock { state in
-            let live = Set(state.version.allFiles.map(\.file.metadata.number))
+            let live = Set(state.version.allTables.map(\.file.metadata.number))
             state.judgedThrough = state.judgedThrough.filter { live.contains($0.key) }
             for number in isWorthIt ? tables.map(\.number) : [file.metadata.number] {
                 state.judgedThrough[number] = through
@@ -120,8 +126,8 @@ extension Tablet {
             if isWorthIt { state.hasReclaimed = true }
             state.garbage.tables[file.metadata.number]?.isWasteful = false
         }
-        if isWorthIt { return install(plan, tables) }
-        for table in tables { environment.removeTable(table.number) }
+        if isWorthIt { return try install(plan, output, version) }
+        for file in output.files { environment.removeFile(file.name) }
         background.withLock { $0.isCompacting = false }
         scheduleWork()
     }
@@ -129,20 +135,32 @@ extension Tablet {
     private func makeWriting(_ plan: CompactionPlan, _ job: UInt64, isBottom: Bool) -> SSTableWriting {
         let slots = slotsToKeep(under: durableMark)
         let isClean = (plan.inputs + plan.overlapped).allSatisfy { $0.metadata.slotCount == slots?.count }
+        let files = makeFiles(.compaction, job: job)
+        files.isBottom = isBottom
         return SSTableWriting(
-            environment: environment,
-            options: options.compaction,
+            files: files,
+            options: writingOptions,
             level: plan.outputLevel,
-            reason: .compaction,
-            job: job,
             codec: isBottom ? options.bottomCodec : options.upperCodec,
             tableBytesMax: options.tableBytes,
             grandparents: plan.grandparents,
-            makeNumber: { self.makeFileNumber() },
             slotCount: slots?.count,
             foreign: isClean ? nil : ForeignRows(options.slots, outside: slots),
             isCancelled: { self.isClosing }
         )
+    }
+
+    private func rewriteValues(
+        _ plan: CompactionPlan,
+        _ version: Version,
+        _ job: UInt64
+    ) throws(StorageError) -> JobOutput {
+        options.shared.reserve?.lend(plan.bytesWrittenMax + plan.bytesWrittenMax / 8)
+        let files = makeFiles(.compaction, job: job)
+        let rewrite = ValueFileRewrite(version: version, options: options.compaction, files: files) { self.isClosing }
+        let output = try rewrite.run(plan.inputs)
+        background.withLock { $0.hasReclaimed = true }
+        return output
     }
 
     private func rewrite(
@@ -150,7 +168,7 @@ extension Tablet {
         _ version: Version,
         _ job: UInt64,
         _ pace: WorkPace?
-    ) throws(StorageError) -> [SSTableMetadata] {
+    ) throws(StorageError) -> JobOutput {
         var runs: [SSTableRun] = []
         if plan.inputLevel == 0 {
             for file in plan.inputs { runs.append(SSTableRun(Level([file]), 0..<1, fillCache: false)) }
@@ -196,13 +214,17 @@ extension Tablet {
         )
     }
 
-    private func install(_ plan: CompactionPlan, _ tables: [SSTableMetadata]) {
-        var edit = VersionEdit()
-        edit.removed = (plan.inputs + plan.overlapped).map(\.metadata.number)
-        edit.added = tables.map { VersionEdit.Added(level: plan.outputLevel, table: $0) }
-        let added = tables.map { (level: plan.outputLevel, file: SSTableFile($0, environment)) }
-        let read = (plan.inputs + plan.overlapped).reduce(0) { $0 + $1.metadata.size }
-        let written = tables.reduce(0) { $0 + $1.size }
+    private func install(_ plan: CompactionPlan, _ output: JobOutput, _ version: Version) throws(StorageError) {
+        let inputs = plan.inputs + plan.overlapped
+        let edit: VersionEdit
+        do throws(StorageError) {
+            edit = try output.edit(replacing: inputs, at: plan.outputLevel, version.values, in: options.directory)
+        } catch {
+            for file in output.files { environment.removeFile(file.name) }
+            throw error
+        }
+        let added = edit.added.map { (level: $0.level, file: SSTableFile($0.table, environment)) }
+        let (read, written) = (inputs.reduce(0) { $0 + $1.metadata.size }, output.size)
         install(
             PendingInstall(edit: edit, added: added, memtable: nil) { result in
                 if case .success = result {
@@ -239,7 +261,7 @@ extension Tablet {
     /// After permanent damage, the tablet stops compacting, which preserves the damaged input for repair.
     private func compactionFailed(_ error: StorageError, _ plan: CompactionPlan) {
         counters.failures.add(1, ordering: .relaxed)
-        if error.isNoSpace, !plan.shadowing.isEmpty || plan.outputLevel == 0,
+        if error.isNoSpace, !plan.shadowing.isEmpty || plan.outputLevel == 0 || plan.outputLevel == Version.valueLevel,
             options.shared.reserve?.lend(plan.bytesWrittenMax, wasRefused: true) == true
         {
             // The disk reserve has just released space for this compaction. Retry immediately, because the compaction

@@ -12,13 +12,13 @@ extension Tablet {
                 return nil
             }
             defer { state.nextJob += 1 }
+            state.firstFlushedNumber = state.nextFileNumber
             return (memtable, state.nextJob)
         }
         guard let (memtable, job) = work else { return scheduleWork() }
         if options.shared.reserve?.lend(Self.roomForTable(of: memtable)) == true { enter(.diskFull) }
         do throws(StorageError) {
-            let tables = try memtable.isEmpty ? [] : writeLevelZero(memtable, job)
-            install(memtable, tables)
+            install(memtable, try memtable.isEmpty ? JobOutput() : writeLevelZero(memtable, job))
         } catch {
             flushFailed(error)
         }
@@ -32,21 +32,19 @@ extension Tablet {
     /// The approximate size of a new MANIFEST.
     private static let roomForManifest: UInt64 = 16 << 10
 
-    private func writeLevelZero(_ memtable: Memtable, _ job: UInt64) throws(StorageError) -> [SSTableMetadata] {
+    private func writeLevelZero(_ memtable: Memtable, _ job: UInt64) throws(StorageError) -> JobOutput {
         let slots = slotsToKeep(under: memtable.mark)
+        let files = makeFiles(.flush, job: job)
+        files.helpers = options.flushHelpers
         let writing = SSTableWriting(
-            environment: environment,
-            options: options.compaction,
+            files: files,
+            options: writingOptions,
             level: 0,
-            reason: .flush,
-            job: job,
             codec: options.upperCodec,
             tableBytesMax: nil,
             grandparents: [],
-            makeNumber: { self.makeFileNumber() },
             slotCount: slots?.count,
             foreign: slots == durableMark.slots ? nil : ForeignRows(options.slots, outside: slots),
-            helpers: options.flushHelpers,
             isCancelled: { self.isClosing }
         )
         let held = snapshots.sequences
@@ -61,16 +59,16 @@ extension Tablet {
         return try writing.run(MergeCursor(memtables: [memtable], runs: [], newestOnly: newestOnly), rules)
     }
 
-    private func install(_ memtable: Memtable, _ tables: [SSTableMetadata]) {
+    private func install(_ memtable: Memtable, _ output: JobOutput) {
         var edit = VersionEdit()
-        edit.added = tables.map { VersionEdit.Added(level: 0, table: $0) }
+        edit.added = output.added(at: 0)
         edit.mark = memtable.mark
         edit.lastSequence = memtable.lastSequence
         if memtable.logNumberAfter != 0 { edit.logNumber = memtable.logNumberAfter }
-        let bytes = tables.reduce(0) { $0 + $1.size }
+        let bytes = output.size
         let install = PendingInstall(
             edit: edit,
-            added: tables.map { (0, SSTableFile($0, environment)) },
+            added: edit.added.map { ($0.level, SSTableFile($0.table, environment)) },
             memtable: memtable
         ) { result in
             self.flushInstalled(result, bytes: bytes, mark: memtable.mark)
@@ -275,7 +273,7 @@ extension Tablet {
         background.withLock { state in
             let removed = Set(install.edit.removed)
             let old = state.version
-            state.version = old.applying(removed: removed, added: install.added)
+            state.version = install.applied(to: old)
             if let violation = state.version.invariantViolation() { preconditionFailure(violation) }
             let kept = Set(install.edit.added.map(\.table.number))
             for (_, file) in old.allFiles where removed.contains(file.metadata.number) {
@@ -284,6 +282,10 @@ extension Tablet {
             if let memtable = install.memtable {
                 precondition(state.sealed.first === memtable, "memtables installed out of order")
                 state.sealed.removeFirst()
+                state.trails.removeAll { $0.trail == nil }
+                for held in state.trails {
+                    held.trail?.record(install.added, through: memtable.lastSequence, state.version)
+                }
             }
             if let mark = install.edit.mark { state.durableMark = mark }
             if let sequence = install.edit.lastSequence { state.durableSequence = sequence }
@@ -303,14 +305,8 @@ extension BackgroundState {
     /// Builds the first edit of a new MANIFEST, which holds the tablet's full state with the pending edit (`install`)
     /// applied.
     func snapshotEdit(with install: PendingInstall?) -> VersionEdit {
-        let removed = Set(install?.edit.removed ?? [])
-        var edit = VersionEdit()
-        edit.isSnapshot = true
+        var edit = VersionEdit(listing: install?.applied(to: version) ?? version)
         edit.identity = identity
-        edit.added =
-            version.allFiles.filter { !removed.contains($0.file.metadata.number) }
-            .map { VersionEdit.Added(level: $0.level, table: $0.file.recordedMetadata) }
-        edit.added += install?.edit.added ?? []
         edit.mark = install?.edit.mark ?? durableMark
         edit.lastSequence = install?.edit.lastSequence ?? durableSequence
         edit.logNumber = max(logNumber, install?.edit.logNumber ?? 0)

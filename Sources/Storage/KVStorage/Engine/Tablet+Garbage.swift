@@ -3,8 +3,14 @@ import Synchronization
 // Measures how much obsolete data the tablet holds, and reports the results to its `GarbageLedger`.
 
 extension Tablet {
-    /// Throttles garbage sampling: each value byte that was read delays the next round by this many nanoseconds.
-    private static let surveyNanosecondsPerByte: UInt64 = 1_000
+    /// How much all tablets together may read for surveys that follow no change.
+    private static let surveyBytesPerSecond: UInt64 = 250_000
+    /// Each deletion allows this much further reading, because it may have left that much garbage.
+    private static let surveyBytesPerDeletion: UInt64 = 16 << 10
+
+    private var surveyNanosecondsPerByte: UInt64 {
+        1_000_000_000 / Self.surveyBytesPerSecond * UInt64(options.shared.sharerCount)
+    }
 
     private var garbageBytesMin: UInt64 { options.reclaimBytesMin / 4 }
 
@@ -37,11 +43,14 @@ extension Tablet {
         {
             state.garbage.purgeSequence = nil
         }
-        let tables = state.version.allFiles.map(\.file.metadata)
+        let tables = state.version.allTables.map(\.file.metadata)
         let live = Set(tables.map(\.number))
         state.garbage.tables = state.garbage.tables.filter { live.contains($0.key) }
+        let deletions = tables.reduce(UInt64(active.tombstoneCount)) { $0 + $1.tombstoneCount }
+        let nanoseconds = Self.surveyBytesPerDeletion * surveyNanosecondsPerByte
+        state.garbage.hastenSurvey(deletions: deletions, nanosecondsEach: nanoseconds)
         state.garbage.count(
-            deletions: tables.reduce(UInt64(active.tombstoneCount)) { $0 + $1.tombstoneCount },
+            deletions: deletions,
             entries: tables.reduce(UInt64(active.entryCount)) { $0 + $1.entryCount },
             newlySkipped: counters.skippedDeletions.exchange(0, ordering: .relaxed),
             sequence: lastSequence
@@ -60,23 +69,25 @@ extension Tablet {
     func surveyGarbage() {
         let files = background.withLock { tablesToSurvey($0) }
         guard !files.isEmpty else { return }
-        var bytesRead = 0
-        for file in files where !isClosing {
-            do throws(StorageError) { try survey(file, bytesRead: &bytesRead) } catch { noteReadError(error) }
+        var pause = options.reclaimAgeNanoseconds
+        for file in files where !isClosing && pause <= 2 * options.reclaimAgeNanoseconds {
+            do throws(StorageError) { pause += UInt64(try survey(file)) * surveyNanosecondsPerByte } catch {
+                noteReadError(error)
+            }
         }
-        let pause = options.reclaimAgeNanoseconds + UInt64(bytesRead) * Self.surveyNanosecondsPerByte
         let next = options.clock.monotonicNanoseconds + pause
         background.withLock { $0.garbage.nextSurveyNanoseconds = next }
     }
 
-    private func survey(_ file: SSTableFile, bytesRead: inout Int) throws(StorageError) {
+    /// Surveys one table, and returns the bytes that count toward `surveyBytesPerSecond`.
+    ///
+    /// Writes have paid for the first look at a new table, and for finding the garbage that they made.
+    private func survey(_ file: SSTableFile) throws(StorageError) -> Int {
         let number = file.metadata.number
-        let samples: [RowSample]
-        if let known = background.withLock({ $0.garbage.tables[number] }) {
-            samples = known.samples
-        } else {
-            samples = try file.openReader().sampleRows()
-        }
+        let (known, isNew) = background.withLock { ($0.garbage.tables[number], number >= $0.garbage.firstNewNumber) }
+        var (samples, sampledBytes) = (known?.samples ?? [], 0)
+        if known?.samples == nil { (samples, sampledBytes) = try file.openReader().sampleRows() }
+        var blocks: [BlockHandle] = []
         // Take a snapshot, or the writer could overwrite a row in place while it is being read.
         let snapshot = snapshot()
         defer { withExtendedLifetime(snapshot) {} }
@@ -85,18 +96,19 @@ extension Tablet {
         var sizes: [Int] = []
         for sample in samples {
             let size = try sample.key.withView { (key) throws(StorageError) in
-                try Self.size(of: key, at: snapshot.sequence, in: view.memtables, newer, bytesRead: &bytesRead)
+                try Self.size(of: key, at: snapshot.sequence, in: view.memtables, newer, blocksRead: &blocks)
             }
             sizes.append(size ?? sample.newestSize)
         }
         let verdict = GarbageLedger.judge(
             samples,
             sizesNow: sizes,
-            tableBytes: file.metadata.size,
+            tableBytes: file.metadata.weight,
             bytesMin: garbageBytesMin,
             sequence: snapshot.sequence
         )
-        background.withLock { $0.garbage.tables[number] = verdict }
+        background.withLock { $0.garbage.record(verdict, of: number) }
+        return verdict.isWasteful || isNew && known == nil ? 0 : blocks.reduce(sampledBytes) { $0 + Int($1.length) }
     }
 
     /// The size of a key's newest entry in `memtables` and `tables`.
@@ -108,10 +120,10 @@ extension Tablet {
         at sequence: UInt64,
         in memtables: [Memtable],
         _ tables: [SSTableFile],
-        bytesRead: inout Int
+        blocksRead: inout [BlockHandle]
     ) throws(StorageError) -> Int? {
         func size(_ tag: UInt64, _ value: ByteView) -> Int {
-            EntryTag.kind(tag) == WriteKind.put ? key.count + value.count : 0
+            EntryTag.holdsValue(tag) ? key.count + ValueReference.valueLength(tag, value) : 0
         }
         let (hash, seekTag) = (hashKey(key), EntryTag.seek(sequence))
         for memtable in memtables {
@@ -120,13 +132,14 @@ extension Tablet {
         }
         for table in tables {
             let reader = try table.openReader()
-            guard reader.filterMayContain(hash), let position = try reader.indexPosition(notBefore: key) else {
+            guard try reader.filterMayContain(key, hash), let position = try reader.indexPosition(notBefore: key) else {
                 continue
             }
-            let block = try reader.dataBlock(reader.handle(at: position), fillCache: false)
+            let handle = try reader.handle(at: position)
+            if !blocksRead.contains(handle) { blocksRead.append(handle) }
+            let block = try reader.dataBlock(handle, fillCache: false)
             defer { withExtendedLifetime(block) {} }
             guard case .found(let tag, let value) = BlockSearch.newest(block.view, key, seekTag) else { continue }
-            bytesRead += value.count
             return size(tag, value)
         }
         return nil

@@ -65,7 +65,7 @@ extension Tablet {
             }
             return (level: added.level, file: SSTableFile(table, environment))
         }
-        let version = Version.empty.applying(removed: [], added: tables)
+        let version = Version.empty.applying(removed: [], added: tables, released: contents.deadBytes)
         if let violation = version.invariantViolation() {
             throw .corruption(file: options.directory + "/" + ManifestStore.currentName, what: violation)
         }
@@ -92,6 +92,7 @@ extension Tablet {
             logNumber: contents.logNumber
         )
         state.cleaning.follow(contents.mark, after: 0)
+        state.garbage.firstNewNumber = contents.nextFileNumber
         state.garbage.nextSurveyNanoseconds = options.clock.monotonicNanoseconds + options.reclaimAgeNanoseconds
         let manifest = ManifestStore(fileSystem: options.fileSystem, directory: options.directory)
         try manifest.start(number: manifestNumber, state: state.snapshotEdit(with: nil))
@@ -114,10 +115,10 @@ extension Tablet {
     ///
     /// Failures are ignored, because the next open retries.
     private static func removeUnlisted(_ options: TabletOptions, _ version: Version, _ manifestNumber: UInt64) {
-        let live = Set(version.allFiles.map { SSTableFormat.name($0.file.metadata.number) })
+        let live = Set(version.allFiles.map(\.file.metadata.name))
         guard let names = try? options.fileSystem.list(options.directory) else { return }
         for name in names where !live.contains(name) {
-            let isTable = name.hasSuffix(".sst")
+            let isTable = SSTableFormat.isTable(name)
             let isManifest = name.hasPrefix("MANIFEST-") && name != ManifestFormat.name(manifestNumber)
             if isTable || isManifest || name.hasSuffix(".new") {
                 try? options.fileSystem.remove(options.directory + "/" + name)
@@ -127,8 +128,9 @@ extension Tablet {
 
     private static func fileNumber(_ name: String) -> UInt64? {
         let number =
-            name.hasSuffix(".sst")
-            ? UInt64(name.dropLast(4)) : name.hasPrefix("MANIFEST-") ? UInt64(name.dropFirst("MANIFEST-".count)) : nil
+            SSTableFormat.isTable(name)
+            ? UInt64(name.prefix { $0 != "." })
+            : name.hasPrefix("MANIFEST-") ? UInt64(name.dropFirst("MANIFEST-".count)) : nil
         return number.flatMap { $0 <= ManifestFormat.fileNumberMax ? $0 : nil }
     }
 }

@@ -23,26 +23,56 @@ extension Tablet {
         // drop a version that this read needs.
         let view = currentView
         let sequence = snapshot?.sequence ?? visible.load(ordering: .acquiring)
-        return try get(ByteView(key), in: view, at: sequence, memoryOnly: memoryOnly, body)
+        let row = try lookUp(ByteView(key), in: view, at: sequence, memoryOnly: memoryOnly, wantsValue: true)
+        defer { withExtendedLifetime(view) { withExtendedLifetime(row.pin) {} } }
+        return body(row.result)
+    }
+
+    /// Like `get`, but reads no value file; `body` may get only the value's head (see `RowValues`).
+    ///
+    /// The second argument of `body` is the number of bytes that follow those that it gets.
+    package func getHead<R>(
+        _ key: UnsafeRawBufferPointer,
+        at snapshot: Snapshot? = nil,
+        memoryOnly: Bool = false,
+        _ body: (GetResult, _ omittedBytes: Int) -> R
+    ) throws(StorageError) -> R {
+        if let view = snapshot?.view { return try view.getHead(key, body) }
+        let view = currentView
+        let sequence = snapshot?.sequence ?? visible.load(ordering: .acquiring)
+        return try getHead(ByteView(key), in: view, at: sequence, memoryOnly: memoryOnly, body)
     }
 
     @inline(__always)
-    func get<R>(
+    func getHead<R>(
         _ key: ByteView,
         in view: ReadView,
         at sequence: UInt64,
         memoryOnly: Bool,
-        _ body: (GetResult) -> R
+        _ body: (GetResult, _ omittedBytes: Int) -> R
     ) throws(StorageError) -> R {
+        let row = try lookUp(key, in: view, at: sequence, memoryOnly: memoryOnly, wantsValue: false)
+        defer { withExtendedLifetime(view) { withExtendedLifetime(row.pin) {} } }
+        return body(row.result, row.omittedBytes)
+    }
+
+    @inline(__always)
+    func lookUp(
+        _ key: ByteView,
+        in view: ReadView,
+        at sequence: UInt64,
+        memoryOnly: Bool,
+        wantsValue: Bool
+    ) throws(StorageError) -> PinnedRow {
         let (hash, seekTag) = (hashKey(key), EntryTag.seek(sequence))
         var (result, older) = (view.active.lookUp(key, hash, seekTag), 1)
         while result == nil, older < view.memtables.count {
             result = view.memtables[older].lookUp(key, hash, seekTag)
             older += 1
         }
-        if let result { return withExtendedLifetime(view) { body(result) } }
+        if let result { return PinnedRow(result: result) }
         do throws(StorageError) {
-            return try search(view.version, key, hash, seekTag, memoryOnly: memoryOnly, body)
+            return try search(view.version, key, hash, seekTag, memoryOnly: memoryOnly, wantsValue: wantsValue)
         } catch {
             noteReadError(error)
             throw error
@@ -62,14 +92,14 @@ extension Tablet {
     }
 
     @inline(never)
-    private func search<R>(
+    private func search(
         _ version: Version,
         _ key: ByteView,
         _ hash: UInt64,
         _ seekTag: UInt64,
         memoryOnly: Bool,
-        _ body: (GetResult) -> R
-    ) throws(StorageError) -> R {
+        wantsValue: Bool
+    ) throws(StorageError) -> PinnedRow {
         let sequence = EntryTag.sequence(seekTag)
         for number in 0..<Version.levelCount {
             let level = version.levels[number]
@@ -84,22 +114,30 @@ extension Tablet {
                 defer { position += 1 }
                 guard level.mayHold(position, key) else { continue }
                 guard let reader = try level.files[position].open(memoryOnly: memoryOnly) else {
-                    return body(.needsDisk)
+                    return PinnedRow(result: .needsDisk)
                 }
                 let covered = reader.ranges?.newestCovering(key, at: sequence) ?? 0
                 switch try reader.find(key, hash, seekTag, memoryOnly: memoryOnly) {
                 case .absent: break
-                case .needsDisk: return body(.needsDisk)
+                case .needsDisk: return PinnedRow(result: .needsDisk)
                 case .found(let tag, let value, let pin):
-                    if EntryTag.kind(tag) != WriteKind.put || EntryTag.sequence(tag) < covered {
-                        return body(.absent)
+                    if !EntryTag.holdsValue(tag) || EntryTag.sequence(tag) < covered {
+                        return PinnedRow(result: .absent)
                     }
-                    return withExtendedLifetime(pin) { body(.found(value.buffer)) }
+                    guard EntryTag.isSeparated(tag) else { return PinnedRow(result: .found(value.buffer), pin: pin) }
+                    let reference = try ValueReference(value, in: reader.path)
+                    guard wantsValue else {
+                        let omitted = reference.length - reference.head.count
+                        return PinnedRow(result: .found(reference.head.buffer), omittedBytes: omitted, pin: pin)
+                    }
+                    let values = ValueLookup(version.values, in: options.directory)
+                    let whole = try values.find(reference, of: key, memoryOnly: memoryOnly)
+                    return PinnedRow(result: whole.map { .found($0.value.buffer) } ?? .needsDisk, pin: whole?.pin)
                 }
-                if covered > 0 { return body(.absent) }
+                if covered > 0 { return PinnedRow(result: .absent) }
             }
         }
-        return body(.absent)
+        return PinnedRow(result: .absent)
     }
 
     /// Looks a key up and copies its value; nil if it is absent.
@@ -132,13 +170,15 @@ extension Tablet {
     /// Creates an iterator over `lower ..< upper`, at `snapshot` or now; a nil bound is unlimited.
     ///
     /// It is invalid until the first seek, and may read the disk. Any thread may create it, but only one may use it at
-    /// a time. It skips the rows that were foreign when the snapshot was taken.
+    /// a time. It skips the rows that were foreign when the snapshot was taken. Without `readsValues`, it reads no value
+    /// file, and may give only a value's head.
     /// - Throws: `file` or `corruption` if a table cannot be opened.
     package func makeIterator(
         _ snapshot: Snapshot? = nil,
         lower: [UInt8]? = nil,
         upper: [UInt8]? = nil,
-        fillCache: Bool = true
+        fillCache: Bool = true,
+        readsValues: Bool = true
     ) throws(StorageError) -> TabletIterator {
         precondition(snapshot?.view == nil, "an iterator needs a registered snapshot")
         let view = currentView
@@ -150,7 +190,8 @@ extension Tablet {
             sequence: sequence,
             lower: lower,
             upper: upper,
-            fillCache: fillCache
+            fillCache: fillCache,
+            readsValues: readsValues
         )
     }
 
@@ -172,7 +213,7 @@ extension Tablet {
     func isLasting(_ error: StorageError) -> Bool {
         if case .corruption = error { return true }
         guard case .file(let error) = error, error.operation == .read, error.reason == .inputOutput,
-            error.path.hasSuffix(".sst")
+            SSTableFormat.isTable(error.path)
         else { return false }
         let now = options.clock.monotonicNanoseconds
         let first = background.withLock { state in

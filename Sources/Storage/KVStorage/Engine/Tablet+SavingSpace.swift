@@ -16,9 +16,9 @@ extension Tablet {
         var (owed, below): (UInt64, UInt64) = (0, 0)
         for tablet in tablets where tablet.options.shared.savesSpace {
             tablet.background.withLock { state in
-                below += state.version.bytesBelowLevelZero
+                below += state.version.weightBelowLevelZero
                 if state.isCompacting, tablet.picker.wastesSpace(state.version) {
-                    owed += state.version.levels[0].bytes
+                    owed += state.version.levels[0].weight
                 }
             }
         }

@@ -142,10 +142,14 @@ extension Tablet {
         // Do not seal a closed or read-only tablet, because a worker may be closing its log.
         guard !refusesWrites.load(ordering: .acquiring) else { return }
         let isFull = active.used >= (active.isInOrder ? sealInOrderAt : sealAt) || active.rangeCount >= Self.rangesMax
-        guard isFull || options.shared.shouldSeal(active.used + active.indexBytes) else { return }
+        guard isFull || options.shared.shouldSeal(active.used + active.indexBytes, awaitsFlush: hasSealed) else {
+            return
+        }
         // If too many memtables are sealed already, keep using the active one while it has room.
         do throws(StorageError) { try seal(room: 0) } catch {}
     }
+
+    private var hasSealed: Bool { activeBytesMax.load(ordering: .acquiring) != .max }
 
     /// Seals the active memtable if anything was written to it, and starts the flush.
     ///

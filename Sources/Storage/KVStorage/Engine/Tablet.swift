@@ -10,7 +10,8 @@ import Synchronization
 /// Durability comes from the Raft log or a `TabletLog`. For a large batch, a worker can `build` the memtable.
 /// 2. A full memtable is sealed, and workers flush sealed memtables to level 0 in order. The manifest edit that adds
 /// the table also records the memtable's mark.
-/// 3. Workers compact level 0 into sorted levels, each ten times as large as the one above.
+/// 3. Workers compact level 0 into sorted levels, each ten times as large as the one above. Large values are not
+/// copied then, because the flush has put them into value files.
 /// 4. Reads, on any thread, hold a `ReadView` and never wait for writers. Creating a snapshot or an iterator may wait
 /// for one batch.
 ///
@@ -160,16 +161,19 @@ package final class Tablet: @unchecked Sendable {
     ///
     /// At 1, the caller must stop proposing writes, or they will fail with `memtablesFull`. Thread-safe.
     package var pressure: Double {
-        let (sealed, levelZero) = background.withLock { state in
-            // Ignore level 0 of a damaged tablet. It is never compacted again, so it would block writes forever unless
-            // another replica takes over.
-            (state.sealed.count, state.state.isDamaged ? 0 : state.version.levels[0].files.count)
-        }
+        let sealed = background.withLock { $0.sealed.count }
         let fill = min(1, Double(activeBytes.load(ordering: .relaxed)) / Double(options.memtableBytes))
         let memtables = sealed >= options.sealedMax ? 1 : (Double(sealed) + fill) / Double(options.sealedMax + 1)
-        let slow = Double(options.levelZero.slowAt)
-        let tables = (Double(levelZero) - slow) / max(1, Double(options.levelZero.stopAt) - slow)
-        return max(memtables, min(1, max(0, tables)), options.shared.pressure)
+        return max(memtables, levelZeroPressure, options.shared.pressure)
+    }
+
+    /// The part of `pressure` that comes from compactions falling behind; thread-safe.
+    package var levelZeroPressure: Double {
+        // Ignore level 0 of a damaged tablet. It is never compacted again, so it would block writes forever unless
+        // another replica takes over.
+        let count = background.withLock { $0.state.isDamaged ? 0 : $0.version.levels[0].files.count }
+        let (slow, stop) = (Double(options.levelZero.slowAt), Double(options.levelZero.stopAt))
+        return min(1, max(0, (Double(count) - slow) / max(1, stop - slow)))
     }
 
     /// Publishes a new `ReadView` after the memtables or the set of tables have changed.
@@ -200,6 +204,10 @@ struct BackgroundState: Sendable {
     var identity: UInt64
     var logNumber: UInt64 = 0
     var isFlushing = false
+    /// No file of the running flush has a lower number.
+    var firstFlushedNumber: UInt64 = 0
+    /// The trails that record the files of each flush.
+    var trails: [FlushTrail.Weak] = []
     var isCompacting = false
     var isInstalling = false
     var installs: [PendingInstall] = []
@@ -268,4 +276,9 @@ struct PendingInstall: Sendable {
     /// The memtable whose content the edit makes durable.
     let memtable: Memtable?
     let completion: @Sendable (Result<Void, StorageError>) -> Void
+
+    /// The version that results from this edit.
+    func applied(to version: Version) -> Version {
+        version.applying(removed: Set(edit.removed), added: added, released: edit.released)
+    }
 }

@@ -30,20 +30,32 @@ package struct TabletStatistics: Sendable, Equatable {
     package var failures: UInt64
     package var tablesPerLevel: [Int]
     package var bytesPerLevel: [UInt64]
+    package var valueFileCount: Int
+    package var valueFileBytes: UInt64
+    /// The estimated part of `valueFileBytes` that no table refers to.
+    package var deadValueBytes: UInt64
     /// Memtables that wait for their flush.
     package var sealedMemtables: Int
     package var activeMemtableBytes: Int
     /// The estimated size of the other halves' rows that splits have left behind, and that are not removed yet.
     package var foreignBytes: UInt64
 
-    /// The estimated size of the shard's own rows, in tables and in the active memtable.
+    /// The size of all tables and value files.
+    package var fileBytes: UInt64 { bytesPerLevel.reduce(valueFileBytes, +) }
+
+    /// The estimated size of the shard's own rows, in files and in the active memtable.
     package var ownBytes: UInt64 {
-        let all = bytesPerLevel.reduce(UInt64(activeMemtableBytes), +)
+        let all = fileBytes - deadValueBytes + UInt64(activeMemtableBytes)
         return all - min(all, foreignBytes)
     }
 }
 
 extension Tablet {
+    /// Whether any file needs a release that knows value files and partitioned indexes; thread-safe.
+    package var hasExtendedTables: Bool {
+        currentView.version.allFiles.contains { $0.file.metadata.version > SSTableFormat.version }
+    }
+
     /// The current values of the tablet's counters.
     ///
     /// Any thread may read this property.
@@ -61,6 +73,9 @@ extension Tablet {
             failures: counters.failures.load(ordering: .relaxed),
             tablesPerLevel: version.levels.map { $0.files.count },
             bytesPerLevel: version.levels.map { $0.bytes },
+            valueFileCount: version.values.entries.count,
+            valueFileBytes: version.values.size,
+            deadValueBytes: version.values.deadSize,
             sealedMemtables: sealed,
             activeMemtableBytes: activeBytes.load(ordering: .relaxed),
             foreignBytes: foreign

@@ -9,6 +9,11 @@ package final class TabletIterator: @unchecked Sendable {
     private let view: ReadView
     private let snapshot: Snapshot?
     private let tablet: Tablet
+    private let fillCache: Bool
+    /// Nil if the iterator gives only the heads of values that are in value files.
+    private var values: ValueLookup?
+    /// The current value or its head, if it is not in the cursor.
+    private var separated: (bytes: ByteView, length: Int)?
 
     @export(interface)
     init(
@@ -18,11 +23,14 @@ package final class TabletIterator: @unchecked Sendable {
         sequence: UInt64,
         lower: [UInt8]?,
         upper: [UInt8]?,
-        fillCache: Bool
+        fillCache: Bool,
+        readsValues: Bool
     ) throws(StorageError) {
         self.view = view
         self.snapshot = snapshot
         self.tablet = tablet
+        self.fillCache = fillCache
+        values = readsValues ? ValueLookup(view.version.values, in: tablet.options.directory) : nil
         var runs: [SSTableRun] = []
         var tombstones: [RangeTombstone] = []
         var memtables: [Memtable] = []
@@ -89,36 +97,47 @@ package final class TabletIterator: @unchecked Sendable {
     /// - Precondition: `isValid`.
     package var key: UnsafeRawBufferPointer { cursor.key.buffer }
 
-    /// The current value.
+    /// The current value; only its head if it is in a value file, and the iterator reads no values.
     ///
     /// - Precondition: `isValid`.
-    package var value: UnsafeRawBufferPointer { cursor.value.buffer }
+    package var value: UnsafeRawBufferPointer { (separated?.bytes ?? cursor.value).buffer }
+
+    /// The length of the whole current value.
+    ///
+    /// - Precondition: `isValid`.
+    package var valueLength: Int { separated?.length ?? cursor.value.count }
 
     package func seekToFirst() throws(StorageError) {
         do throws(StorageError) { try cursor.seekToFirst() } catch { throw noted(error) }
+        try settle()
     }
 
     package func seekToLast() throws(StorageError) {
         do throws(StorageError) { try cursor.seekToLast() } catch { throw noted(error) }
+        try settle()
     }
 
     /// Moves to the first key at or after `key`.
     @export(interface)
     package func seek(_ key: UnsafeRawBufferPointer) throws(StorageError) {
         do throws(StorageError) { try cursor.seek(ByteView(key)) } catch { throw noted(error) }
+        try settle()
     }
 
     /// Moves to the last key at or before `key`.
     package func seekForPrevious(_ key: UnsafeRawBufferPointer) throws(StorageError) {
         do throws(StorageError) { try cursor.seekForPrevious(ByteView(key)) } catch { throw noted(error) }
+        try settle()
     }
 
     package func next() throws(StorageError) {
         do throws(StorageError) { try cursor.next() } catch { throw noted(error) }
+        try settle()
     }
 
     package func previous() throws(StorageError) {
         do throws(StorageError) { try cursor.previous() } catch { throw noted(error) }
+        try settle()
     }
 
     /// Moves to the first key at or after `key`.
@@ -130,6 +149,24 @@ package final class TabletIterator: @unchecked Sendable {
     package func seekForPrevious(_ key: [UInt8]) throws(StorageError) {
         try key.withUnsafeBufferPointer { (bytes) throws(StorageError) in
             try seekForPrevious(UnsafeRawBufferPointer(bytes))
+        }
+    }
+
+    @inline(__always)
+    private func settle() throws(StorageError) {
+        separated = nil
+        if cursor.isValid, cursor.isSeparated { try followReference() }
+    }
+
+    @inline(never)
+    private func followReference() throws(StorageError) {
+        do throws(StorageError) {
+            let reference = try ValueReference(cursor.value, in: tablet.options.directory)
+            let value = try values?.read(reference, of: cursor.key, fillCache: fillCache)
+            separated = (value ?? reference.head, reference.length)
+        } catch {
+            cursor.invalidate()
+            throw noted(error)
         }
     }
 

@@ -44,6 +44,14 @@ package struct TabletOptions: Sendable {
     package var expiry: RowExpiry?
     /// The rule that tells which slot a row belongs to; if it is nil, a split hides and drops no rows.
     package var slots: RowSlots?
+    /// The rule that tells which values may move into value files; if it is nil, all new values stay in the tables.
+    package var values: RowValues?
+    /// Shorter values stay in the tables.
+    package var separatedBytesMin = 2 << 10
+    /// A table's index and filter are partitioned if they need more than this, or if memory for indexes is short.
+    package var wholeIndexBytesMax = 4 << 20
+    /// The target size of one partition.
+    package var partitionBytes = 8 << 10
     package var plantedBugs: PlantedBugs = []
     /// The number of sealed memtables at which `Tablet.pressure` reaches 1.
     package var sealedMax = 3
@@ -57,7 +65,7 @@ package struct TabletOptions: Sendable {
     package var restartInterval = 16
     /// The compression for every level except the last.
     package var upperCodec = BlockCodec.zstd(level: -1)
-    /// How the last level is compressed.
+    /// How the last level and the value files are compressed.
     package var bottomCodec = BlockCodec.zstdByTrial
     /// The target size of the tables that a compaction writes.
     package var tableBytes: UInt64 = 32 << 20
@@ -114,8 +122,10 @@ extension TabletOptions {
     }
 
     var compaction: CompactionOptions {
-        CompactionOptions(
+        let isExtended = shared.writesExtendedTables
+        return CompactionOptions(
             levelZeroCompactAt: levelZero.compactAt,
+            levelZeroSlowAt: levelZero.slowAt,
             baseLevelBytes: baseLevelBytes,
             levelMultiplier: levelMultiplier,
             tableBytes: tableBytes,
@@ -123,6 +133,11 @@ extension TabletOptions {
             blockBytes: blockBytes,
             restartInterval: restartInterval,
             expiry: expiry,
+            values: values,
+            separatedBytesMin: isExtended && values != nil ? separatedBytesMin : .max,
+            valueCodec: bottomCodec,
+            wholeIndexBytesMax: isExtended ? wholeIndexBytesMax : nil,
+            partitionBytes: partitionBytes,
             clock: clock,
             randomness: randomness
         )

@@ -11,7 +11,7 @@ package struct TabletSizeBound: Sendable {
         for level in version.levels {
             for file in level.files {
                 let properties = try file.openReader().properties
-                bytes &+= properties.rawKeyBytes &+ properties.rawValueBytes
+                bytes &+= properties.rawKeyBytes &+ properties.rawValueBytes &+ file.metadata.valueBytes
             }
         }
         return bytes

@@ -13,8 +13,23 @@ package struct TabletView: Sendable {
     /// Like `Tablet.get` with `memoryOnly`.
     @inline(__always)
     package func get<R>(_ key: UnsafeRawBufferPointer, _ body: (GetResult) -> R) throws(StorageError) -> R {
-        if let prefix = tablet.options.rewrittenPrefix, key.first == prefix { return body(.needsDisk) }
-        return try tablet.get(ByteView(key), in: parts, at: sequence, memoryOnly: true, body)
+        let row = try find(key)
+        defer { withExtendedLifetime(parts) { withExtendedLifetime(row) {} } }
+        return body(row.result)
+    }
+
+    /// Like `get`, but returns the row.
+    @inline(__always)
+    package func find(_ key: UnsafeRawBufferPointer) throws(StorageError) -> PinnedRow {
+        if let prefix = tablet.options.rewrittenPrefix, key.first == prefix { return PinnedRow(result: .needsDisk) }
+        return try tablet.lookUp(ByteView(key), in: parts, at: sequence, memoryOnly: true, wantsValue: true)
+    }
+
+    /// Like `Tablet.getHead` with `memoryOnly`.
+    @inline(__always)
+    package func getHead<R>(_ key: UnsafeRawBufferPointer, _ body: (GetResult, Int) -> R) throws(StorageError) -> R {
+        if let prefix = tablet.options.rewrittenPrefix, key.first == prefix { return body(.needsDisk, 0) }
+        return try tablet.getHead(ByteView(key), in: parts, at: sequence, memoryOnly: true, body)
     }
 
     /// Registers a key that will be read soon; keep the view until `prefetch` has run.

@@ -32,7 +32,7 @@ extension Tablet {
         var verdict = FilterVerdict()
         for level in currentView.version.levels {
             for position in level.files.indices where level.mayHold(position, key) {
-                verdict.note(passes: try level.files[position].openReader().filterMayContain(hash))
+                verdict.note(passes: try level.files[position].openReader().filterMayContain(key, hash))
             }
         }
         return verdict
@@ -44,7 +44,7 @@ extension Tablet {
     package var isIdle: Bool {
         background.withLock { state in
             !state.isFlushing && !state.isCompacting && !state.isInstalling && state.sealed.isEmpty
-                && (!options.compactsAutomatically || picker.plan(state.version) == nil)
+                && (!options.compactsAutomatically || picker.plan(state.version) == nil && !hasValuesToRewrite(state))
         }
     }
 }

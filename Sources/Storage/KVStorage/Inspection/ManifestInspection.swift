@@ -28,6 +28,10 @@ package struct ManifestReport: Equatable, Sendable {
     package var edits: [InspectedEdit] = []
     /// The live tables, by level and key (level 0 newest first).
     package var tables: [InspectedSSTable] = []
+    /// The live value files, by number.
+    package var valueFiles: [InspectedSSTable] = []
+    /// The total length of the values that no table refers to, by the number of their value file.
+    package var deadBytes: [UInt64: UInt64] = [:]
     /// The mark of the flushed data.
     package var mark = TabletMark()
     /// The highest sequence number that has been flushed to tables.
@@ -50,7 +54,9 @@ package enum ManifestInspection {
     package static func isTablet(_ fileSystem: any FileSystem, _ directory: String) -> Bool {
         // A directory that cannot be listed does not count as a tablet.
         let names = (try? fileSystem.list(directory)) ?? []
-        return names.contains { $0 == ManifestStore.currentName || $0.hasPrefix("MANIFEST-") || $0.hasSuffix(".sst") }
+        return names.contains {
+            $0 == ManifestStore.currentName || $0.hasPrefix("MANIFEST-") || SSTableFormat.isTable($0)
+        }
     }
 
     /// Reads CURRENT and the manifest it names.
@@ -133,7 +139,10 @@ package enum ManifestInspection {
                 InspectionFinding(file: path, offset: file.size, what: problem, part: "the end")
             )
         }
-        report.tables = state.tables.values.map { InspectedSSTable($0.table, level: $0.level, in: directory) }.ordered {
+        let files = state.tables.values.map { InspectedSSTable($0.table, level: $0.level, in: directory) }
+        report.valueFiles = files.filter(\.isValueFile).ordered { $0.number < $1.number }
+        report.deadBytes = state.deadBytes
+        report.tables = files.filter { !$0.isValueFile }.ordered {
             if $0.level != $1.level { return $0.level < $1.level }
             if $0.level == 0 { return $0.sequenceMax > $1.sequenceMax }
             return compareKeys($0.smallest, $1.smallest) < 0

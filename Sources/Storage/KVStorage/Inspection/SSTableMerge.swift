@@ -9,10 +9,10 @@ package struct MergedKey: Sendable {
     /// The sequence of the newest range deletion that covers the key; 0 for none.
     package var rangeSequence: UInt64
 
-    /// The entry that a reader sees; nil if the key is deleted.
+    /// The entry that a reader sees; nil if the key is deleted, or if its value is lost with a value file.
     package var visible: InspectedEntry? {
         guard let newest = entries.first?.entry, !newest.isDeletion, newest.sequence > rangeSequence else { return nil }
-        return newest
+        return newest.isValueElsewhere ? nil : newest
     }
 }
 
@@ -77,7 +77,7 @@ package struct SSTableMerge {
         var merged = MergedKey(key: least, entries: [], rangeSequence: 0)
         for index in cursors.indices {
             while let entry = cursors[index].entries.first, entry.key == least {
-                merged.entries.append((entry, index))
+                merged.entries.append((cursors[index].table.resolved(entry), index))
                 cursors[index].entries.removeFirst()
                 cursors[index].fill(from: nil)
             }

@@ -6,8 +6,9 @@ import KVLog
 /// 1. It reads CURRENT and the MANIFEST.
 /// 2. For each live table, it checks all checksums, the entry order and the counts. Each key must be in the filter, and
 /// within the bounds given by the index, the table and the manifest.
-/// 3. The tables of a sorted level must not overlap.
-/// 4. Unlisted files are only noted. They are usually leftovers of a crash, but may be live if the manifest is damaged.
+/// 3. It checks the value files in the same way. They must have every value that a table refers to.
+/// 4. The tables of a sorted level must not overlap.
+/// 5. Unlisted files are only noted. They are usually leftovers of a crash, but may be live if the manifest is damaged.
 package enum TabletInspection {
     package static func verify(_ fileSystem: any FileSystem, _ directory: String) -> InspectionReport {
         verify(fileSystem, directory, manifest: ManifestInspection.read(fileSystem, directory))
@@ -24,7 +25,7 @@ package enum TabletInspection {
         report.mark = manifest.mark
         if let location = manifest.tornTail { report.tornTails.append("\(location)") }
         if let path = manifest.path, let size = try? fileSystem.size(path) { report.byteCount += size }
-        for table in manifest.tables { verify(table, manifest, fileSystem, &report) }
+        verifyFiles(manifest, fileSystem, directory, &report)
         let environment = SSTableEnvironment(
             fileSystem: fileSystem,
             directory: directory,
@@ -32,7 +33,8 @@ package enum TabletInspection {
         )
         let version = Version.empty.applying(
             removed: [],
-            added: manifest.tables.map { ($0.level, SSTableFile($0.metadata, environment)) }
+            added: manifest.files.map { ($0.level, SSTableFile($0.metadata, environment)) },
+            released: manifest.deadBytes
         )
         if let violation = version.invariantViolation() {
             report.findings.append(InspectionFinding(file: directory, what: violation))
@@ -41,11 +43,34 @@ package enum TabletInspection {
         return report
     }
 
+    private static func verifyFiles(
+        _ manifest: ManifestReport,
+        _ fileSystem: any FileSystem,
+        _ directory: String,
+        _ report: inout InspectionReport
+    ) {
+        var tally = ReferenceTally()
+        for table in manifest.tables { verify(table, manifest, fileSystem, &report) { tally.visit(tableEntry: $0) } }
+        for file in manifest.valueFiles {
+            var live: UInt64 = 0
+            verify(file, manifest, fileSystem, &report) { live += UInt64(tally.visit(record: $0)) }
+            // After other damage, the counts are bound to differ.
+            let stated = file.valueBytes - (manifest.deadBytes[file.number] ?? 0)
+            guard report.findings.isEmpty, live != stated else { continue }
+            let what = "the tables refer to \(live) of its bytes, the manifest says \(stated)"
+            report.findings.append(InspectionFinding(file: file.path, length: file.size, what: what))
+        }
+        if report.findings.isEmpty, let problem = tally.problem {
+            report.findings.append(InspectionFinding(file: directory, what: problem))
+        }
+    }
+
     private static func verify(
         _ table: InspectedSSTable,
         _ manifest: ManifestReport,
         _ fileSystem: any FileSystem,
-        _ report: inout InspectionReport
+        _ report: inout InspectionReport,
+        visit: (InspectedEntry) -> Void
     ) {
         let inspector: SSTableInspector
         do throws(FileError) {
@@ -56,23 +81,15 @@ package enum TabletInspection {
                 ? InspectionFinding(file: table.path, length: table.size, what: "the file is missing")
                 : InspectionFinding(unreadable: table.path, "\(error)")
             finding.lost = manifest.loss(of: table)
-            finding.isLive = true
-            finding.level = table.level
-            (finding.firstKey, finding.lastKey) = (table.smallest, table.largest)
-            report.findings.append(finding)
+            report.findings.append(finding.placed(in: table))
             return
         }
-        let counts = inspector.verify()
+        let counts = inspector.verify(visit: visit)
         report.tableCount += 1
         report.blockCount += counts.blocks
-        report.entryCount += counts.entries
+        if !table.isValueFile { report.entryCount += counts.entries }
         report.byteCount += inspector.size
-        for var finding in inspector.findings {
-            finding.level = table.level
-            finding.isLive = true
-            if finding.firstKey == nil { (finding.firstKey, finding.lastKey) = (table.smallest, table.largest) }
-            report.findings.append(finding)
-        }
+        report.findings += inspector.findings.map { $0.placed(in: table) }
     }
 
     private static func noteStrays(
@@ -83,15 +100,15 @@ package enum TabletInspection {
     ) {
         guard manifest.path != nil else { return }
         let live = Set(
-            manifest.tables.map(\.name) + [manifest.path.map { String($0.dropFirst(directory.count + 1)) } ?? ""]
+            manifest.files.map(\.name) + [manifest.path.map { String($0.dropFirst(directory.count + 1)) } ?? ""]
         )
         // Ignore a failure to list the directory, because it has already been reported.
         for name in (try? fileSystem.list(directory)) ?? [] where !live.contains(name) {
-            if name.hasSuffix(".sst"), !manifest.findings.isEmpty {
+            if SSTableFormat.isTable(name), !manifest.findings.isEmpty {
                 report.notes.append(
                     "\(directory)/\(name) may be live: an unreadable edit of the MANIFEST may have added it"
                 )
-            } else if name.hasSuffix(".sst") || name.hasPrefix("MANIFEST-") || name.hasSuffix(".new") {
+            } else if SSTableFormat.isTable(name) || name.hasPrefix("MANIFEST-") || name.hasSuffix(".new") {
                 report.notes.append(
                     "\(directory)/\(name) is not live: an interrupted job left it behind, and it is removed when the tablet is next opened"
                 )
@@ -100,10 +117,29 @@ package enum TabletInspection {
     }
 }
 
+extension InspectionFinding {
+    /// Returns the finding with the facts that the manifest has about its file.
+    fileprivate func placed(in table: InspectedSSTable) -> InspectionFinding {
+        var finding = self
+        finding.isLive = true
+        if table.isValueFile {
+            // The keys of a value file begin with ids, and mean nothing to an operator.
+            (finding.firstKey, finding.lastKey) = (nil, nil)
+            return finding
+        }
+        finding.level = table.level
+        if finding.firstKey == nil { (finding.firstKey, finding.lastKey) = (table.smallest, table.largest) }
+        return finding
+    }
+}
+
 extension ManifestReport {
+    /// The live tables and value files.
+    package var files: [InspectedSSTable] { tables + valueFiles }
+
     /// Describes the data that is lost if this table is unreadable.
     package func loss(of table: InspectedSSTable) -> String {
-        let entries = "up to \(table.entryCount) entries"
+        let entries = "up to \(table.entryCount) \(table.isValueFile ? "values" : "entries")"
         return findings.isEmpty ? entries : entries + ", unless an unreadable edit removed the table"
     }
 }

@@ -13,6 +13,7 @@ final class VisibleCursor {
     private let upper: [UInt8]?
     private let savedKey = GrowBuffer(capacity: 0)
     private let savedValue = GrowBuffer(capacity: 0)
+    private var savedTag: UInt64 = 0
     private var isForward = true
     private(set) var isValid = false
     /// The number of deleted keys that this cursor has skipped.
@@ -36,6 +37,11 @@ final class VisibleCursor {
 
     var key: ByteView { isForward ? merge.key : savedKey.view }
     var value: ByteView { isForward ? merge.value : savedValue.view }
+    /// Whether `value` is only a `ValueReference`.
+    var isSeparated: Bool { EntryTag.isSeparated(isForward ? merge.tag : savedTag) }
+
+    /// Leaves the current key, because its value cannot be read.
+    func invalidate() { isValid = false }
 
     func seekToFirst() throws(StorageError) {
         isValid = false
@@ -126,7 +132,7 @@ final class VisibleCursor {
                 try merge.next()
                 continue
             }
-            if EntryTag.kind(tag) == WriteKind.put, !isCovered(key, tag) {
+            if EntryTag.holdsValue(tag), !isCovered(key, tag) {
                 isValid = true
                 return
             }
@@ -150,10 +156,11 @@ final class VisibleCursor {
             while merge.isValid, compareBytes(merge.key, savedKey.view) == 0 {
                 let tag = merge.tag
                 if EntryTag.sequence(tag) <= sequence {
-                    isVisible = EntryTag.kind(tag) == WriteKind.put && !isCovered(merge.key, tag)
+                    isVisible = EntryTag.holdsValue(tag) && !isCovered(merge.key, tag)
                     if isVisible {
                         savedValue.removeAll()
                         savedValue.append(merge.value)
+                        savedTag = tag
                     }
                 }
                 try merge.retreat(toVersionAtMost: EntryTag.seek(sequence))

@@ -98,11 +98,11 @@ final class ManifestStore: @unchecked Sendable {
 
     /// Splits the full state into edits that each fit into one record.
     ///
-    /// Every edit after the first only adds tables. The edits take effect atomically, because CURRENT points to the
+    /// Every edit after the first only adds files, and the last has their garbage. The edits take effect atomically, because CURRENT points to the
     /// file only after all of them are durable.
     private static func pieces(of state: VersionEdit) -> [VersionEdit] {
         var first = state
-        first.added = []
+        (first.added, first.released) = ([], [:])
         var pieces = [first]
         var bytes = 0
         for added in state.added {
@@ -114,6 +114,7 @@ final class ManifestStore: @unchecked Sendable {
             pieces[pieces.count - 1].added.append(added)
             bytes += size
         }
+        pieces[pieces.count - 1].released = state.released
         return pieces
     }
 
@@ -217,6 +218,8 @@ enum CurrentFile {
 /// The tablet state that results from applying all edits in a MANIFEST.
 struct ManifestState {
     var tables: [UInt64: VersionEdit.Added] = [:]
+    /// The garbage in the value files, by file number.
+    var deadBytes: [UInt64: UInt64] = [:]
     var mark = TabletMark()
     var lastSequence: UInt64 = 0
     var nextFileNumber: UInt64 = 1
@@ -226,13 +229,21 @@ struct ManifestState {
 
     /// Applies an edit; returns an error message if it is inconsistent.
     mutating func apply(_ edit: VersionEdit) -> String? {
-        for number in edit.removed where tables.removeValue(forKey: number) == nil {
-            return "an edit removes table \(number), which does not exist"
+        for number in edit.removed {
+            guard tables.removeValue(forKey: number) != nil else {
+                return "an edit removes table \(number), which does not exist"
+            }
+            deadBytes[number] = nil
         }
         for added in edit.added {
             guard tables.updateValue(added, forKey: added.table.number) == nil else {
                 return "table \(added.table.number) is added twice"
             }
+        }
+        for (number, bytes) in edit.released.ordered(by: { $0.key < $1.key }) {
+            guard let file = tables[number]?.table, file.isValueFile, bytes < file.valueBytes - (deadBytes[number] ?? 0)
+            else { return "an edit releases \(bytes) bytes of value file \(number), which does not have more" }
+            deadBytes[number, default: 0] += bytes
         }
         let numbers = edit.added.map(\.table.number) + [edit.nextFileNumber ?? 0, edit.logNumber ?? 0]
         if let number = numbers.max(), number > ManifestFormat.fileNumberMax { return "file number \(number)" }

@@ -1,4 +1,4 @@
-/// An immutable list of the tables that make up a tablet at one moment.
+/// An immutable list of the tables and value files that make up a tablet at one moment.
 ///
 /// Each edit creates a new version, while readers continue to use their old version.
 ///
@@ -6,16 +6,19 @@
 /// disjoint.
 final class Version: Sendable {
     static let levelCount = 7
+    /// The level that edits and plans give to a value file.
+    static let valueLevel = levelCount
 
     let levels: [Level]
+    let values: ValueFiles
     /// The tables whose metadata comes from an older release and therefore lacks `expirySteps`.
     let olderTables: [(level: Int, file: SSTableFile)]
     /// The largest `longValueBytes` of any table.
     let longValueBytes: Int
 
-    init(_ levels: [Level]) {
+    init(_ levels: [Level], values: ValueFiles = ValueFiles()) {
         precondition(levels.count == Self.levelCount, "a version of \(levels.count) levels")
-        self.levels = levels
+        (self.levels, self.values) = (levels, values)
         longValueBytes = levels.lazy.flatMap(\.files).reduce(0) { max($0, $1.metadata.longValueBytes) }
         olderTables = levels.enumerated().flatMap { number, level in
             level.files.filter { $0.metadata.expirySteps == nil }.map { (number, $0) }
@@ -24,8 +27,14 @@ final class Version: Sendable {
 
     static let empty = Version((0..<levelCount).map { _ in Level([]) })
 
-    /// Returns a new version without the `removed` tables and with the `added` ones.
-    func applying(removed: Set<UInt64>, added: [(level: Int, file: SSTableFile)]) -> Version {
+    /// Returns a new version without the `removed` files and with the `added` ones.
+    ///
+    /// `released` has the bytes of values that became garbage, by the number of their value file.
+    func applying(
+        removed: Set<UInt64>,
+        added: [(level: Int, file: SSTableFile)],
+        released: [UInt64: UInt64] = [:]
+    ) -> Version {
         var next: [Level] = []
         for (number, level) in levels.enumerated() {
             let coming = added.filter { $0.level == number }.map(\.file)
@@ -41,17 +50,21 @@ final class Version: Sendable {
             }
             next.append(Level(files))
         }
-        return Version(next)
+        let valueFiles = added.filter { $0.level == Self.valueLevel }.map(\.file)
+        return Version(next, values: values.applying(removed: removed, added: valueFiles, released: released))
     }
 
     /// Every table, with its level.
-    var allFiles: [(level: Int, file: SSTableFile)] {
+    var allTables: [(level: Int, file: SSTableFile)] {
         levels.enumerated().flatMap { number, level in level.files.map { (number, $0) } }
     }
 
+    /// Every table and every value file.
+    var allFiles: [(level: Int, file: SSTableFile)] { allTables + values.entries.map { (Self.valueLevel, $0.file) } }
+
     /// The tables that may hold newer entries for the keys of `file`, newest first.
     func tables(above file: SSTableFile) -> [SSTableFile] {
-        allFiles.map(\.file).prefix { $0 !== file }.filter {
+        allTables.map(\.file).prefix { $0 !== file }.filter {
             $0.metadata.overlaps(smallest: file.metadata.smallest, largest: file.metadata.largest)
         }
     }
@@ -68,7 +81,7 @@ final class Version: Sendable {
                 return "table \(file.metadata.number) of level \(number) ends before it starts"
             }
         }
-        return nil
+        return values.invariantViolation(referencedBytes: levels.reduce(0) { $0 &+ $1.weight &- $1.bytes })
     }
 }
 
@@ -94,7 +107,9 @@ extension SSTableMetadata {
 // SENDABLE: immutable after the initializer.
 final class Level: @unchecked Sendable {
     let files: [SSTableFile]
+    /// The sums of the tables' sizes and weights.
     let bytes: UInt64
+    let weight: UInt64
     /// Whether any table in this level has range deletions.
     let hasRanges: Bool
     private let memory: UnsafeMutableRawPointer
@@ -107,6 +122,7 @@ final class Level: @unchecked Sendable {
     init(_ files: [SSTableFile]) {
         self.files = files
         bytes = files.reduce(0) { $0 + $1.metadata.size }
+        weight = files.reduce(0) { $0 &+ $1.metadata.weight }
         hasRanges = files.contains { $0.metadata.rangeCount > 0 }
         let keyBytes = files.reduce(0) { $0 + $1.metadata.smallest.count + $1.metadata.largest.count }
         memory = .allocate(byteCount: files.count * Self.stride + keyBytes + 8, alignment: 8)
@@ -175,9 +191,14 @@ final class Level: @unchecked Sendable {
 }
 
 extension Version {
-    var bytesBelowLevelZero: UInt64 { levels.dropFirst().reduce(0) { $0 + $1.bytes } }
+    var weightBelowLevelZero: UInt64 { levels.dropFirst().reduce(0) { $0 + $1.weight } }
 
-    var bytes: UInt64 { levels[0].bytes + bytesBelowLevelZero }
+    var weight: UInt64 { levels[0].weight + weightBelowLevelZero }
+
+    /// The estimated space on the disk that a table and its values take.
+    func space(of table: SSTableMetadata) -> UInt64 {
+        table.size + (table.valueBytes == 0 ? 0 : values.size(ofValueBytes: table.valueBytes))
+    }
 
     var entryCount: UInt64 { levels.reduce(0) { $1.files.reduce($0) { $0 + $1.metadata.entryCount } } }
 }

@@ -15,6 +15,8 @@ struct VersionEdit: Equatable, Sendable {
     var isFilePadded = false
     var added: [Added] = []
     var removed: [UInt64] = []
+    /// The bytes of values that became garbage, by the number of their value file.
+    var released: [UInt64: UInt64] = [:]
     /// The mark of the flushed data; always in the same edit as the tables that hold that data.
     var mark: TabletMark?
     var lastSequence: UInt64?
@@ -37,6 +39,7 @@ enum ManifestFormat {
     static let nextFileNumber: UInt64 = 14
     static let logNumber: UInt64 = 16
     static let identity: UInt64 = 18
+    static let released: UInt64 = 20
 
     /// The highest valid file number.
     static let fileNumberMax: UInt64 = 1 << 48
@@ -57,12 +60,22 @@ enum ManifestFormat {
         static let expirySteps: UInt64 = 7
         static let longValueBytes: UInt64 = 9
         static let slotCount: UInt64 = 11
+        static let indexBytes: UInt64 = 13
+        static let compression: UInt64 = 15
+        static let valueBytes: UInt64 = 20
+        static let version: UInt64 = 22
     }
 
     static func name(_ number: UInt64) -> String { "MANIFEST-" + paddedNumber(number) }
 }
 
 extension VersionEdit {
+    /// Creates an edit that replaces the whole state with the files of `version`.
+    init(listing version: Version) {
+        self.init(isSnapshot: true, released: version.values.deadBytes)
+        added = version.allFiles.map { Added(level: $0.level, table: $0.file.recordedMetadata) }
+    }
+
     var encoded: [UInt8] {
         var bytes: [UInt8] = []
         TagLength.append(ManifestFormat.version, ManifestFormat.formatVersion, to: &bytes)
@@ -71,6 +84,14 @@ extension VersionEdit {
         if let identity { TagLength.append(ManifestFormat.identity, identity, to: &bytes) }
         for number in removed { TagLength.append(ManifestFormat.removed, number, to: &bytes) }
         for table in added { TagLength.append(ManifestFormat.added, table.encoded, to: &bytes) }
+        if !released.isEmpty {
+            var field: [UInt8] = []
+            for (number, count) in released.ordered(by: { $0.key < $1.key }) {
+                field.append(varint: number)
+                field.append(varint: count)
+            }
+            TagLength.append(ManifestFormat.released, field, to: &bytes)
+        }
         if let mark {
             var field: [UInt8] = []
             mark.encode(into: &field)
@@ -100,6 +121,11 @@ extension VersionEdit {
             case ManifestFormat.filePadded: isFilePadded = try field.readVarint() != 0
             case ManifestFormat.added: added.append(try Added(decoding: content))
             case ManifestFormat.removed: removed.append(try field.readVarint())
+            case ManifestFormat.released:
+                while !field.isAtEnd {
+                    let number = try field.readVarint()
+                    released[number] = try field.readVarint()
+                }
             case ManifestFormat.mark: mark = try TabletMark(decoding: content)
             case ManifestFormat.lastSequence: lastSequence = try field.readVarint()
             case ManifestFormat.nextFileNumber: nextFileNumber = try field.readVarint()
@@ -128,6 +154,8 @@ extension VersionEdit {
         for table in added {
             try check(table.table.number, "table")
             try check(table.table.size, "size")
+            try check(table.table.valueBytes, "bytes of values", 1 << 48)
+            try check(UInt64(table.table.indexBytes), "bytes of an index", 1 << 40)
             try check(table.table.sequenceMax, "sequence", EntryTag.sequenceMax / 2)
         }
     }
@@ -151,6 +179,10 @@ extension VersionEdit.Added {
         TagLength.append(Tag.rangeCount, table.rangeCount, to: &bytes)
         if table.longValueBytes > 0 { TagLength.append(Tag.longValueBytes, UInt64(table.longValueBytes), to: &bytes) }
         if let count = table.slotCount { TagLength.append(Tag.slotCount, UInt64(count), to: &bytes) }
+        if table.indexBytes > 0 { TagLength.append(Tag.indexBytes, UInt64(table.indexBytes), to: &bytes) }
+        if !table.compression.isEmpty { TagLength.append(Tag.compression, table.compression.encoded, to: &bytes) }
+        if table.valueBytes > 0 { TagLength.append(Tag.valueBytes, table.valueBytes, to: &bytes) }
+        if table.version > SSTableFormat.version { TagLength.append(Tag.version, UInt64(table.version), to: &bytes) }
         if let steps = table.expirySteps {
             var field: [UInt8] = []
             field.append(expirySteps: steps)
@@ -183,6 +215,14 @@ extension VersionEdit.Added {
             case Tag.tombstoneCount: table.tombstoneCount = try field.readVarint()
             case Tag.rangeCount: table.rangeCount = try field.readVarint()
             case Tag.longValueBytes: table.longValueBytes = Int(clamping: try field.readVarint())
+            case Tag.indexBytes: table.indexBytes = Int(clamping: try field.readVarint())
+            case Tag.compression: table.compression = try CompressionProfile(decoding: &field)
+            case Tag.valueBytes: table.valueBytes = try field.readVarint()
+            case Tag.version:
+                table.version = UInt16(clamping: try field.readVarint())
+                guard SSTableFormat.versions.contains(table.version) else {
+                    throw .invalid(offset: at, what: "table format version \(table.version)")
+                }
             case Tag.slotCount:
                 let count = try field.readVarint()
                 guard count > 0, count <= Slot.count else { throw .invalid(offset: at, what: "\(count) slots") }
@@ -192,7 +232,10 @@ extension VersionEdit.Added {
                 guard tag % 2 == 1 else { throw .invalid(offset: at, what: "table tag \(tag)") }
             }
         }
-        guard level < UInt64(Version.levelCount) else { throw .invalid(offset: 0, what: "level \(level)") }
+        table.isValueFile = level == UInt64(Version.valueLevel) && table.valueBytes > 0
+        guard level < UInt64(Version.levelCount) || table.isValueFile else {
+            throw .invalid(offset: 0, what: "level \(level)")
+        }
         self.init(level: Int(level), table: table)
     }
 }

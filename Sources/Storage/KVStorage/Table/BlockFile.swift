@@ -24,11 +24,11 @@ struct BlockFile {
     /// The size limit for `readIfCached`; decoding a larger block would stall the event loop for too long.
     private static let inlineBytesMax = 64 << 10
 
-    /// Reads a small data block from the page cache.
+    /// Reads a small block from the page cache.
     ///
     /// Returns nil if the block is too large, not cached or damaged. The caller then uses `read`, which reports any
     /// damage.
-    func readIfCached(_ handle: BlockHandle) -> Block? {
+    func readIfCached(_ handle: BlockHandle, type: UInt8 = SSTableFormat.BlockType.data) -> Block? {
         let length = Int(handle.length)
         guard length <= Self.inlineBytesMax, contains(handle) else { return nil }
         let scratch = scratches.take()
@@ -39,7 +39,7 @@ struct BlockFile {
         guard file.readIfCached(into: UnsafeMutableRawBufferPointer(start: stored, count: length), at: handle.offset),
             Self.rawLength(bytes) <= Self.inlineBytesMax
         else { return nil }
-        return try? check(bytes, handle, SSTableFormat.BlockType.data, scratch)
+        return try? check(bytes, handle, type, scratch)
     }
 
     private func contains(_ handle: BlockHandle) -> Bool {

@@ -28,6 +28,14 @@ final class OutputFile {
         try bytes.withView { (bytes) throws(StorageError) in try append(bytes) }
     }
 
+    /// Overwrites the first bytes of the file.
+    func replaceStart(with bytes: [UInt8]) throws(StorageError) {
+        try bytes.withView { (bytes) throws(StorageError) in
+            guard written > 0 else { return pending.base.copyMemory(from: bytes.base, byteCount: bytes.count) }
+            do throws(FileError) { try file.write(bytes.buffer, at: 0) } catch { throw .file(error) }
+        }
+    }
+
     /// Returns after everything is on stable storage.
     func synchronize() throws(StorageError) {
         try writePending()

@@ -1,42 +1,12 @@
 import KVBase
 import KVEnvironment
 
-/// The description of a finished table, as stored in the manifest.
-struct SSTableMetadata: Equatable, Sendable {
-    var number: UInt64 = 0
-    var uid: UInt64 = 0
-    var size: UInt64 = 0
-    var smallest: [UInt8] = []
-    var largest: [UInt8] = []
-    /// True if `largest` is the exclusive end of a range deletion.
-    var largestIsExclusive = false
-    var sequenceMin: UInt64 = 0
-    var sequenceMax: UInt64 = 0
-    var entryCount: UInt64 = 0
-    var tombstoneCount: UInt64 = 0
-    var rangeCount: UInt64 = 0
-    /// The range of the table's expiry times, in `ExpiryIndex` steps.
-    ///
-    /// It is empty if no row expires, and nil if it is unknown.
-    var expirySteps: Range<UInt64>?
-    /// The size of the table's longest value; 0 if the size is unknown or below `longValueBytesMin`.
-    var longValueBytes = 0
-    /// The number of slots whose rows the table keeps; nil for the shard's range before any split.
-    var slotCount: Int?
-
-    static let longValueBytesMin = 16 << 10
-
-    func mayHoldRows(outside slots: Range<Int>, _ rule: RowSlots) -> Bool {
-        slotCount ?? .max > slots.count && rule.mayLeave(slots, from: smallest, through: largest)
-    }
-}
-
 /// Writes one table file.
 ///
 /// The file has these parts, in order:
 /// 1. The header.
 /// 2. The data blocks, written as entries arrive. A full block ends at the next key boundary.
-/// 3. The filter, the index, the range deletions and the properties.
+/// 3. Any partitions, and then the filter, the index, the range deletions and the properties.
 /// 4. The footer.
 ///
 /// The file is synced once, at the end. Its name is not durable until the caller syncs the directory.
@@ -52,18 +22,26 @@ final class SSTableBuilder {
         var reason: SSTableReason
         var job: UInt64
         var expiry: RowExpiry?
+        /// A value file has no filter, because it is asked only for records that it has.
+        var isValueFile = false
+        /// An index and a filter that together need more than this are cut into partitions.
+        var wholeIndexBytesMax = Int.max
+        var partitionBytes = 8 << 10
     }
+
+    /// The size at which the current data block ends.
+    var blockBytes: Int
 
     private let settings: Settings
     private let output: OutputFile
     private let compressor: Compressor
     private let pipeline: BlockPipeline?
     private let data: BlockBuilder
-    private let index: BlockBuilder
+    private let index: IndexBuilder
     private let firstKey = GrowBuffer(capacity: 256)
     private let scratch = GrowBuffer(capacity: 256)
     private var trial = LevelTrial()
-    private var hashes = KeyHashes()
+    private var compression = CompressionProfile()
     private var ranges: [RangeTombstone] = []
     private var expiries = ExpiryIndexBuilder()
     /// The number of the data block that is being filled.
@@ -74,6 +52,7 @@ final class SSTableBuilder {
     private var tombstoneCount: UInt64 = 0
     private var rawKeyBytes: UInt64 = 0
     private var rawValueBytes: UInt64 = 0
+    private var separatedBytes: UInt64 = 0
     private var longValueBytes = 0
     private var sequenceMin = UInt64.max
     private var sequenceMax: UInt64 = 0
@@ -98,9 +77,12 @@ final class SSTableBuilder {
         }
         output = OutputFile(file)
         data = BlockBuilder(restartInterval: settings.restartInterval, capacity: settings.blockBytes * 2)
-        index = BlockBuilder(restartInterval: 1, capacity: 64 * 1024)
-        try writeHeader()
+        index = IndexBuilder(hasFilter: !settings.isValueFile)
+        blockBytes = settings.blockBytes
+        try output.append(header(version: SSTableFormat.version))
     }
+
+    var number: UInt64 { settings.number }
 
     /// The approximate file size so far, without the blocks that are queued for compression.
     var estimatedSize: UInt64 { output.offset + UInt64(data.rawSize) }
@@ -119,20 +101,32 @@ final class SSTableBuilder {
                 entryCount == 0 || compareBytes(last, key) < 0,
                 "table entries out of order in table \(settings.number)"
             )
-            if data.rawSize >= settings.blockBytes { try finishDataBlock(before: key) }
-            hashes.append(hashKey(key))
+            if data.rawSize >= blockBytes, !data.isEmpty { try finishDataBlock(before: key) }
+            index.add(key: key)
             if entryCount == 0 { firstKey.append(key) }
         }
         data.add(key, tag, value, shared: shared)
         if let moment = settings.expiry?.moment(key, tag, value), moment != 0 { expiries.add(moment, block: dataBlock) }
         entryCount &+= 1
-        if EntryTag.kind(tag) != WriteKind.put { tombstoneCount &+= 1 }
+        if EntryTag.kind(tag) != WriteKind.put { countOther(tag, value) }
         rawKeyBytes &+= UInt64(key.count)
         rawValueBytes &+= UInt64(value.count)
         if value.count >= SSTableMetadata.longValueBytesMin { longValueBytes = max(longValueBytes, value.count) }
         let sequence = EntryTag.sequence(tag)
         if sequence < sequenceMin { sequenceMin = sequence }
         if sequence > sequenceMax { sequenceMax = sequence }
+    }
+
+    /// Counts a deletion or a reference.
+    @inline(never)
+    private func countOther(_ tag: UInt64, _ value: ByteView) {
+        guard EntryTag.isSeparated(tag) else {
+            tombstoneCount &+= 1
+            return
+        }
+        let length = ValueReference.valueLength(tag, value)
+        separatedBytes &+= UInt64(length)
+        if length >= SSTableMetadata.longValueBytesMin { longValueBytes = max(longValueBytes, length) }
     }
 
     /// Adds a range deletion; this may be called at any time before `finish()`.
@@ -150,19 +144,28 @@ final class SSTableBuilder {
         while let piece = pipeline?.next(isLast: true) { try write(piece) }
         dataBytes = output.offset - UInt64(SSTableFormat.headerSize)
 
-        scratch.removeAll()
-        BloomFilter.build(hashes, into: scratch)
-        let filterHandle = try writeBlock(SSTableFormat.BlockType.filter, scratch.view, .none)
-        let indexHandle = try writeBlock(SSTableFormat.BlockType.index, index.finish(), settings.codec)
+        let written = try index.finish(
+            wholeBytesMax: settings.wholeIndexBytesMax,
+            partitionBytes: settings.partitionBytes
+        ) { (type, raw) throws(StorageError) in
+            // Filters do not shrink, and partitions are read often.
+            try writeBlock(type, raw, type == SSTableFormat.BlockType.index ? settings.codec : .none)
+        }
         let rangesHandle = ranges.isEmpty ? nil : try writeRanges()
-        let metadata = makeMetadata(lastKey: lastKey)
+        var metadata = makeMetadata(lastKey: lastKey)
+        if separatedBytes > 0 || !written.partitions.isEmpty {
+            metadata.version = SSTableFormat.extendedVersion
+            try output.replaceStart(with: header(version: metadata.version))
+        }
         let expiryIndex = expiries.finish()
-        let metaHandle = try writeMeta(metadata, rangesHandle, expiryIndex: expiryIndex.bytes)
-        try writeFooter(meta: metaHandle, index: indexHandle, filter: filterHandle)
+        let meta = try writeMeta(metadata, rangesHandle, expiryIndex: expiryIndex.bytes, partitions: written.partitions)
+        try writeFooter(meta: meta, index: written.index, filter: written.filter, version: metadata.version)
         try output.synchronize()
         var result = metadata
         result.size = output.offset
-        result.longValueBytes = longValueBytes
+        (result.longValueBytes, result.indexBytes) = (longValueBytes, written.pinnedBytes)
+        (result.isValueFile, result.compression) = (settings.isValueFile, compression)
+        result.valueBytes = settings.isValueFile ? rawValueBytes : separatedBytes
         if settings.expiry != nil { result.expirySteps = expiryIndex.steps }
         return result
     }
@@ -193,20 +196,21 @@ final class SSTableBuilder {
         )
     }
 
-    private func writeHeader() throws(StorageError) {
+    private func header(version: UInt16) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(littleEndian: SSTableFormat.headerMagic)
-        bytes.append(littleEndian: SSTableFormat.version)
+        bytes.append(littleEndian: version)
         bytes.append(littleEndian: UInt16(0))
         bytes.append(littleEndian: UInt32(0))
         bytes.append(littleEndian: settings.uid)
         bytes.append(littleEndian: settings.createdMilliseconds)
         bytes.store(littleEndian: SSTableChecksum.ofHeader(bytes), at: 12)
-        try output.append(bytes)
+        return bytes
     }
 
     private func finishDataBlock(before next: ByteView?) throws(StorageError) {
         let raw = data.finish()
+        index.endBlock()
         scratch.removeAll()
         KeySeparator.append(between: data.last, next, to: scratch)
         if let pipeline {
@@ -228,9 +232,8 @@ final class SSTableBuilder {
     }
 
     private func writeData(_ raw: ByteView, compressed: ByteView?, separator: ByteView) throws(StorageError) {
-        let handle = try writeBlock(SSTableFormat.BlockType.data, raw, compressed: compressed)
-        let handleBytes = handle.encoded
-        handleBytes.withView { index.add(separator, 0, $0, shared: 0) }
+        if settings.isValueFile { compression.add(rawBytes: raw.count, storedBytes: (compressed ?? raw).count) }
+        index.add(separator: separator, try writeBlock(SSTableFormat.BlockType.data, raw, compressed: compressed))
     }
 
     private func writeRanges() throws(StorageError) -> BlockHandle {
@@ -248,12 +251,13 @@ final class SSTableBuilder {
     private func writeMeta(
         _ metadata: SSTableMetadata,
         _ ranges: BlockHandle?,
-        expiryIndex: [UInt8]
+        expiryIndex: [UInt8],
+        partitions: [UInt8]
     ) throws(StorageError) -> BlockHandle {
         typealias Property = SSTableFormat.Property
         var bytes: [UInt8] = []
         TagLength.append(Property.entryCount, entryCount, to: &bytes)
-        TagLength.append(Property.keyCount, UInt64(hashes.count), to: &bytes)
+        TagLength.append(Property.keyCount, UInt64(index.keyCount), to: &bytes)
         TagLength.append(Property.tombstoneCount, tombstoneCount, to: &bytes)
         TagLength.append(Property.rawKeyBytes, rawKeyBytes, to: &bytes)
         TagLength.append(Property.rawValueBytes, rawValueBytes, to: &bytes)
@@ -264,11 +268,13 @@ final class SSTableBuilder {
         TagLength.append(Property.reason, settings.reason.rawValue, to: &bytes)
         TagLength.append(Property.job, settings.job, to: &bytes)
         TagLength.append(Property.codecLevel, settings.codec.storedLevel, to: &bytes)
-        TagLength.append(Property.engineVersion, UInt64(SSTableFormat.version), to: &bytes)
+        TagLength.append(Property.engineVersion, UInt64(metadata.version), to: &bytes)
         TagLength.append(Property.smallest, metadata.smallest, to: &bytes)
         TagLength.append(Property.largest, metadata.largest, to: &bytes)
         TagLength.append(Property.largestIsExclusive, metadata.largestIsExclusive ? 1 : 0, to: &bytes)
         if !expiryIndex.isEmpty { TagLength.append(Property.expiryIndex, expiryIndex, to: &bytes) }
+        if separatedBytes > 0 { TagLength.append(Property.separatedBytes, separatedBytes, to: &bytes) }
+        if !partitions.isEmpty { TagLength.append(Property.partitions, partitions, to: &bytes) }
         if let ranges {
             TagLength.append(Property.rangesOffset, ranges.offset, to: &bytes)
             TagLength.append(Property.rangesLength, UInt64(ranges.length), to: &bytes)
@@ -311,14 +317,19 @@ final class SSTableBuilder {
         return BlockHandle(offset: offset, length: UInt32(SSTableFormat.blockHeaderSize + payload.count))
     }
 
-    private func writeFooter(meta: BlockHandle, index: BlockHandle, filter: BlockHandle) throws(StorageError) {
+    private func writeFooter(
+        meta: BlockHandle,
+        index: BlockHandle,
+        filter: BlockHandle,
+        version: UInt16
+    ) throws(StorageError) {
         var bytes: [UInt8] = []
         for handle in [meta, index, filter] {
             bytes.append(littleEndian: handle.offset)
             bytes.append(littleEndian: handle.length)
         }
         bytes.append(littleEndian: settings.uid)
-        bytes.append(littleEndian: UInt32(SSTableFormat.version))
+        bytes.append(littleEndian: UInt32(version))
         bytes.append(littleEndian: blockCount)
         bytes.append(littleEndian: UInt32(0))
         bytes.append(littleEndian: SSTableFormat.footerMagic)

@@ -1,7 +1,7 @@
 import KVEnvironment
 import Synchronization
 
-/// A table's metadata and, while it is open, its reader.
+/// The metadata of a table or a value file and, while it is open, its reader.
 ///
 /// Versions, jobs and cursors hold references to it. When an obsolete table loses its last reference, a background job
 /// removes the file.
@@ -16,13 +16,15 @@ final class SSTableFile: Sendable {
     init(_ metadata: SSTableMetadata, _ environment: SSTableEnvironment) {
         self.metadata = metadata
         self.environment = environment
-        path = environment.directory + "/" + SSTableFormat.name(metadata.number)
+        path = environment.directory + "/" + metadata.name
         environment.tableCache.links.add(metadata.uid)
+        environment.tableCache.expect(indexBytes: metadata.estimatedIndexBytes)
     }
 
     deinit {
         environment.tableCache.remove(slot)
         environment.tableCache.links.remove(metadata.uid)
+        environment.tableCache.expect(indexBytes: -metadata.estimatedIndexBytes)
         if obsolete.load(ordering: .acquiring) { environment.obsolete.add(metadata) }
     }
 
@@ -103,13 +105,13 @@ final class SSTableEnvironment: Sendable {
 
 /// The table files that nobody reads any more and that may be removed.
 final class ObsoleteFiles: Sendable {
-    private let files = Mutex<[(number: UInt64, uid: UInt64)]>([])
+    private let files = Mutex<[(name: String, uid: UInt64)]>([])
 
-    func add(_ metadata: SSTableMetadata) { files.withLock { $0.append((metadata.number, metadata.uid)) } }
+    func add(_ metadata: SSTableMetadata) { files.withLock { $0.append((metadata.name, metadata.uid)) } }
 
     var hasAny: Bool { files.withLock { !$0.isEmpty } }
 
-    func takeAll() -> [(number: UInt64, uid: UInt64)] {
+    func takeAll() -> [(name: String, uid: UInt64)] {
         files.withLock { exchange(&$0, with: []) }
     }
 }

@@ -4,7 +4,11 @@ import KVLog
 enum SSTableFormat {
     static let headerMagic: UInt64 = 0x3154_5353_5645_564b
     static let footerMagic: UInt64 = 0x3146_5353_5645_564b
+    /// The version of a table that needs nothing of `extendedVersion`, so that every release can read it.
     static let version: UInt16 = 1
+    /// The version of a table that has partitions, or references to value files.
+    static let extendedVersion: UInt16 = 2
+    static let versions = version...extendedVersion
     static let headerSize = 32
     static let footerSize = 64
     static let blockHeaderSize = 16
@@ -19,6 +23,7 @@ enum SSTableFormat {
         static let filter: UInt8 = 3
         static let meta: UInt8 = 4
         static let ranges: UInt8 = 5
+        static let partition: UInt8 = 6
     }
 
     enum Codec {
@@ -42,6 +47,7 @@ enum SSTableFormat {
         static let keyCount: UInt64 = 23
         static let codecLevel: UInt64 = 25
         static let expiryIndex: UInt64 = 27
+        static let separatedBytes: UInt64 = 29
         // Even tags mark required fields: a reader that does not understand one cannot return correct results.
         static let smallest: UInt64 = 2
         static let largest: UInt64 = 4
@@ -49,6 +55,7 @@ enum SSTableFormat {
         static let rangesLength: UInt64 = 8
         static let rangeCount: UInt64 = 10
         static let largestIsExclusive: UInt64 = 12
+        static let partitions: UInt64 = 14
     }
 
     enum Expiry {
@@ -59,7 +66,15 @@ enum SSTableFormat {
         static let pageBytes = 2 << 10
     }
 
-    static func name(_ number: UInt64) -> String { paddedNumber(number) + ".sst" }
+    static let suffix = ".sst"
+    static let valueFileSuffix = ".blob"
+
+    static func name(_ number: UInt64, isValueFile: Bool = false) -> String {
+        paddedNumber(number) + (isValueFile ? valueFileSuffix : suffix)
+    }
+
+    /// Whether a name or path is that of a table or a value file, which have the same format.
+    static func isTable(_ name: String) -> Bool { name.hasSuffix(suffix) || name.hasSuffix(valueFileSuffix) }
 }
 
 /// The offset and length of a block in its file, including the block's header.

@@ -20,6 +20,10 @@ struct SSTableProperties: Equatable, Sendable {
     var ranges: BlockHandle?
     var rangeCount: UInt64 = 0
     var expiryIndex: ExpiryIndex?
+    /// The total length of the values that the table refers to in value files.
+    var separatedBytes: UInt64 = 0
+    /// For each partition, the number of data blocks up to its end; empty if the index is not partitioned.
+    var partitionEnds: [UInt32] = []
 
     init(decoding bytes: UnsafeRawBufferPointer) throws(DecodingError) {
         typealias Property = SSTableFormat.Property
@@ -50,6 +54,8 @@ struct SSTableProperties: Equatable, Sendable {
             case Property.rangesOffset: rangesOffset = try field.readVarint()
             case Property.rangesLength: rangesLength = try field.readVarint()
             case Property.rangeCount: rangeCount = try field.readVarint()
+            case Property.separatedBytes: separatedBytes = try field.readVarint()
+            case Property.partitions: partitionEnds = try Self.readPartitionEnds(&field)
             case Property.expiryIndex:
                 expiryIndex = try ExpiryIndex(decoding: content, at: reader.offset - content.count)
             default:
@@ -62,6 +68,18 @@ struct SSTableProperties: Equatable, Sendable {
             }
             ranges = BlockHandle(offset: rangesOffset, length: UInt32(rangesLength))
         }
+    }
+
+    private static func readPartitionEnds(_ field: inout ByteReader) throws(DecodingError) -> [UInt32] {
+        var ends: [UInt32] = []
+        while !field.isAtEnd {
+            let (count, start) = (try field.readVarint(), ends.last ?? 0)
+            guard count > 0, count <= UInt64(UInt32.max - start) else {
+                throw .invalid(offset: field.offset, what: "a partition of \(count) blocks")
+            }
+            ends.append(start + UInt32(count))
+        }
+        return ends
     }
 
     /// The range deletions in the bytes of a ranges block.

@@ -5,7 +5,7 @@ import KVLog
 
 /// An open table, which keeps its index and filter in memory and reads data blocks through the shared cache.
 ///
-/// Thread-safe.
+/// If the index is partitioned, only its root stays in memory, and the partitions go through the cache too. Thread-safe.
 ///
 /// Every block's checksum is verified before the block is used. The checksum is seeded with the table's uid and the
 /// block's offset.
@@ -22,6 +22,7 @@ final class SSTableReader: Sendable {
     private let index: Block
     private let fences: IndexFences
     private let filter: BloomView
+    private let isPartitioned: Bool
 
     enum Lookup {
         case absent
@@ -40,7 +41,7 @@ final class SSTableReader: Sendable {
         self.size = size
         let footer = try SSTableFooter(file, size: size)
         uid = footer.uid
-        try SSTableFooter.checkHeader(file, uid: footer.uid)
+        try SSTableFooter.checkHeader(file, uid: footer.uid, version: footer.version)
         if let expected, expected != footer.uid {
             throw .corruption(
                 file: file.path,
@@ -62,6 +63,11 @@ final class SSTableReader: Sendable {
         do throws(DecodingError) { properties = try SSTableProperties(decoding: meta.view.buffer) } catch {
             throw blocks.corrupt(footer.meta, "properties: \(error)")
         }
+        let partitionCount = properties.partitionEnds.count
+        isPartitioned = partitionCount > 0
+        guard partitionCount == 0 || partitionCount == fences.count else {
+            throw blocks.corrupt(footer.meta, "\(partitionCount) partitions, the index has \(fences.count)")
+        }
         if let handle = properties.ranges {
             let block = try blocks.read(handle, type: SSTableFormat.BlockType.ranges)
             do throws(DecodingError) { ranges = try SSTableProperties.decodeRanges(block.view.buffer) } catch {
@@ -77,7 +83,13 @@ final class SSTableReader: Sendable {
     /// The approximate memory that the open table uses.
     var memoryBytes: Int {
         let pages = (properties.expiryIndex?.pages.count ?? 0) * MemoryLayout<ExpiryIndex.Page>.stride
-        return index.count + filter.byteCount + fences.count * 2 * MemoryLayout<UInt64>.size + pages
+        let ends = properties.partitionEnds.count * MemoryLayout<UInt32>.size
+        return Self.memoryBytes(index: index.count, filter: filter.byteCount, fences.count) + pages + ends
+    }
+
+    /// The memory for an index and a filter of these sizes, for the fences of `entryCount` entries, and for the reader.
+    static func memoryBytes(index: Int, filter: Int, _ entryCount: Int) -> Int {
+        index + filter + entryCount * 2 * MemoryLayout<UInt64>.size + 1_024
     }
 
     /// Finds the newest entry for `key` whose sequence number is at most the one in `seekTag`.
@@ -86,15 +98,23 @@ final class SSTableReader: Sendable {
             cache.countFilterNegative()
             return .absent
         }
-        guard let handle = try blockHandle(for: key) else { return .absent }
+        guard let position = try rootPosition(notBefore: key) else { return .absent }
+        var handle = try rootHandle(at: position)
+        if isPartitioned {
+            guard let partition = try partition(position, memoryOnly: memoryOnly) else { return .needsDisk }
+            guard partition.filter.mayContain(hash) else {
+                cache.countFilterNegative()
+                return .absent
+            }
+            handle = try self.handle(at: try self.position(notBefore: key, in: partition), in: partition)
+        }
         let blockKey = BlockKey(uid: uid, offset: handle.offset)
         let cached = cachedBlock(blockKey)
         let block: Block
         if let cached {
             block = cached
         } else if memoryOnly {
-            guard cache.takeInlineRead(), let read = blockFile.readIfCached(handle) else { return .needsDisk }
-            cache.countInlineRead()
+            guard let read = readInline(handle, type: SSTableFormat.BlockType.data) else { return .needsDisk }
             block = read
         } else {
             block = try readBlock(handle)
@@ -118,7 +138,11 @@ final class SSTableReader: Sendable {
     }
 
     /// Whether the filter may hold a key with this hash.
-    func filterMayContain(_ hash: UInt64) -> Bool { filter.mayContain(hash) }
+    func filterMayContain(_ key: ByteView, _ hash: UInt64) throws(StorageError) -> Bool {
+        guard isPartitioned else { return filter.mayContain(hash) }
+        guard let position = try rootPosition(notBefore: key) else { return false }
+        return try partition(position).filter.mayContain(hash)
+    }
 
     /// A data block from the cache, else from the file.
     func dataBlock(_ handle: BlockHandle, fillCache: Bool = true) throws(StorageError) -> Block {
@@ -163,56 +187,100 @@ final class SSTableReader: Sendable {
         return block
     }
 
+    /// Reads a block from the page cache, unless the event loops have used up their allowance.
+    private func readInline(_ handle: BlockHandle, type: UInt8) -> Block? {
+        guard cache.takeInlineRead() else { return nil }
+        let block = blockFile.readIfCached(handle, type: type)
+        if block == nil { cache.countColdRead() } else { cache.countInlineRead() }
+        return block
+    }
+
     private func readBlock(_ handle: BlockHandle) throws(StorageError) -> Block {
         try blockFile.read(handle, type: SSTableFormat.BlockType.data)
     }
 
     private var blockFile: BlockFile { BlockFile(file: file, uid: uid, size: size, scratches: scratches) }
 
-    /// The only block that can contain `key`; nil if the key is past the table's end.
-    private func blockHandle(for key: ByteView) throws(StorageError) -> BlockHandle? {
-        guard let position = try indexPosition(notBefore: key) else { return nil }
-        return try handle(at: position)
-    }
+    // MARK: The index
 
-    var blockCount: Int { fences.count }
+    /// The number of data blocks.
+    var blockCount: Int { isPartitioned ? firstBlock(ofPartition: fences.count) : fences.count }
 
     /// The first data block whose index key is at or after `key`; nil if there is no such block.
     @inline(__always)
     func indexPosition(notBefore key: ByteView) throws(StorageError) -> Int? {
+        guard let position = try rootPosition(notBefore: key) else { return nil }
+        guard isPartitioned else { return position }
+        return try firstBlock(ofPartition: position) + self.position(notBefore: key, in: partition(position))
+    }
+
+    /// The handle of a data block.
+    @inline(__always)
+    func handle(at position: Int) throws(StorageError) -> BlockHandle {
+        guard isPartitioned else { return try rootHandle(at: position) }
+        let number = properties.partitionEnds.partitionPoint { Int($0) > position }
+        return try handle(at: position - firstBlock(ofPartition: number), in: partition(number))
+    }
+
+    /// The first entry of the index in memory whose key is at or after `key`.
+    @inline(__always)
+    private func rootPosition(notBefore key: ByteView) throws(StorageError) -> Int? {
         let candidates = fences.candidates(key)
-        var low = candidates.lowerBound
-        if !candidates.isEmpty { low = try firstNotBefore(key, candidates) }
+        let low = candidates.isEmpty ? candidates.lowerBound : try firstNotBefore(key, candidates)
         return low < fences.count ? low : nil
     }
 
     /// Binary-searches the full index keys.
     private func firstNotBefore(_ key: ByteView, _ candidates: Range<Int>) throws(StorageError) -> Int {
-        guard let layout = BlockLayout(index.view) else { throw indexCorrupt() }
-        var entry = BlockEntry()
-        var low = candidates.lowerBound
-        var high = candidates.upperBound
-        while low < high {
-            let middle = (low &+ high) / 2
-            guard entry.parse(layout.base, layout.restart(middle), layout.limit), entry.shared == 0 else {
-                throw indexCorrupt()
-            }
-            if compareBytes(ByteView(layout.base + entry.keyOffset, entry.unshared), key) < 0 {
-                low = middle &+ 1
-            } else {
-                high = middle
-            }
+        guard let position = try? IndexBlock(index.view)?.firstNotBefore(key, among: candidates) else {
+            throw indexCorrupt()
         }
-        return low
+        return position
     }
 
     @inline(__always)
-    func handle(at position: Int) throws(StorageError) -> BlockHandle {
-        if let handle = fences.handle(at: position) { return handle }
-        var entry = BlockEntry()
-        guard let layout = BlockLayout(index.view), entry.parse(layout.base, layout.restart(position), layout.limit),
-            let handle = BlockHandle(ByteView(layout.base + entry.valueOffset, entry.valueLength))
-        else { throw indexCorrupt() }
+    private func rootHandle(at position: Int) throws(StorageError) -> BlockHandle {
+        guard let handle = fences.handle(at: position) ?? (try? IndexBlock(index.view)?.handle(at: position)) else {
+            throw indexCorrupt()
+        }
+        return handle
+    }
+
+    private func firstBlock(ofPartition number: Int) -> Int {
+        number == 0 ? 0 : Int(properties.partitionEnds[number - 1])
+    }
+
+    private func partition(_ number: Int) throws(StorageError) -> IndexPartition {
+        guard let partition = try partition(number, memoryOnly: false) else { throw indexCorrupt() }
+        return partition
+    }
+
+    /// Returns a partition from the cache or the file; with `memoryOnly`, nil if that would wait for the disk.
+    @inline(never)
+    private func partition(_ number: Int, memoryOnly: Bool) throws(StorageError) -> IndexPartition? {
+        let (handle, type) = (try rootHandle(at: number), SSTableFormat.BlockType.partition)
+        let blockKey = BlockKey(uid: uid, offset: handle.offset)
+        var block = cachedBlock(blockKey)
+        if block == nil {
+            block = memoryOnly ? readInline(handle, type: type) : try blockFile.read(handle, type: type)
+            if let block { cache.insert(blockKey, block) }
+        }
+        guard let block else { return nil }
+        guard let partition = IndexPartition(block),
+            partition.blockCount == firstBlock(ofPartition: number + 1) - firstBlock(ofPartition: number)
+        else { throw corrupt(handle, "malformed partition \(number) of the index") }
+        return partition
+    }
+
+    /// The partition's first block whose index key is at or after `key`; the root says that it has such a block.
+    private func position(notBefore key: ByteView, in partition: IndexPartition) throws(StorageError) -> Int {
+        let found = partition.withIndex { try? $0.firstNotBefore(key, among: 0..<$0.count) }
+        guard let found, found < partition.blockCount else { throw indexCorrupt() }
+        return found
+    }
+
+    private func handle(at position: Int, in partition: IndexPartition) throws(StorageError) -> BlockHandle {
+        guard let handle = partition.withIndex({ try? $0.handle(at: position) }) else { throw indexCorrupt() }
         return handle
     }
 
@@ -222,63 +290,5 @@ final class SSTableReader: Sendable {
 
     private func indexCorrupt() -> StorageError {
         .corruption(file: path, length: size, what: "malformed index entries")
-    }
-}
-
-/// The last 64 bytes of a table.
-struct SSTableFooter {
-    let meta: BlockHandle
-    let index: BlockHandle
-    let filter: BlockHandle
-    let uid: UInt64
-    let blockCount: UInt32
-
-    init(_ file: any File, size: UInt64) throws(StorageError) {
-        guard size >= UInt64(SSTableFormat.headerSize + SSTableFormat.footerSize) else {
-            throw .corruption(file: file.path, length: size, what: "too short for a table")
-        }
-        let offset = size - UInt64(SSTableFormat.footerSize)
-        let bytes = try Self.read(file, offset, SSTableFormat.footerSize)
-        func require(_ holds: Bool, at field: Int, _ what: @autoclosure () -> String) throws(StorageError) {
-            guard !holds else { return }
-            let what = "footer: \(DecodingError.invalid(offset: field, what: what()))"
-            throw .corruption(file: file.path, offset: offset, length: UInt64(SSTableFormat.footerSize), what: what)
-        }
-        func handle(at field: Int) -> BlockHandle {
-            BlockHandle(offset: bytes.number(UInt64.self, at: field), length: bytes.number(UInt32.self, at: field + 8))
-        }
-        (meta, index, filter) = (handle(at: 0), handle(at: 12), handle(at: 24))
-        uid = bytes.number(UInt64.self, at: 36)
-        let version = bytes.number(UInt32.self, at: 44)
-        blockCount = bytes.number(UInt32.self, at: 48)
-        let magic = bytes.number(UInt64.self, at: 56)
-        try require(magic == SSTableFormat.footerMagic, at: 56, "footer magic \(hexadecimal(magic))")
-        try require(bytes.number(UInt32.self, at: 52) == SSTableChecksum.ofFooter(bytes), at: 52, "footer checksum")
-        try require(version == UInt32(SSTableFormat.version), at: 44, "format version \(version)")
-        try require([meta, index, filter].allSatisfy { $0.isInside(offset) }, at: 0, "a block outside the file")
-    }
-
-    /// Validates the table's 32-byte header.
-    static func checkHeader(_ file: any File, uid: UInt64) throws(StorageError) {
-        let bytes = try read(file, 0, SSTableFormat.headerSize)
-        guard bytes.number(UInt64.self, at: 0) == SSTableFormat.headerMagic,
-            bytes.number(UInt16.self, at: 8) == SSTableFormat.version,
-            bytes.number(UInt32.self, at: 12) == SSTableChecksum.ofHeader(bytes),
-            bytes.number(UInt64.self, at: 16) == uid
-        else {
-            throw .corruption(
-                file: file.path,
-                length: UInt64(SSTableFormat.headerSize),
-                what: "header does not match the footer"
-            )
-        }
-    }
-
-    static func read(_ file: any File, _ offset: UInt64, _ count: Int) throws(StorageError) -> [UInt8] {
-        var bytes = [UInt8](repeating: 0, count: count)
-        try bytes.withUnsafeMutableBufferPointer { (buffer) throws(StorageError) in
-            try file.readWhole(into: UnsafeMutableRawBufferPointer(buffer), at: offset)
-        }
-        return bytes
     }
 }

@@ -81,7 +81,7 @@ extension Paths {
     /// Throws a usage error with a hint if the path is a table, `CURRENT` or `node.yaml` rather than a log.
     private func refuseOthers(_ path: String) throws(ToolFailure) {
         let name = fileName(of: path)
-        if name.hasSuffix(".sst") {
+        if SSTableCheck.isTable(name) {
             throw ToolFailure(.usage, "\(path) is a table, not a log; use: sstdump verify \(path)")
         }
         guard name == "CURRENT" || name == "node.yaml" else { return }

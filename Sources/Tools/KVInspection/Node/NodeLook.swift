@@ -230,7 +230,7 @@ struct NodeLook {
 
     private func hasTables(_ tablet: String) -> Bool {
         // A listing error is reported when the tablet is read.
-        ((try? fileSystem.list(tablet)) ?? []).contains { $0.hasSuffix(".sst") }
+        ((try? fileSystem.list(tablet)) ?? []).contains(where: SSTableCheck.isTable)
     }
 
     private mutating func verifyTablets(_ group: GroupID, _ manifest: GroupManifestReport, _ offline: OfflineNodeLog?) {

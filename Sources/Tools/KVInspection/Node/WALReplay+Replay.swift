@@ -380,7 +380,7 @@ private struct ReplaySource {
     private func copy(_ source: Tablet, to directory: String) throws {
         guard let manifest = source.report.path else { return }
         let names =
-            source.report.tables.map(\.name)
+            source.report.files.map(\.name)
             + ["CURRENT", fileName(of: manifest)]
         for name in names { try fileSystem.copyFile(source.path + "/" + name, to: directory + "/" + name) }
         try fileSystem.synchronizeDirectory(directory)

@@ -19,7 +19,7 @@ extension Output {
         if let level = finding.level { file += ", level \(level)" }
         if let isLive = finding.isLive { file += isLive ? ", live" : ", not live" }
         line("file", file)
-        if !finding.isInputOutput {
+        if !finding.isInputOutput, finding.part != "value" {
             let part = finding.part.map { ", \($0)" } ?? ""
             line("bytes", "\(finding.offset)..<\(finding.offset &+ finding.length) (\(finding.length) bytes)\(part)")
         }

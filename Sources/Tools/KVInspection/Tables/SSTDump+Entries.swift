@@ -30,7 +30,7 @@ extension SSTDump {
 
     /// Prints the entries of the given tables and tablets in key order.
     package func entries(_ names: [String], _ selection: EntrySelection) throws(ToolFailure) -> ToolExit {
-        let targets = try paths.targets(names)
+        let targets = try paths.keyTargets(names)
         let from = try selection.from.map { text throws(ToolFailure) in try storedKey(text) }
         let to = try selection.to.map { text throws(ToolFailure) in try storedKey(text) }
         let counts = readAll(targets)
@@ -82,7 +82,10 @@ extension SSTDump {
         var fields = output.keyFields(entry.key)
         fields += [("sequence", .number(entry.sequence)), ("operation", .text(entry.isDeletion ? "delete" : "put"))]
         var text = "\(output.shownKey(entry.key))  @\(entry.sequence) \(entry.isDeletion ? "delete" : "put")"
-        if !entry.isDeletion {
+        if entry.isValueElsewhere {
+            fields.append(("lost", .flag(true)))
+            text += "  (its value is unreadable)"
+        } else if !entry.isDeletion {
             let about = row.description(output.keyFormat)
             fields += about.fields + [("valueBytes", .count(row.bytes.count))]
             text += " \(row.bytes.count) bytes" + about.text
@@ -131,7 +134,7 @@ extension SSTDump {
         key text: String,
         logDirectory: String? = nil
     ) throws(ToolFailure) -> ToolExit {
-        let targets = try paths.targets(names)
+        let targets = try paths.keyTargets(names)
         let key = try storedKey(text)
         var best: (entry: InspectedEntry, target: SSTableTarget)?
         var rangeSequence: UInt64 = 0

@@ -19,7 +19,7 @@ extension SSTDump {
     /// The verdict is returned instead of printed, so that the output can be imported. It warns if a node's log has
     /// newer entries.
     package func export(_ names: [String], _ host: ToolEnvironment) throws(ToolFailure) -> Verdict {
-        let targets = newestOfEachShard(try paths.targets(names))
+        let targets = newestOfEachShard(try paths.keyTargets(names))
         var merge = TargetMerge(targets, from: [TabletRows.userPrefix], to: [TabletRows.userEnd])
         let now = host.clock.wallMilliseconds
         var lookups: [String: TableLookup] = [:]

@@ -12,7 +12,7 @@ extension SSTDump {
         key text: String,
         logDirectory: String? = nil
     ) throws(ToolFailure) -> ToolExit {
-        let targets = try paths.targets(names)
+        let targets = try paths.keyTargets(names)
         let key = try storedKey(text)
         var traces: [(target: SSTableTarget, lines: [Trace])] = []
         for target in targets {
@@ -109,6 +109,13 @@ extension SSTDump {
             )
         }
         for (entry, _) in found {
+            guard !entry.isValueElsewhere else {
+                let fields: [(String, JSONValue)] = [
+                    ("sequence", .number(entry.sequence)), ("operation", .text("put")), ("lost", .flag(true)),
+                ]
+                traces.append(location.trace("@\(entry.sequence) put (its value is unreadable)", fields, isHit: true))
+                continue
+            }
             let row = StoredRow(key: key, value: entry.value, isRaw: output.showsRawKeys)
             let about = row.description(output.keyFormat)
             let what = entry.isDeletion ? "delete" : "put \(row.bytes.count) bytes" + about.text

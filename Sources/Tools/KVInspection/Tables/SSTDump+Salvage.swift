@@ -12,7 +12,7 @@ extension SSTDump {
         into directory: String,
         _ host: ToolEnvironment
     ) throws(ToolFailure) -> ToolExit {
-        let targets = try paths.targets(names)
+        let targets = try paths.keyTargets(names)
         guard targets.count(where: { $0.directory != nil }) <= 1 else {
             throw ToolFailure(
                 .usage,
@@ -90,6 +90,9 @@ extension SSTDump {
             output.note(
                 "in the key ranges of the unreadable blocks below, keys may be missing or stale, and deleted keys may reappear"
             )
+        }
+        if findings.contains(where: { $0.part == "value" }) {
+            output.note("the keys whose values are unreadable were left out; 'sstdump entries' marks them")
         }
         for table in targets.flatMap(\.tables) where table.inspector == nil {
             guard let expected = table.expected else { continue }

@@ -99,6 +99,7 @@ package struct SSTDump {
                 + " (term \(mark.appliedTerm)), revision \(mark.revision), sequence \(manifest.lastSequence)"
                 + (manifest.isClosed ? ", closed" : ", not closed cleanly")
         )
+        if !manifest.valueFiles.isEmpty { valueSummary(manifest) }
         if mark.flags.contains(.locked) { output.heading("locked: a transaction across groups has not finished here") }
         if let slots = mark.slots {
             let unclean = manifest.tables.count { $0.mayHoldRows(outside: slots, TabletRows.slots) }
@@ -116,6 +117,19 @@ package struct SSTDump {
             "history",
             [("after", .number(mark.history.start)), ("bytes", .number(mark.history.keptBytes))],
             "history: the changes after revision \(mark.history.start), \(mark.history.keptBytes) bytes"
+        )
+    }
+
+    private func valueSummary(_ manifest: ManifestReport) {
+        let (files, dead) = (manifest.valueFiles, manifest.deadBytes.values.reduce(0, &+))
+        let (bytes, all) = (files.reduce(UInt64(0)) { $0 &+ $1.size }, files.reduce(UInt64(0)) { $0 &+ $1.valueBytes })
+        output.row(
+            "valueFiles",
+            [
+                ("files", .count(files.count)), ("bytes", .number(bytes)), ("rawBytes", .number(all)),
+                ("deadBytes", .number(dead)),
+            ],
+            "\(Self.count(files.count, "value file")): \(bytes) bytes; \(dead) of their \(all) uncompressed bytes are garbage"
         )
     }
 
@@ -204,12 +218,27 @@ package struct SSTDump {
             output.heading("now:")
             output.table(
                 "table",
-                ["level", "table", "bytes", "entries", "deletions", "sequences", "smallest", "largest"],
+                [
+                    "level", "table", "bytes", "entries", "deletions", "sequences", "smallest", "largest", "format",
+                    "memory",
+                ],
                 manifest.tables.map { table in
                     [
                         .count(table.level), .text(table.name), .number(table.size), .number(table.entryCount),
                         .number(table.deletionCount), .text("\(table.sequenceMin)..\(table.sequenceMax)"),
-                        output.keyCell(table.smallest), output.keyCell(table.largest),
+                        output.keyCell(table.smallest), output.keyCell(table.largest), .number(table.formatVersion),
+                        .count(table.memoryBytes),
+                    ]
+                }
+            )
+            guard !manifest.valueFiles.isEmpty else { continue }
+            output.table(
+                "valueFile",
+                ["file", "bytes", "values", "rawBytes", "deadBytes"],
+                manifest.valueFiles.map { file in
+                    [
+                        .text(file.name), .number(file.size), .number(file.entryCount), .number(file.valueBytes),
+                        .number(manifest.deadBytes[file.number] ?? 0),
                     ]
                 }
             )
@@ -222,7 +251,9 @@ package struct SSTDump {
         var parts: [String] = []
         if edit.isSnapshot { parts.append("whole state") }
         parts += edit.removed.map { "-\($0)" }
-        parts += edit.added.map { "+\($0.number) (level \($0.level), \($0.size) bytes)" }
+        parts += edit.added.map {
+            "+\($0.number) (\($0.isValueFile ? "values" : "level \($0.level)"), \($0.size) bytes)"
+        }
         if let mark = edit.mark { parts.append("applied \(mark.appliedIndex) (term \(mark.appliedTerm))") }
         if let slots = edit.mark?.slots { parts.append("slots \(slots.lowerBound) to \(slots.upperBound - 1)") }
         if let sequence = edit.lastSequence { parts.append("sequence \(sequence)") }

@@ -16,7 +16,7 @@ struct SSTableLook {
     let isLive: Bool?
     var failure: InspectionFinding?
 
-    var level: Int? { expected?.level }
+    var level: Int? { expected.flatMap { $0.isValueFile ? nil : $0.level } }
 
     var findings: [InspectionFinding] {
         var findings = inspector?.findings ?? []
@@ -112,6 +112,21 @@ struct Paths {
         return targets.map { $0.ceding(to: targets) }
     }
 
+    /// Like `targets`, but for commands that read keys, which a value file alone cannot give.
+    ///
+    /// A shell wildcard often matches value files along with the tables, which find their values by themselves.
+    func keyTargets(_ paths: [String]) throws(ToolFailure) -> [SSTableTarget] {
+        let others = paths.filter { !SSTableCheck.isValueFile($0) }
+        if others.isEmpty, let path = paths.first {
+            let tablet = parentDirectory(of: path)
+            throw ToolFailure(
+                .usage,
+                "\(path) is a value file, whose keys are in the tables; specify the tablet: \(tablet)"
+            )
+        }
+        return try targets(others)
+    }
+
     /// If `path` is a CURRENT or MANIFEST-* file, returns its tablet's directory; otherwise nil.
     ///
     /// A shell wildcard often matches these files along with the tables.
@@ -193,12 +208,14 @@ struct Paths {
 
     func tablet(_ directory: String) -> SSTableTarget {
         let manifest = ManifestInspection.read(fileSystem, directory)
-        var tables = manifest.tables.map { look($0.path, $0, isLive: true, manifest) }
+        let values = InspectedValues(fileSystem, in: directory)
+        var tables = manifest.tables.map { look($0.path, $0, isLive: true, manifest, values) }
         if !manifest.findings.isEmpty {
             // The manifest is damaged, so also inspect the tables that its readable part does not list.
             let named = Set(manifest.tables.map(\.name))
-            for name in (try? fileSystem.list(directory)) ?? [] where name.hasSuffix(".sst") && !named.contains(name) {
-                tables.append(look(directory + "/" + name, nil, isLive: nil, manifest))
+            for name in (try? fileSystem.list(directory)) ?? [] where !named.contains(name) {
+                guard SSTableCheck.isTable(name), !SSTableCheck.isValueFile(name) else { continue }
+                tables.append(look(directory + "/" + name, nil, isLive: nil, manifest, values))
             }
         }
         return SSTableTarget(directory: directory, manifest: manifest, tables: tables)
@@ -211,7 +228,7 @@ struct Paths {
             return SSTableTarget(directory: nil, manifest: nil, tables: [look(path, nil, isLive: nil, manifest)])
         }
         let name = fileName(of: path)
-        let known = manifest.tables.first { $0.name == name }
+        let known = manifest.files.first { $0.name == name }
         let isLive: Bool? = known == nil && !manifest.findings.isEmpty ? nil : known != nil
         return SSTableTarget(directory: nil, manifest: nil, tables: [look(path, known, isLive: isLive, manifest)])
     }
@@ -220,10 +237,11 @@ struct Paths {
         _ path: String,
         _ expected: InspectedSSTable?,
         isLive: Bool?,
-        _ manifest: ManifestReport
+        _ manifest: ManifestReport,
+        _ values: InspectedValues? = nil
     ) -> SSTableLook {
         do throws(FileError) {
-            let inspector = try SSTableInspector(fileSystem, path: path, expected: expected)
+            let inspector = try SSTableInspector(fileSystem, path: path, expected: expected, values: values)
             return SSTableLook(path: path, inspector: inspector, expected: expected, isLive: isLive)
         } catch {
             var finding = InspectionFinding(unreadable: path, "\(error)")
@@ -254,7 +272,7 @@ extension [InspectionFinding] {
         if finding.isLive == false {
             return "nothing: the file is not live, and is removed when the tablet is next opened"
         }
-        if finding.file.hasSuffix(".sst") {
+        if SSTableCheck.isTable(finding.file) {
             return
                 "rebuild the node's data from its peers; to recover the readable keys, run: sstdump salvage \(directory) --into NEW_TABLET"
         }

@@ -7,33 +7,28 @@ final class TableLookup {
     private struct Table {
         let inspector: SSTableInspector
         /// The data blocks, each with an upper bound for its keys.
-        let blocks: [(block: InspectedBlock, bound: [UInt8])]
+        let blocks: [(bound: [UInt8], block: InspectedBlock)]
     }
 
     /// The cache is emptied when it exceeds this size.
     private static let cachedBytesMax = 4 << 20
 
     private let inspectors: [SSTableInspector]
-    private lazy var tables = inspectors.map(Self.table)
+    private lazy var tables = inspectors.map { Table(inspector: $0, blocks: $0.boundedDataBlocks()) }
     private lazy var ranges = inspectors.flatMap(\.ranges)
     private var cache: [SIMD2<Int>: [InspectedEntry]] = [:]
     private var cachedBytes = 0
 
     init(_ inspectors: [SSTableInspector]) { self.inspectors = inspectors }
 
-    /// The key's newest value; nil if the key is absent or deleted.
+    /// The key's newest value; nil if the key is absent or deleted, or if its value is lost.
     func value(of key: [UInt8]) -> [UInt8]? {
-        let newest = tables.indices.compactMap { entry(of: key, inTable: $0) }.max { $0.sequence < $1.sequence }
-        guard let newest, !newest.isDeletion else { return nil }
-        return ranges.contains { $0.sequence >= newest.sequence && $0.covers(key) } ? nil : newest.value
-    }
-
-    private static func table(_ inspector: SSTableInspector) -> Table {
-        let blocks = inspector.blocks.filter { $0.kind == .data }.compactMap { block in
-            // If the index is damaged, read the block to find its last key.
-            (block.separator ?? inspector.entries(of: block)?.last?.key).map { (block, $0) }
-        }
-        return Table(inspector: inspector, blocks: blocks)
+        let found = tables.indices.compactMap { number in entry(of: key, inTable: number).map { (number, $0) } }
+        guard let (number, newest) = found.max(by: { $0.1.sequence < $1.1.sequence }), !newest.isDeletion,
+            !ranges.contains(where: { $0.sequence >= newest.sequence && $0.covers(key) })
+        else { return nil }
+        let whole = tables[number].inspector.resolved(newest)
+        return whole.isValueElsewhere ? nil : whole.value
     }
 
     private func entry(of key: [UInt8], inTable number: Int) -> InspectedEntry? {

@@ -162,11 +162,16 @@ package struct BackupReader {
     private func likelyTables(in directory: String, for selection: KeySelection?) -> [String] {
         let everything = [(lower: [TabletRows.userPrefix], upper: [CollectionFormat.end])]
         let ranges = selection.flatMap { $0.isEverything ? nil : $0.ranges } ?? everything
-        return ManifestInspection.read(fileSystem, directory).tables.filter { table in
-            ranges.contains {
-                table.smallest.lexicographicallyPrecedes($0.upper) && !table.largest.lexicographicallyPrecedes($0.lower)
-            }
-        }.map(\.name)
+        let manifest = ManifestInspection.read(fileSystem, directory)
+        // A value file has keys from everywhere, so it is likely to be needed only if all keys are.
+        let valueFiles = selection?.isEverything == false ? [] : manifest.valueFiles.map(\.name)
+        return valueFiles
+            + manifest.tables.filter { table in
+                ranges.contains {
+                    table.smallest.lexicographicallyPrecedes($0.upper)
+                        && !table.largest.lexicographicallyPrecedes($0.lower)
+                }
+            }.map(\.name)
     }
 
     /// Turns the errors of the storage layers into a `BackupError`.

@@ -96,5 +96,5 @@ final class BorrowedTables: FileSystem {
 }
 
 extension BackupManifest.File {
-    var isTable: Bool { name.hasSuffix(".sst") }
+    var isTable: Bool { BackupManifest.isTable(name) }
 }

@@ -18,11 +18,13 @@ struct RestorePoint {
     /// Whether the data has an etcd keyspace, which needs its feature level too.
     private(set) var hasEtcd: Bool
     private var hasLongStrings: Bool
+    private let hasExtendedTables: Bool
     private(set) var warnings: [String]
     private(set) var history = StateHistory([], until: 0, replayed: [:])
 
     /// The feature level that the restored rows need.
     var featureLevel: UInt8 {
+        if hasExtendedTables { return FeatureLevel.extendedTables }
         if hasLongStrings { return FeatureLevel.longStrings }
         return hasEtcd ? FeatureLevel.etcd : hasRounds ? FeatureLevel.transactions : 0
     }
@@ -45,6 +47,7 @@ struct RestorePoint {
         let earliest = manifest.earliestCut
         (lastEntries, hasRounds, warnings) = (earliest, manifest.rounds != nil, manifest.warning.map { [$0] } ?? [])
         (hasEtcd, hasLongStrings) = (manifest.hasEtcd, manifest.hasLongStrings)
+        hasExtendedTables = manifest.hasExtendedTables
         guard let end, try !Self.isReached(end, by: manifest) else {
             // A backup without a tail does not depend on its log, which may be damaged.
             let hasTail = manifest.tail != nil || manifest.groups.contains { $0.tail?.index ?? 0 > $0.index }

@@ -87,7 +87,7 @@ struct TabletBuilder {
         let source = WorkingTablet.firstFolder(at: copied.paths[0])
         try fileSystem.createWhole(WorkingTablet.firstFolder(at: target.paths[0])) { folder in
             for name in target.route.tablet.files.map(\.name) {
-                if name.hasSuffix(".sst") {
+                if BackupManifest.isTable(name) {
                     try fileSystem.shareFile(source + "/" + name, to: folder + "/" + name)
                 } else {
                     try fileSystem.copyFile(source + "/" + name, to: folder + "/" + name)

@@ -37,7 +37,8 @@ extension EndToEnd {
                 var edge = try #require(LimitEdge.light.first { $0.name == "decimal sum" })
                 edge.paths = [.transaction, .transactionAcross, .transactionInSession, .script]
                 for node in cluster.nodes { try check([edge], RESPConnection(port: node.resp, within: 150)) }
-                #expect(metric("kv_feature_level", of: try cluster.node(1)) == 1)
+                let level = metric("kv_feature_level", of: try cluster.node(1))
+                #expect(level == 1)
             }
         }
 

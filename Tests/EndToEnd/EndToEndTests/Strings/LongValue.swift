@@ -75,7 +75,7 @@ extension TestCluster {
     private static func tableBytes(in folder: String) -> Int {
         // A file or folder that a compaction has just removed counts as empty.
         let tables = FileManager.default.enumerator(atPath: folder)?.compactMap { $0 as? String } ?? []
-        return tables.filter { $0.hasSuffix(".sst") }.reduce(0) { sum, path in
+        return tables.filter { $0.hasSuffix(".sst") || $0.hasSuffix(".blob") }.reduce(0) { sum, path in
             sum + ((try? FileManager.default.attributesOfItem(atPath: "\(folder)/\(path)"))?[.size] as? Int ?? 0)
         }
     }

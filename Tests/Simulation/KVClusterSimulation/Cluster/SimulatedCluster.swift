@@ -6,6 +6,7 @@ import KVOperations
 import KVReplication
 import KVRequests
 import KVSimulation
+import KVStorage
 import KVTransport
 import Logging
 
@@ -148,6 +149,9 @@ final class SimulatedCluster: @unchecked Sendable {
         settings.group.followersApplyInRuns = options.appliesInRuns
         settings.tablet.memtableBytes = 8 * 1024
         if let bytes = options.tableBytes { settings.tablet.tableBytes = bytes }
+        // Nodes 1 and 2 keep most strings in value files, and node 3 few, so that replicas differ in that.
+        if settings.node != NodeID(3) { settings.tablet.separatedBytesMin = 4 }
+        (settings.tablet.wholeIndexBytesMax, settings.tablet.partitionBytes) = (0, 64)
         settings.blockCacheBytes = options.usesLoops ? 0 : 256 * 1024
         settings.loopWorkMin = 1
         // Simulated turns are small, so only one node keeps the threshold of kvnode.
@@ -338,6 +342,10 @@ final class SimulatedCluster: @unchecked Sendable {
                 environment: environment,
                 log: logger(of: host)
             )
+            // Most runs stay at a low feature level. The seeds that expose planted bugs were recorded without this.
+            if options.bugs.isEmpty, settings.featureLevel >= FeatureLevel.extendedTables {
+                node.hostedReplica(of: .controller)?.tablets.first?.tablet.options.shared.writesExtendedTables = true
+            }
             let apply = onApply
             node.onApply = { [weak self, rounds, evictions, etcd] group, entry, payload in
                 apply(host.id, group, entry)

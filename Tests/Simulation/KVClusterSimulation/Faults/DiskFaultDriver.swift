@@ -1,5 +1,6 @@
 import KVBase
 import KVSimulation
+import KVStorage
 
 /// Injects disk errors, full disks and bit flips, and restarts stopped nodes as a supervisor would.
 // SENDABLE: the simulator runs in one thread.
@@ -96,7 +97,7 @@ final class DiskFaultDriver: @unchecked Sendable {
         let newestSegment = files.last { $0.hasSuffix(".log") }
         let cold = files.filter { path in
             // Tables are read sooner or later, but log segments only at a restart or for a lagging follower.
-            path.hasSuffix(".sst") || (path.hasSuffix(".log") && path != newestSegment && randomness.below(8) == 0)
+            SSTableCheck.isTable(path) || (path.hasSuffix(".log") && path != newestSegment && randomness.below(8) == 0)
         }
         guard !cold.isEmpty else { return }
         let path = cold[randomness.below(cold.count)]

@@ -69,7 +69,11 @@ struct RestoreAudit {
                 of: plan,
                 until: end
             )
-            plain.configure(host.id) { $0.shardCount = 8 }
+            plain.configure(host.id) {
+                $0.shardCount = 8
+                // A simulated node writes value files at any feature level, and that would raise the level.
+                ($0.tablet.separatedBytesMin, $0.tablet.wholeIndexBytesMax) = (.max, .max)
+            }
             plain.start(host.id)
         }
         try plain.run(for: .seconds(2))
@@ -77,8 +81,11 @@ struct RestoreAudit {
         let node = try plain.node(plain.leader(of: .controller))
         // Check the level first, because a request could raise it.
         let count = node.controllerState.shardMap?.shardCount ?? 0
-        guard try backup.folder.manifest().rounds == nil || node.clusterFeatureLevel == (count > 8 ? 11 : 8) else {
-            throw SimulationViolation("a restored cluster can finish its transactions", node.summary)
+        let manifest = try backup.folder.manifest()
+        let level = manifest.hasExtendedTables ? 14 : count > 8 ? 11 : 8
+        guard manifest.rounds == nil || node.clusterFeatureLevel == level else {
+            let detail = "level \(node.clusterFeatureLevel) instead of \(level); \(node.summary)"
+            throw SimulationViolation("a restored cluster can finish its transactions", detail)
         }
         if splitsAgain {
             // With more nodes than replicas, the driver may split other shards meanwhile.

@@ -44,7 +44,7 @@ import Testing
     @Test func `leaves the disk within half a minute, without further writes`() throws {
         let random = SeededRandomness(seed: 1)
         try put("k", (0..<2_000_000).map { _ in UInt8(truncatingIfNeeded: random.next()) })
-        func tableBytes() throws -> UInt64 { try group.tablets.flatMap(\.tablet.statistics.bytesPerLevel).reduce(0, +) }
+        func tableBytes() throws -> UInt64 { try group.tablets.map(\.tablet.statistics.fileBytes).reduce(0, +) }
         for hosted in try group.tablets { hosted.tablet.flush() }
         try placed.run(for: .seconds(5))
         #expect(try tableBytes() > 2_000_000)

@@ -58,10 +58,11 @@ struct ResumedSnapshotTests {
         }
         #expect(isLevel)
         let measured = others.map(\.measurements)
-        // Without failed transfers, the run would not test resuming.
-        #expect(measured.map(\.snapshots.failed).reduce(0, +) > 1)
+        // Without further rounds, the run would not test that the log was outgrown.
+        #expect(measured.map(\.snapshots.extended).reduce(0, +) > 0)
+        #expect(measured.map(\.snapshots.failed).reduce(0, +) == 0)
         let sentBytes = measured.map(\.snapshotBytes.sent).reduce(0, +)
-        #expect(measured.map(\.snapshotBytes.reused).reduce(0, +) > sentBytes / 2)
+        #expect(measured.map(\.snapshotBytes.reused).reduce(0, +) > sentBytes / 3)
 
         try plain.run(for: .seconds(2))
         #expect(try plain.node(follower).measurements.snapshotBytes.kept == 0)

@@ -6,7 +6,7 @@ import Testing
 @Suite("Splits in simulation")
 struct SplitSimulationTests {
     private static let bugs: [(PlantedBug, SplitRace, SplitInvariant)] = [
-        (.narrowsBeforeManifest, .powerLoss, .digestsAgree),
+        (.narrowsBeforeManifest, .powerLoss, .oneTablet),
         (.coversByShardNumber, .scanByOldMap, .covered),
         (.coversByShardNumber, .flushByOldMap, .covered),
         (.coversByShardNumber, .sessionByOldMap, .covered),

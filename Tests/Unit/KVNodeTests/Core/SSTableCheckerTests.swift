@@ -29,3 +29,29 @@ import Testing
     #expect(checkedBytes(atSecond: 402, rate: 1) == 0)
     #expect(checkedBytes(atSecond: 403, rate: 1 << 20) > 0)
 }
+
+@Test func `the check of tables resumes after a restart`() throws {
+    let harnesses = try (UInt64(1)...2).map { seed in
+        let harness = try TabletHarness(seed: seed) { ($0.compactsAutomatically, $0.values) = (false, nil) }
+        for _ in 0..<3 {
+            try harness.writeRandomly(ranges: false)
+            harness.tablet.flush()
+            harness.run()
+        }
+        return harness
+    }
+    let (world, domain) = (SimulatedWorld(seed: 1), SimulatedDomain("n1"))
+    let (workers, home) = (world.makeWorkerPool("pool", in: domain), world.makeScheduler("home", in: domain))
+    /// Starts a new checker, which checks one table in each step and takes a further step to leave a tablet.
+    func checkedBytes(steps: UInt64) -> UInt64 {
+        let checker = SSTableChecker(bytesPerSecond: 1, workers: workers, home: home, now: 0)
+        for step in 1...steps {
+            checker.tick(harnesses.map(\.tablet), now: step * 10_000_000_000_000)
+            _ = world.runUntilIdle()
+        }
+        return checker.checkedBytes
+    }
+    let all = harnesses.reduce(0) { $0 + $1.tablet.statistics.fileBytes }
+    #expect(checkedBytes(steps: 5) + checkedBytes(steps: 3) == all)
+    #expect(harnesses.allSatisfy { $0.tablet.resumedCheck() == nil })
+}

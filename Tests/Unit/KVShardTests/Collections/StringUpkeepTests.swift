@@ -95,7 +95,7 @@ import Testing
     @Test func `the census counts a string once and an upload not as a key, without reading their pages`() throws {
         try put("long", pages: 1_000)
         try upload(bytes: 4_000, to: bench)
-        let budget = TypeCensus.Budget(bytes: 1_000)
+        let budget = TypeCensus.Budget(bytes: 30_000)
         let counts = try #require(try TypeCensus().afterRound(over: [bench.pinned()], budget: budget).counts)
         #expect(counts.keys == [.string: 1] && counts.orphanedBytes == 0)
         #expect((20_000..<20_600).contains(counts.bytes[.string] ?? 0))

@@ -67,6 +67,19 @@ struct TypeCensusTests {
         #expect(try census.afterRound(over: [pinned[0]]).counts?.keys == [.set: 1])
     }
 
+    @Test func `after the first megabytes, the census of a quiet group reads only a little in each round`() throws {
+        try run(.sadd, ["s", "a"], shard: 0)
+        let value = String(repeating: "v", count: 64 << 10)
+        for number in 0..<256 { try bench.run { $0.put("k\(number)", value) } }
+        var (census, rounds) = (TypeCensus(), 0)
+        while census.counts == nil, rounds < 1_000 {
+            census = try census.afterRound(over: pinned)
+            rounds += 1
+        }
+        // Half of the 16 MiB are free, and each round earns another 128 KiB.
+        #expect((50...70).contains(rounds) && census.counts?.keys == [.string: 256, .set: 1])
+    }
+
     private static let elements = (0..<300).map { "element-\($0)" }
 
     private var pinned: [PinnedShard<MemoryRowStore>] { bench.applier.shards.map { $0.pin() } }

@@ -73,18 +73,21 @@ struct CleaningTests {
     }
 
     @Test func `the rows under the last prefix stay with their slot, and only the other half cleans them`() throws {
-        let bench = try SplitBench(adjust: Self.largeTables)
+        let bench = try SplitBench {
+            Self.largeTables(&$0)
+            $0.values = nil
+        }
         try bench.fill(kind: 5)
         let lower = bench.halves[0]
-        let tables = lower.tablet.currentView.version.allFiles.map(\.file.metadata)
+        let tables = lower.tablet.currentView.version.allTables.map(\.file.metadata)
         try bench.split(lower, at: 32)
         let upper = bench.halves[1]
         #expect(try TabletHarness.contents(upper.tablet).isEmpty)
         #expect(upper.tablet.foreignBytes >= 256 * 200 && lower.tablet.indivisibleBytes >= 256 * 200)
         bench.pass(60)
-        #expect(upper.tablet.currentView.version.allFiles.isEmpty)
+        #expect(upper.tablet.currentView.version.allTables.isEmpty)
         #expect(
-            lower.tablet.foreignBytes == 0 && lower.tablet.currentView.version.allFiles.map(\.file.metadata) == tables
+            lower.tablet.foreignBytes == 0 && lower.tablet.currentView.version.allTables.map(\.file.metadata) == tables
         )
         #expect(try TabletHarness.contents(lower.tablet).count == 256)
     }

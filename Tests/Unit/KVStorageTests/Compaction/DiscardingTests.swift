@@ -26,7 +26,7 @@ struct DiscardingTests {
     }
 
     private func hasTables(in directory: String) throws -> Bool {
-        try harness.disk.list(directory).contains { $0.hasSuffix(".sst") }
+        try harness.disk.list(directory).contains { SSTableCheck.isTable($0) }
     }
 
     @Test func `a released tablet drops its tables unread and keeps its mark`() throws {

@@ -67,7 +67,7 @@ struct FrugalCompactionTests {
         }
 
         func bytesOnDisk() throws -> Int {
-            try harness.disk.list("t").filter { $0.hasSuffix(".sst") }
+            try harness.disk.list("t").filter { SSTableFormat.isTable($0) }
                 .reduce(0) { try $0 + Int(harness.disk.size("t/" + $1)) }
         }
     }

@@ -8,7 +8,7 @@ import Testing
 struct ReclaimingTests {
     private func makeHarness(_ seed: UInt64, _ shared: SharedResources) throws -> TabletHarness {
         try TabletHarness(seed: seed) {
-            $0.shared = shared
+            ($0.shared, $0.values) = (shared, nil)
             $0.memtableBytes = 64 << 10
             $0.blockBytes = 1 << 10
             $0.tableBytes = 64 << 10
@@ -45,7 +45,7 @@ struct ReclaimingTests {
     }
 
     private func bytesOnDisk(_ harness: TabletHarness) throws -> UInt64 {
-        try harness.disk.list("t").filter { $0.hasSuffix(".sst") }
+        try harness.disk.list("t").filter { SSTableFormat.isTable($0) }
             .reduce(0) { try $0 + harness.disk.size("t/" + $1) }
     }
 
@@ -136,7 +136,7 @@ struct ReclaimingTests {
         let harness = try makeMixed()
         try set(Array(0..<count), toBytes: nil, harness)
         pass(25, harness)
-        let entries = harness.tablet.currentView.version.allFiles.reduce(0) { $0 + $1.file.metadata.entryCount }
+        let entries = harness.tablet.currentView.version.allTables.reduce(0) { $0 + $1.file.metadata.entryCount }
         #expect(entries == 4_000 - count && harness.tablet.firstUnflushedIndex == nil)
         let before = harness.tablet.statistics
         pass(60, harness)

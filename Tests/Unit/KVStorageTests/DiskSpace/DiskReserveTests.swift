@@ -125,7 +125,7 @@ struct DiskReserveTests {
         }
         full.flush()
         pass(2, harness)
-        #expect(try disk.list("t").filter { $0.hasSuffix(".sst") } == [])
+        #expect(try disk.list("t").filter { SSTableFormat.isTable($0) } == [])
         #expect(try harness.contents().isEmpty)
     }
 

@@ -33,7 +33,7 @@ struct BitFlipTests {
             let bits = min(content.count, 64 + (content.lastIndex { $0 != 0 } ?? 0)) * 8
             // Flip every 9th bit of small files and every 61st bit of tables; the prime stride hits every kind of
             // field.
-            let stride = path.hasSuffix(".sst") ? 61 : 9
+            let stride = SSTableFormat.isTable(path) ? 61 : 9
             for bit in Swift.stride(from: 0, to: bits, by: stride) {
                 let copy = disk.copy(seed: UInt64(bit))
                 copy.flipBit(bit, of: path)
@@ -72,7 +72,7 @@ struct BitFlipTests {
         #expect(whole.findings == [])
         #expect(whole.mark == harness.tablet.mark)
         #expect(whole.tableCount > 0 && whole.entryCount > 0)
-        let live = Set(harness.tablet.currentView.version.allFiles.map { SSTableFormat.name($0.file.metadata.number) })
+        let live = Set(harness.tablet.currentView.version.allFiles.map(\.file.metadata.name))
         for path in disk.allFiles() where live.contains(String(path.split(separator: "/").last ?? "")) {
             let bits = (disk.content(of: path)?.count ?? 0) * 8
             for bit in stride(from: 0, to: bits, by: 53) {

@@ -86,7 +86,7 @@ struct CrashSweepTests {
     private func checkFiles(_ harness: TabletHarness, _ operation: Int) throws {
         let version = harness.tablet.currentView.version
         let expected = Set(
-            version.allFiles.map { SSTableFormat.name($0.file.metadata.number) }
+            version.allFiles.map(\.file.metadata.name)
                 + ["CURRENT", ManifestFormat.name(harness.tablet.manifest.number)]
         )
         #expect(Set(try harness.disk.list("t")) == expected, "crash at \(operation)")

@@ -31,7 +31,7 @@ struct InspectionTests {
         for path in disk.allFiles() {
             let size = try #require(disk.content(of: path)).count
             // Corrupt every byte of the small files. In tables, corrupt the header, the footer and every seventh byte.
-            for byte in 0..<size where !path.hasSuffix(".sst") || byte < 80 || byte >= size - 90 || byte % 7 == 0 {
+            for byte in 0..<size where !SSTableFormat.isTable(path) || byte < 80 || byte >= size - 90 || byte % 7 == 0 {
                 disk.flipBit(byte * 8 + byte % 8, of: path)
                 defer { disk.flipBit(byte * 8 + byte % 8, of: path) }
                 let findings = TabletInspection.verify(disk, "t").findings

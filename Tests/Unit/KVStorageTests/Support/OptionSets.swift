@@ -28,6 +28,10 @@ struct OptionSet: Sendable, CustomTestStringConvertible {
             )
             $0 = usual
         },
+        OptionSet("no value files, no partitions") { $0.values = nil },
+        OptionSet("every value in a value file") { $0.separatedBytesMin = 1 },
+        OptionSet("value files, whole indexes") { $0.wholeIndexBytesMax = .max },
+        OptionSet("a partition for each block") { $0.partitionBytes = 1 },
         OptionSet("no compression") {
             $0.upperCodec = .none
             $0.bottomCodec = .none

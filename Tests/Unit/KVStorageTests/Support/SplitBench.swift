@@ -148,7 +148,7 @@ final class SplitBench {
     /// Counts the entries of other slots in the tables' files, including deletions and old versions.
     func storedForeignEntries(of half: Half) throws -> Int {
         var count = 0
-        for (_, file) in half.tablet.currentView.version.allFiles {
+        for (_, file) in half.tablet.currentView.version.allTables {
             let reader = try file.openReader()
             for block in 0..<reader.blockCount {
                 try reader.forEachEntry(inBlock: block, fillCache: false) { key, _, _ in

@@ -10,7 +10,7 @@ struct InlineReadTests {
 
     /// A tablet whose only key is in an open table, but not in the block cache.
     private func makeHarness(_ shared: SharedResources, valueBytes: Int = 40) throws -> TabletHarness {
-        let harness = try TabletHarness(seed: 1) { $0.shared = shared }
+        let harness = try TabletHarness(seed: 1) { ($0.shared, $0.values) = (shared, nil) }
         try harness.write { batch, _ in batch.put(Self.key, Array(repeating: 7, count: valueBytes)) }
         harness.tablet.flush()
         harness.run()

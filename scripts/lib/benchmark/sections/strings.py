@@ -74,7 +74,10 @@ def scattered(bed: Testbed, plan: Plan) -> Figures:
         expect(client.call(b"SETBIT", b"bits", b"%d" % offset, b"1"), ":0", "SETBIT")
     expect(client.call(b"BITCOUNT", b"bits"), f":{SCATTERED_BITS}", "BITCOUNT")
     cluster.kvctl("compact")
-    size = max(sum(table.stat().st_size for table in Path(node.data).rglob("*.sst")) for node in cluster.nodes)
+    size = max(
+        sum(file.stat().st_size for file in Path(node.data).rglob("*") if file.suffix in (".sst", ".blob"))
+        for node in cluster.nodes
+    )
     problem = "" if size else "the nodes wrote no tables"
     yield Figure("strings/space", "tables of one node", size / MIB, "MiB", f"{size:,} bytes", problem=problem)
     # Unlike the tables, this size does not profit from compression.

@@ -27,7 +27,7 @@ struct ApplyPipeline {
     private static let quarantineNanosecondsMin: UInt64 = 5_000_000_000
     private static let quarantineNanosecondsMax: UInt64 = 320_000_000_000
 
-    private var queue: Deque<Entry> = []
+    private(set) var queue: Deque<Entry> = []
     private var isBlocked = false
     /// Identifies the current wait.
     ///

@@ -127,7 +127,7 @@ extension GroupReplica {
                 }
             }
             if case .blocked(let load) = outcome {
-                block(load)
+                block(shards?.fetchingAhead(for: pipeline.queue) ?? load)
                 return false
             }
         } catch StorageError.memtablesFull {

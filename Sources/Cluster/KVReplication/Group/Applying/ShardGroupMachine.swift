@@ -15,6 +15,7 @@ package final class ShardGroupMachine: GroupStateMachine {
     package private(set) var activeTablets: [HostedTablet]
     private var applier: EntryApplier<Tablet>
     private var readPrefetch = ReadPrefetch()
+    private var fetchAhead = FetchAhead()
     private let readers: any WorkerPool
     private let preparers: any WorkerPool
     private let home: any Scheduler
@@ -146,7 +147,7 @@ package final class ShardGroupMachine: GroupStateMachine {
     package func version(of key: UnsafeRawBufferPointer, in slot: Slot, of shard: ShardID, _ epoch: Epoch) -> UInt64? {
         guard let machine = applier[shard], machine.serves(epoch), !machine.isLocked(slot) else { return nil }
         var version: UInt64?
-        let presence = try? machine.reader.withRow(key, true) { bytes in
+        let presence = try? machine.reader.withRow(key, wantsValue: false, true) { bytes, _ in
             if let row = try? StoredValue(bytes), row.expiresAt == 0, row.version > 0 { version = row.version }
         }
         return presence == .absent ? 0 : version
@@ -244,11 +245,24 @@ package final class ShardGroupMachine: GroupStateMachine {
             if wantsReplies { applier.forEachReply { ordinal, answer in reply(Int(ordinal), answer) } }
             if let results = applier.takeLargeResults() { preparers.release(results, after: home) }
             return .done
-        case .blocked(let missing): return .blocked { [self] resume in fetch(missing, resume) }
+        case .blocked(let missing):
+            fetchAhead.lacksRows = !missing.contains(where: \.isPrepared)
+            return .blocked { [self] resume in fetch(missing, resume) }
         case .stalled:
+            fetchAhead.lacksRows = false
             return .blocked { [home] resume in
                 _ = home.schedule(afterNanoseconds: Self.stallNanoseconds) { resume(nil) }
             }
+        }
+    }
+
+    /// After `apply` was blocked, returns a wait that reads ahead for `entries`; nil if that would not help.
+    func fetchingAhead(for entries: some Sequence<Entry>) -> ((@escaping @Sendable ((any Error)?) -> Void) -> Void)? {
+        guard let cache = tablets.first?.tablet.options.shared.blockCache else { return nil }
+        let rehearsals = fetchAhead.take(from: entries, coldReads: cache.coldReads, applier)
+        guard !rehearsals.isEmpty else { return nil }
+        return { [preparers, home] resume in
+            FetchAhead.run(rehearsals, on: preparers) { home.execute { resume(nil) } }
         }
     }
 
@@ -274,14 +288,14 @@ package final class ShardGroupMachine: GroupStateMachine {
     package func storedValue(of key: UnsafeRawBufferPointer, in shard: ShardID) -> WriteScale.Stored {
         guard let machine = applier[shard] else { return .bytes(0) }
         var stored = WriteScale.Stored.bytes(0)
-        let presence = try? machine.reader.withRow(key, true) { bytes in
+        let presence = try? machine.reader.withRow(key, wantsValue: false, true) { bytes, omitted in
             guard let row = try? StoredValue(bytes) else { return }
             if row.kind.isPagedString, let header = try? StringHeader(row.bytes) {
                 stored = .paged(length: header.length, storedBytes: header.storedBytes)
             } else if row.kind.isSpread, let (id, count) = try? CollectionFormat.summary(ofSpread: row.bytes) {
                 stored = .spread(count: count, elementBytes: max(row.bytes.count, machine.longPages.bytes(of: id)))
             } else {
-                stored = .bytes(row.bytes.count)
+                stored = .bytes(row.bytes.count + omitted)
             }
         }
         return presence == .needsDisk ? .assumed(min(machine.store.longValueBytes, Proposals.entryWeightMax)) : stored

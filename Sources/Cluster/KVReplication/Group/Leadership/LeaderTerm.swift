@@ -23,6 +23,7 @@ final class LeaderTerm {
     var plainWriteCredit = PlainWriteCredit()
     var coldKeySampling = ColdKeySampling()
     var locks: LockKeeper.State
+    var throttle = WriteThrottle()
     var splitPause = SplitPause()
     /// Nil unless the cluster has eviction rules.
     var eviction: GroupEviction?

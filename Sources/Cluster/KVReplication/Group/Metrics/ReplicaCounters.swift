@@ -6,6 +6,8 @@ struct ReplicaCounters: Sendable {
     var strayMessages: UInt64 = 0
     /// How many storage checks found that writes had to wait for flushes; a check runs at each tick and flush.
     var stalledTicks: UInt64 = 0
+    /// The total length of the pauses that `WriteThrottle` has ordered.
+    var throttledNanoseconds: UInt64 = 0
     var leaseReads: UInt64 = 0
     var readsPastSlowEntries: UInt64 = 0
     /// Linearizable reads that this replica has accepted as a follower.

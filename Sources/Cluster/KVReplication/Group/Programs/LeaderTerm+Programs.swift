@@ -37,7 +37,7 @@ extension LeaderTerm {
             return
         }
         let (applied, lastIndex) = (group.core.log.applied, group.core.log.lastIndex)
-        guard group.isLeader, !group.mayBeReplaced, takesWrites(in: group),
+        guard group.isLeader, !group.mayBeReplaced, takesWrites(in: group), !isThrottled(in: group),
             !pausesExecutor(in: group), !unloggedRounds.isFull, let shards = group.shards
         else { return }
         let continued = applied == lastIndex ? nil : trialOfLastEntry(in: group)

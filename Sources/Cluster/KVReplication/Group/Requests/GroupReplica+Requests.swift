@@ -44,6 +44,9 @@ extension GroupReplica {
         expirySweep.noteWrites(bytes: max(pendingWriteBytes, payload.count))
         catchUp()
         let proposed = try core.propose([ProposedEntry(kind: kind, time: time, payload: payload, group: id)])
+        if pressure.local.slowdown > 0 {
+            leaderTerm?.throttle.charge(bytes: payload.count, slowdown: pressure.local.slowdown)
+        }
         return (proposed.first, proposed.term)
     }
 

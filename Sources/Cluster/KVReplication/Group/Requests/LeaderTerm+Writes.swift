@@ -93,6 +93,23 @@ extension LeaderTerm {
         return group.core.transferTarget == nil
     }
 
+    /// Whether new writes must wait a moment, because compactions are behind.
+    @inline(__always)
+    func isThrottled(in group: GroupReplica) -> Bool {
+        if let nanoseconds = throttle.beginPause() { pause(for: nanoseconds, in: group) }
+        return throttle.isPausing
+    }
+
+    @inline(never)
+    private func pause(for nanoseconds: UInt64, in group: GroupReplica) {
+        group.counters.throttledNanoseconds += nanoseconds
+        _ = group.host.home.schedule(afterNanoseconds: nanoseconds) { [weak group, number] in
+            guard let group, let term = group.leaderTerm, term.number == number else { return }
+            term.throttle.endPause()
+            group.askForTurn()
+        }
+    }
+
     /// Proposes the turn's writes, unless the leader executor goes first.
     func advanceWrites(in group: GroupReplica) {
         guard group.executorHoldsWrites || continuesWithPlainWrites(in: group), !pausesExecutor(in: group) else {
@@ -109,7 +126,7 @@ extension LeaderTerm {
     ///
     /// Unless `isUrgent`, the newest batch keeps growing while `logWritesInFlightMax` log writes are in flight.
     func proposeWrites(in group: GroupReplica, isUrgent: Bool = false) {
-        guard !proposals.filling.isEmpty, takesWrites(in: group) else { return }
+        guard !proposals.filling.isEmpty, takesWrites(in: group), isUrgent || !isThrottled(in: group) else { return }
         let mayWrite = isUrgent || group.durability.writesInFlight < group.settings.logWritesInFlightMax
         while mayWrite || proposals.filling.count > 1 {
             guard let filled = proposals.takeFilled() else { return }

@@ -12,10 +12,11 @@ struct GroupCheckpoint: Sendable {
     /// Checkpoints all tablets at the applied index.
     ///
     /// Their memtables are sealed in this turn, then flushed, and the tables are linked into a new folder. `completion`
-    /// runs on the home scheduler.
+    /// runs on the home scheduler. `trails` has one trail for each tablet, if a later checkpoint may build on this one.
     static func create(
         of group: GroupReplica,
         named name: String,
+        following trails: [FlushTrail]? = nil,
         on workers: any WorkerPool,
         _ completion: @escaping @Sendable (Result<GroupCheckpoint, any Error>) -> Void
     ) {
@@ -53,8 +54,8 @@ struct GroupCheckpoint: Sendable {
         } catch {
             return completion(.failure(error))
         }
-        for hosted in tablets {
-            hosted.tablet.checkpoint(into: "\(folder)/\(hosted.shard)") { result in
+        for (position, hosted) in tablets.enumerated() {
+            hosted.tablet.checkpoint(into: "\(folder)/\(hosted.shard)", following: trails?[position]) { result in
                 if case .failure(let error) = result { collector.finish(error) } else { collector.finish(nil) }
             }
         }
@@ -72,8 +73,13 @@ struct GroupCheckpoint: Sendable {
             let files = try fileSystem.list(directory).map { file in
                 let path = directory + "/" + file
                 // Ignore a failure to read the table's id, because damage is detected later, when the table is sent.
-                let uid = SSTableCheck.isTable(file) ? try? SSTableCheck.uid(fileSystem, path) : nil
-                return SnapshotManifest.File(name: file, size: try fileSystem.size(path), tableUID: uid ?? 0)
+                let header = SSTableCheck.isTable(file) ? try? SSTableCheck.header(fileSystem, path) : nil
+                return SnapshotManifest.File(
+                    name: file,
+                    size: try fileSystem.size(path),
+                    tableUID: header?.uid ?? 0,
+                    isExtended: header?.isExtended == true
+                )
             }
             return SnapshotManifest.Part(shard: name.shard, epoch: name.epoch, files: files)
         }

@@ -5,6 +5,8 @@ struct StoragePressure {
         var isDiskFull = false
         /// Whether flushes have fallen behind; if so, the leader proposes no writes.
         var isBehind = false
+        /// How far compactions have fallen behind, from 0 to 1; the leader slows its writes accordingly.
+        var slowdown = 0.0
         /// Whether any tablet is read-only; such a tablet cannot add SSTables until its disk works again.
         var isReadOnly = false
         /// Whether any tablet is read-only, or must retry a flush or compaction.

@@ -14,6 +14,7 @@ package final class SharedResources: Sendable {
     /// Whether the disk that holds the log is full; the data may be on a different disk.
     private let isLogFull = Atomic<Bool>(false)
     private let isDiscarding = Atomic<Bool>(false)
+    private let isExtended = Atomic<Bool>(false)
     private let isSavingSpace = Atomic<Bool>(false)
     private let levelZero = Atomic<UInt64>(0)
     let scratches = ReadScratchPool()
@@ -75,6 +76,12 @@ package final class SharedResources: Sendable {
         set { isDiscarding.store(newValue, ordering: .relaxed) }
     }
 
+    /// Whether tablets may write value files and partitioned indexes, which older releases cannot read.
+    package var writesExtendedTables: Bool {
+        get { isExtended.load(ordering: .relaxed) }
+        set { isExtended.store(newValue, ordering: .relaxed) }
+    }
+
     /// Whether tablets compact more often to stay near the size of their live data; meant for use as a cache.
     package var savesSpace: Bool {
         get { isSavingSpace.load(ordering: .relaxed) }
@@ -100,6 +107,9 @@ package final class SharedResources: Sendable {
 
     func addTablet(_ count: Int) { tabletCount.add(count, ordering: .relaxed) }
 
+    /// The number of tablets that share these resources; at least 1.
+    var sharerCount: Int { max(1, tabletCount.load(ordering: .relaxed)) }
+
     /// Takes the blocks of removed tables out of the cache.
     func forgetBlocks(of uids: Set<UInt64>) { memory.noteFreed(blockCache.removeAll(of: uids)) }
 
@@ -108,10 +118,14 @@ package final class SharedResources: Sendable {
     /// Once three quarters of the budget are used, memtables of at least average size are sealed. Once the whole budget
     /// is used, the threshold drops to a quarter of the average. The reason is that readers may keep flushed memtables
     /// alive, which inflates the average.
-    func shouldSeal(_ bytes: Int) -> Bool {
+    ///
+    /// A tablet that `awaitsFlush` seals only once the budget is well exceeded. A further sealed memtable would free
+    /// nothing sooner, and a few of them would stall the group until that tablet's turn.
+    func shouldSeal(_ bytes: Int, awaitsFlush: @autoclosure () -> Bool = false) -> Bool {
         let used = memtableBytes
-        guard used > memtableBytesMax / 4 * 3 else { return false }
-        let share = used / max(1, tabletCount.load(ordering: .relaxed))
+        guard used > memtableBytesMax / 4 * 3, used - memtableBytesMax > memtableBytesMax / 4 || !awaitsFlush()
+        else { return false }
+        let share = used / sharerCount
         return bytes >= (used >= memtableBytesMax ? share / 4 : share)
     }
 

@@ -41,6 +41,7 @@ package final class BlockCache: Sendable {
     private let capacity: Atomic<Int>
     private let inlineReadsLeft = Atomic<Int>(0)
     private let inlineReadCount = Atomic<UInt64>(0)
+    private let coldReadCount = Atomic<UInt64>(0)
 
     /// The maximum total size of the cached blocks, in bytes.
     package var bytesMax: Int { capacity.load(ordering: .relaxed) }
@@ -116,6 +117,11 @@ package final class BlockCache: Sendable {
 
     /// The number of blocks read directly from the page cache, without a worker.
     package var inlineReads: UInt64 { inlineReadCount.load(ordering: .relaxed) }
+
+    func countColdRead() { coldReadCount.add(1, ordering: .relaxed) }
+
+    /// How often an event loop has found that not even the page cache has a block.
+    package var coldReads: UInt64 { coldReadCount.load(ordering: .relaxed) }
 
     /// Evicts the blocks of these files, and returns their total size.
     func removeAll(of uids: Set<UInt64>) -> Int {

@@ -14,6 +14,8 @@ package final class SSTableCache: Sendable {
     package let bytesMax: Int
     private let hasSpareDescriptors: @Sendable () -> Bool
     private let ring = Mutex(Ring())
+    /// The memory that all tables would need if they were open.
+    private let expectedBytes = Atomic<Int>(0)
 
     private struct Ring {
         private(set) var residents: [Resident] = []
@@ -87,6 +89,16 @@ package final class SSTableCache: Sendable {
                 ring.remove(candidate)
             }
         }
+    }
+
+    /// Counts the index and filter of a table that has come to exist; negative if it has gone.
+    func expect(indexBytes: Int) { expectedBytes.add(indexBytes, ordering: .relaxed) }
+
+    /// Whether there is memory to keep the index and filter of a new table whole, which makes lookups faster.
+    ///
+    /// The last level is the first to go without, because it has most of the data and the fewest lookups per byte.
+    func hasRoomForWholeIndex(isBottom: Bool) -> Bool {
+        expectedBytes.load(ordering: .relaxed) < bytesMax / 4 * (isBottom ? 1 : 3)
     }
 
     /// Closes a table that no longer exists.

@@ -21,12 +21,18 @@ package struct InspectedSSTable: Equatable, Sendable {
     /// The number of point deletions.
     package var deletionCount: UInt64 { metadata.tombstoneCount }
     package var rangeCount: UInt64 { metadata.rangeCount }
-    package var name: String { SSTableFormat.name(metadata.number) }
+    package var name: String { metadata.name }
+    package var isValueFile: Bool { metadata.isValueFile }
+    /// For a value file, the total length of its values; for a table, that of the values that it refers to.
+    package var valueBytes: UInt64 { metadata.valueBytes }
+    package var formatVersion: UInt64 { UInt64(metadata.version) }
+    /// The memory that the file needs while it is open; an estimate if an older release wrote it.
+    package var memoryBytes: Int { metadata.estimatedIndexBytes }
 
     init(_ metadata: SSTableMetadata, level: Int, in directory: String) {
         self.level = level
         self.metadata = metadata
-        path = directory + "/" + SSTableFormat.name(metadata.number)
+        path = directory + "/" + metadata.name
     }
 
     /// Whether the table may hold rows outside `slots`, which a split has left behind.
@@ -36,6 +42,6 @@ package struct InspectedSSTable: Equatable, Sendable {
 
     /// Whether `key` lies within the table's key range.
     package func mayHold(_ key: [UInt8]) -> Bool {
-        compareKeys(metadata.smallest, key) <= 0 && !metadata.endsBefore(key)
+        !isValueFile && compareKeys(metadata.smallest, key) <= 0 && !metadata.endsBefore(key)
     }
 }

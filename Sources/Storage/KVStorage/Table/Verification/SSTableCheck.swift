@@ -3,21 +3,31 @@ import KVLog
 
 /// Verifies a table's checksums without decoding its entries.
 package enum SSTableCheck {
-    /// Whether this file name is the name of an SSTable.
-    package static func isTable(_ name: String) -> Bool { name.hasSuffix(".sst") }
+    /// Whether this file name is the name of an SSTable; a value file is one too.
+    package static func isTable(_ name: String) -> Bool { SSTableFormat.isTable(name) }
+
+    package static func isValueFile(_ name: String) -> Bool { name.hasSuffix(SSTableFormat.valueFileSuffix) }
 
     /// Reads a table's random 64-bit id; two files with the same id are the same table.
     ///
     /// Call it on a worker.
     /// - Throws: `corruption` if the header is damaged, `file` if it cannot be read.
     package static func uid(_ fileSystem: any FileSystem, _ path: String) throws(StorageError) -> UInt64 {
+        try header(fileSystem, path).uid
+    }
+
+    /// Like `uid`, but also tells whether the table has partitions or references to value files.
+    package static func header(
+        _ fileSystem: any FileSystem,
+        _ path: String
+    ) throws(StorageError) -> (uid: UInt64, isExtended: Bool) {
         let file: any File
         do throws(FileError) { file = try fileSystem.open(path, .read) } catch { throw .file(error) }
         defer { file.close() }
         let header = try SSTableFooter.read(file, 0, SSTableFormat.headerSize)
         let uid = header.number(UInt64.self, at: 16)
         try SSTableFooter.checkHeader(file, uid: uid)
-        return uid
+        return (uid, header.number(UInt16.self, at: 8) > SSTableFormat.version)
     }
 
     /// Verifies the header, every block and the footer.
@@ -33,7 +43,7 @@ package enum SSTableCheck {
         } catch { throw .file(error) }
         defer { file.close() }
         let footer = try SSTableFooter(file, size: size)
-        try SSTableFooter.checkHeader(file, uid: footer.uid)
+        try SSTableFooter.checkHeader(file, uid: footer.uid, version: footer.version)
         let end = size - UInt64(SSTableFormat.footerSize)
         var offset = UInt64(SSTableFormat.headerSize)
         while offset < end {

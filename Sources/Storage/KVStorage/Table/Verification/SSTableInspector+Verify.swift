@@ -12,7 +12,8 @@ extension SSTableInspector {
     /// Verifies every data block, and adds any problems to `findings`.
     ///
     /// It checks checksums and entry order, and that the index, filter, bounds and counts agree with the entries.
-    package func verify() -> SSTableCounts {
+    /// `visit` gets each readable entry.
+    package func verify(visit: (InspectedEntry) -> Void = { _ in }) -> SSTableCounts {
         var counts = SSTableCounts()
         var last: InspectedEntry?
         var lostBlocks = 0
@@ -21,6 +22,7 @@ extension SSTableInspector {
                 lostBlocks += 1
                 continue
             }
+            entries.forEach(visit)
             counts.blocks += 1
             counts.entries += UInt64(entries.count)
             for entry in entries {
@@ -74,9 +76,7 @@ extension SSTableInspector {
         if let before, compareKeys(entry.key, before) <= 0 {
             return "a key cannot be found through the index: it does not sort after the previous block's index key"
         }
-        if let filter, !entry.key.withView({ filter.mayContain(hashKey($0)) }) {
-            return "the filter excludes a key that the table holds"
-        }
+        if filterMayContain(entry.key) == false { return "the filter excludes a key that the table holds" }
         return nil
     }
 
@@ -88,12 +88,17 @@ extension SSTableInspector {
         return blocks[index].separator
     }
 
-    /// Measures the Bloom filter's false-positive rate; nil if the filter is unreadable.
-    package func filterFalsePositiveRate() -> Double? { filter?.falsePositiveRate() }
+    /// Measures the Bloom filter's false-positive rate; nil if the filter is unreadable, or the file has none.
+    package func filterFalsePositiveRate() -> Double? {
+        let rate = (partitions.isEmpty ? filter : partitions[partitions.count / 2].filter)?.falsePositiveRate()
+        return rate == 1 ? nil : rate
+    }
 
     /// Whether the Bloom filter reports that the table may contain this key; nil if the filter is unreadable.
     package func filterMayContain(_ key: [UInt8]) -> Bool? {
-        filter.map { f in key.withView { f.mayContain(hashKey($0)) } }
+        let position = partitions.partitionPoint { compareKeys($0.separator, key) >= 0 }
+        let filter = position < partitions.count ? partitions[position].filter : filter
+        return filter.map { filter in key.withView { filter.mayContain(hashKey($0)) } }
     }
 
     /// The table's properties by name; empty if they are unreadable.
@@ -101,7 +106,7 @@ extension SSTableInspector {
         guard let properties else { return [] }
         let reason = SSTableReason(rawValue: properties.reason).map { "\($0)" } ?? "reason \(properties.reason)"
         let codec = properties.codecLevel == 0 ? "none" : "zstd \(Int64(clamping: properties.codecLevel) - 100)"
-        let rows: [(name: String, value: PropertyValue)] = [
+        var rows: [(name: String, value: PropertyValue)] = [
             ("entries", .number(properties.entryCount)), ("keys", .number(properties.keyCount)),
             ("deletions", .number(properties.tombstoneCount)), ("rangeDeletions", .number(properties.rangeCount)),
             ("keyBytes", .number(properties.rawKeyBytes)), ("valueBytes", .number(properties.rawValueBytes)),
@@ -111,6 +116,10 @@ extension SSTableInspector {
             ("smallest", .key(properties.smallest)), ("largest", .key(properties.largest)),
             ("largestIsExclusive", .flag(properties.largestIsExclusive)),
         ]
+        if properties.separatedBytes > 0 { rows.append(("bytesInValueFiles", .number(properties.separatedBytes))) }
+        if !properties.partitionEnds.isEmpty {
+            rows.append(("partitions", .number(UInt64(properties.partitionEnds.count))))
+        }
         guard let index = properties.expiryIndex else { return rows }
         return rows + [("expiryIndexBytes", .number(UInt64(index.pages.reduce(0) { $0 + $1.bytes.count })))]
     }

@@ -2,66 +2,6 @@ import KVBase
 package import KVEnvironment
 import KVLog
 
-/// An entry of a table as it is stored.
-package struct InspectedEntry: Equatable, Sendable {
-    /// The stored key.
-    package var key: [UInt8]
-    package var sequence: UInt64
-    package var isDeletion: Bool
-    /// The stored value; empty for a deletion.
-    package var value: [UInt8]
-
-    package init(key: [UInt8], sequence: UInt64, isDeletion: Bool, value: [UInt8]) {
-        self.key = key
-        self.sequence = sequence
-        self.isDeletion = isDeletion
-        self.value = value
-    }
-}
-
-/// A deletion of every key in `start ..< end` that is older than `sequence`.
-package struct InspectedRange: Equatable, Sendable {
-    /// The first key.
-    package var start: [UInt8]
-    /// The exclusive end.
-    package var end: [UInt8]
-    package var sequence: UInt64
-
-    package init(start: [UInt8], end: [UInt8], sequence: UInt64) {
-        self.start = start
-        self.end = end
-        self.sequence = sequence
-    }
-}
-
-package struct InspectedBlock: Equatable, Sendable {
-    package enum Kind: UInt8, Sendable {
-        case data = 1
-        case index = 2
-        case filter = 3
-        case meta = 4
-        case ranges = 5
-    }
-    package var kind: Kind
-    /// The block's zero-based index among the blocks of the same kind.
-    package var number: Int
-    /// The block's byte offset in the file.
-    package var offset: UInt64
-    /// The block's size in bytes, including its header.
-    package var length: UInt32
-    /// For a data block, its index key, which is at or after its last key; nil if the index is unreadable.
-    package var separator: [UInt8]?
-
-    init(_ kind: Kind, _ handle: BlockHandle, number: Int = 0, separator: [UInt8]? = nil) {
-        (self.kind, self.number, self.separator) = (kind, number, separator)
-        (offset, length) = (handle.offset, handle.length)
-    }
-
-    var handle: BlockHandle { BlockHandle(offset: offset, length: length) }
-
-    package var name: String { kind == .data ? "data block \(number)" : "\(kind) block" }
-}
-
 /// Reads a possibly damaged table for the offline tools, and records each unreadable part as a finding.
 ///
 /// 1. The initializer reads the header, footer, index, filter, ranges and properties.
@@ -90,17 +30,25 @@ package final class SSTableInspector {
     let expected: InspectedSSTable?
     private(set) var properties: SSTableProperties?
     private(set) var filter: BloomView?
+    /// The filter and the last index key of each partition; empty unless all partitions are readable.
+    private(set) var partitions: [(separator: [UInt8], filter: BloomView)] = []
+    private let values: InspectedValues
+    /// The origins of the values that could not be read; each gets one finding.
+    /// For each origin, the position of its finding and the values that were not found.
+    private var lostValues: [UInt64: (finding: Int, ordinals: Set<Int>)] = [:]
     private let scratches = ReadScratchPool()
 
     /// Opens the table at `path`.
     ///
-    /// `expected` is the manifest's description of the table.
+    /// `expected` is the manifest's description of the table. The tables of one tablet should share `values`.
     /// - Throws: if the file cannot be opened, or its size cannot be read.
     package init(
         _ fileSystem: any FileSystem,
         path: String,
-        expected: InspectedSSTable? = nil
+        expected: InspectedSSTable? = nil,
+        values: InspectedValues? = nil
     ) throws(FileError) {
+        self.values = values ?? InspectedValues(fileSystem, in: parentDirectory(of: path))
         self.path = path
         self.expected = expected
         file = try fileSystem.open(path, .read)
@@ -128,7 +76,7 @@ package final class SSTableInspector {
             return
         }
         let footer = readFooter()
-        readHeader(footer?.uid)
+        readHeader(footer)
         uid = footer?.uid ?? uid ?? expected?.metadata.uid
         if let uid, let expected, expected.metadata.uid != uid {
             add(
@@ -163,21 +111,23 @@ package final class SSTableInspector {
         }
     }
 
-    private func readHeader(_ footerUID: UInt64?) {
+    private func readHeader(_ footer: SSTableFooter?) {
         guard let bytes = read(0, SSTableFormat.headerSize) else { return }
         let magic = bytes.number(UInt64.self, at: 0)
         let stored = bytes.number(UInt32.self, at: 12)
         let found = SSTableChecksum.ofHeader(bytes)
         let headerUID = bytes.number(UInt64.self, at: 16)
+        let version = bytes.number(UInt16.self, at: 8)
         var problem: String?
         if magic != SSTableFormat.headerMagic {
             problem = "magic \(hexadecimal(magic)), expected \(hexadecimal(SSTableFormat.headerMagic))"
         } else if stored != found {
             problem = "header checksum \(hexadecimal(UInt64(found))), stored \(hexadecimal(UInt64(stored)))"
-        } else if bytes.number(UInt16.self, at: 8) != SSTableFormat.version {
-            problem =
-                "format version \(bytes.number(UInt16.self, at: 8)); this program reads version \(SSTableFormat.version)"
-        } else if let footerUID, footerUID != headerUID {
+        } else if !SSTableFormat.versions.contains(version) {
+            problem = "format version \(version); this program reads up to version \(SSTableFormat.extendedVersion)"
+        } else if let footer, footer.version != UInt32(version) {
+            problem = "format version \(version), the footer says \(footer.version)"
+        } else if let footerUID = footer?.uid, footerUID != headerUID {
             problem = "uid \(hexadecimal(headerUID)), the footer says \(hexadecimal(footerUID))"
         }
         guard let problem else {
@@ -216,20 +166,69 @@ package final class SSTableInspector {
         } else if properties != nil {
             knowsRanges = true
         }
-        guard let raw = content(of: index) else { return false }
-        guard let entries = parse(raw.view) else {
-            add(index, "its entries are malformed")
-            return false
-        }
-        for (number, entry) in entries.enumerated() {
-            guard let handle = entry.value.withView({ BlockHandle($0) }), handle.isInside(size) else {
-                add(index, "entry \(number) does not point to a block inside the file")
-                return false
+        guard let raw = content(of: index), var listed = list(IndexBlock(raw.view), in: index) else { return false }
+        withExtendedLifetime(raw) {}
+        if isPartitioned(firstListed: listed.first?.handle) {
+            let parts = listed.enumerated().map {
+                InspectedBlock(.partition, $1.handle, number: $0, separator: $1.separator)
             }
-            found.append(InspectedBlock(.data, handle, number: number, separator: entry.key))
+            guard let entries = readPartitions(parts) else { return false }
+            (found, listed) = (found + parts, entries)
         }
+        found += listed.enumerated().map { InspectedBlock(.data, $1.handle, number: $0, separator: $1.separator) }
         blocks = found.ordered { $0.offset < $1.offset }
         return true
+    }
+
+    private typealias Listed = (separator: [UInt8], handle: BlockHandle)
+
+    /// Decodes the index in `block`; if it is malformed, records a finding and returns nil.
+    private func list(_ index: IndexBlock?, in block: InspectedBlock) -> [Listed]? {
+        var listed: [Listed] = []
+        for number in 0..<(index?.count ?? 1) {
+            guard let entry = try? index?.entry(at: number) else {
+                add(block, "its entries are malformed")
+                return nil
+            }
+            guard let handle = BlockHandle(entry.handle), handle.isInside(size) else {
+                add(block, "entry \(number) does not point to a block inside the file")
+                return nil
+            }
+            listed.append((entry.separator.array, handle))
+        }
+        return listed
+    }
+
+    /// Without the properties, the type of the first block that the index lists must tell.
+    private func isPartitioned(firstListed handle: BlockHandle?) -> Bool {
+        properties.map { !$0.partitionEnds.isEmpty }
+            ?? (handle.flatMap { read($0.offset, 1) } == [SSTableFormat.BlockType.partition])
+    }
+
+    /// Returns the data blocks that the partitions list; nil if any partition is unreadable.
+    private func readPartitions(_ parts: [InspectedBlock]) -> [Listed]? {
+        var (listed, ends, filters) = ([Listed](), [UInt32](), partitions)
+        for part in parts {
+            guard let raw = content(of: part) else { continue }
+            guard let partition = IndexPartition(raw) else {
+                add(part, "not a partition: \(raw.count) bytes")
+                continue
+            }
+            guard let entries = partition.withIndex({ list($0, in: part) }) else { continue }
+            guard let separator = part.separator, entries.last?.separator == separator else {
+                add(part, "its last key differs from its key in the index")
+                continue
+            }
+            listed += entries
+            ends.append(UInt32(clamping: listed.count))
+            filters.append((separator, partition.filter))
+        }
+        guard filters.count == parts.count else { return nil }
+        if let properties, properties.partitionEnds != ends {
+            add(0, size, "the partitions do not have the numbers of blocks that the properties say", part: "file")
+        }
+        partitions = filters
+        return listed
     }
 
     private func readFilter(_ block: InspectedBlock) {
@@ -268,7 +267,7 @@ package final class SSTableInspector {
             let block = InspectedBlock(kind, handle, number: number)
             blocks.append(block)
             switch kind {
-            case .data, .index: break
+            case .data, .index, .partition: break
             case .filter: if filter == nil { readFilter(block) }
             case .meta: if properties == nil { readMeta(block) }
             case .ranges: if ranges.isEmpty { readRanges(block) }
@@ -339,6 +338,8 @@ package final class SSTableInspector {
     }
 
     /// The entries of a data block, oldest version last; if it is unreadable, records a finding and returns nil.
+    ///
+    /// This reads no value file; see `resolved`.
     package func entries(of block: InspectedBlock) -> [InspectedEntry]? {
         guard let raw = content(of: block) else { return nil }
         guard let entries = parse(raw.view) else {
@@ -348,6 +349,25 @@ package final class SSTableInspector {
         return entries
     }
 
+    /// Returns the entry with its whole value; if its value file lacks it, records a finding and returns it unchanged.
+    package func resolved(_ entry: InspectedEntry) -> InspectedEntry {
+        guard let (id, length) = entry.reference else { return entry }
+        switch values.value(id, of: entry.key, length: length) {
+        case .success(let value):
+            return InspectedEntry(key: entry.key, sequence: entry.sequence, isDeletion: false, value: value)
+        case .failure(var finding):
+            let position = lostValues[id.origin]?.finding ?? findings.count
+            lostValues[id.origin, default: (position, [])].ordinals.insert(id.ordinal)
+            (finding.firstKey, finding.lastKey) = (entry.key, entry.key)
+            if position == findings.count { findings.append(finding) }
+            if compareKeys(entry.key, findings[position].firstKey ?? []) < 0 { findings[position].firstKey = entry.key }
+            if compareKeys(entry.key, findings[position].lastKey ?? []) > 0 { findings[position].lastKey = entry.key }
+            let count = lostValues[id.origin]?.ordinals.count ?? 1
+            findings[position].lost = count == 1 ? "the value of this key" : "the values of \(count) keys in this range"
+            return entry
+        }
+    }
+
     private func parse(_ raw: ByteView) -> [InspectedEntry]? {
         var cursor = BlockCursor()
         defer { cursor.destroy() }
@@ -355,14 +375,17 @@ package final class SSTableInspector {
         cursor.seekToFirst()
         var entries: [InspectedEntry] = []
         while cursor.isValid {
-            entries.append(
-                InspectedEntry(
-                    key: cursor.key.array,
-                    sequence: EntryTag.sequence(cursor.tag),
-                    isDeletion: EntryTag.kind(cursor.tag) != WriteKind.put,
-                    value: cursor.value.array
-                )
+            var entry = InspectedEntry(
+                key: cursor.key.array,
+                sequence: EntryTag.sequence(cursor.tag),
+                isDeletion: !EntryTag.holdsValue(cursor.tag),
+                value: cursor.value.array
             )
+            if EntryTag.isSeparated(cursor.tag) {
+                guard let reference = ValueReference(cursor.value) else { return nil }
+                (entry.value, entry.reference) = (reference.head.array, (reference.id, reference.length))
+            }
+            entries.append(entry)
             cursor.next()
         }
         return cursor.isCorrupt ? nil : entries

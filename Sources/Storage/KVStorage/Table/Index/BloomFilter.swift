@@ -10,11 +10,14 @@ enum BloomFilter {
     static let trailerBytes = 8
 
     /// Builds a Bloom filter from key hashes, and appends it to `buffer`.
-    static func build(_ hashes: KeyHashes, into buffer: GrowBuffer) {
-        let lines = max(1, (hashes.count * bitsPerKey + 511) / 512)
+    ///
+    /// If `keys` is given, the filter has only the hashes at these positions.
+    static func build(_ hashes: KeyHashes, keys: Range<Int>? = nil, into buffer: GrowBuffer) {
+        let keys = keys ?? 0..<hashes.count
+        let lines = max(1, (keys.count * bitsPerKey + 511) / 512)
         let bytes = buffer.appendUninitialized(lines * lineBytes)
         bytes.initializeMemory(as: UInt8.self, repeating: 0, count: lines * lineBytes)
-        for piece in hashes.pieces {
+        for piece in hashes.pieces(keys) {
             for hash in piece {
                 let line = bytes + lineOffset(hash, UInt32(truncatingIfNeeded: lines))
                 var state = UInt32(truncatingIfNeeded: hash)
@@ -28,6 +31,13 @@ enum BloomFilter {
         }
         buffer.append(littleEndian: UInt32(truncatingIfNeeded: lines))
         buffer.append(littleEndian: UInt32(truncatingIfNeeded: probes))
+    }
+
+    /// Appends a filter without probes, which every key passes.
+    static func buildOpen(into buffer: GrowBuffer) {
+        buffer.appendUninitialized(lineBytes).initializeMemory(as: UInt8.self, repeating: 0, count: lineBytes)
+        buffer.append(littleEndian: UInt32(1))
+        buffer.append(littleEndian: UInt32(0))
     }
 
     /// Whether the filter may hold a key with this hash.
@@ -73,7 +83,14 @@ struct KeyHashes {
         last.reserveCapacity(Self.pieceCount)
     }
 
-    var pieces: [[UInt64]] { full + [last] }
+    /// The hashes at these positions.
+    func pieces(_ positions: Range<Int>) -> [ArraySlice<UInt64>] {
+        guard let end = positions.last else { return [] }
+        return (positions.lowerBound / Self.pieceCount...end / Self.pieceCount).map { number in
+            let (piece, start) = (number < full.count ? full[number] : last, number * Self.pieceCount)
+            return piece[(positions.lowerBound - start..<positions.upperBound - start).clamped(to: piece.indices)]
+        }
+    }
 }
 
 struct BloomView {
@@ -85,9 +102,10 @@ struct BloomView {
 
     var byteCount: Int { raw.count }
 
-    init(_ raw: Block) throws(Malformed) {
-        guard raw.count >= BloomFilter.trailerBytes else { throw Malformed(what: "filter too short") }
-        let trailer = raw.count - BloomFilter.trailerBytes
+    /// Reads the filter that fills `raw`, or its first `count` bytes.
+    init(_ raw: Block, count: Int? = nil) throws(Malformed) {
+        let trailer = (count ?? raw.count) - BloomFilter.trailerBytes
+        guard trailer >= 0 else { throw Malformed(what: "filter too short") }
         lines = UInt32(littleEndian: raw.base.loadUnaligned(fromByteOffset: trailer, as: UInt32.self))
         probes = Int(UInt32(littleEndian: raw.base.loadUnaligned(fromByteOffset: trailer + 4, as: UInt32.self)))
         guard Int(lines) * BloomFilter.lineBytes == trailer, lines > 0, probes <= 64 else {
