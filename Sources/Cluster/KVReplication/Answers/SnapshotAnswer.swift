@@ -30,7 +30,7 @@ final class SnapshotAnswer: @unchecked Sendable {
             case .listing(var rest):
                 var part = Result<OwnedReply, ServiceError>.failure(SnapshotAnswer.unreadable)
                 let listing = try rest.reader.resume(rest.listing, of: rest.opening, loggedTime: rest.loggedTime) {
-                    part = DiskAnswer.copy($0)
+                    part = $0.owned
                 }
                 guard let listing else { return (part, nil) }
                 rest.listing = listing

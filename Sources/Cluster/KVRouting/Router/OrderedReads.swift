@@ -79,7 +79,7 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
     func complete(_ tag: UInt64, _ reply: borrowing Reply, readAt position: ReadPosition?) {
         guard !isOver else { return }
         guard sent[next].tag == tag else {
-            early[tag] = (reply.error.map { .failure($0) } ?? .success(OwnedReply(copying: reply)), position)
+            early[tag] = (reply.owned, position)
             return
         }
         guard accepts(position) else { return }

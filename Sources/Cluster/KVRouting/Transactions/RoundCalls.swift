@@ -87,7 +87,7 @@ package final class RoundCalls: @unchecked Sendable {
         (call.attempts, call.leader) = (call.attempts + 1, leader(of: call.shard))
         open[id] = call
         let sink = CallbackSink { [weak self, attempt = call.attempts] reply in
-            self?.receive((id, attempt, reply.error.map { .failure($0) } ?? .success(OwnedReply(copying: reply))))
+            self?.receive((id, attempt, reply.owned))
         }
         // Use the standard request timeout, because the requests in one log entry or peer message share a single
         // deadline.

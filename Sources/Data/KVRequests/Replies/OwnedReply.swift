@@ -56,3 +56,10 @@ package struct OwnedReply: Sendable, Equatable {
         }
     }
 }
+
+extension Reply {
+    /// A copy of the reply, or its error.
+    package var owned: Result<OwnedReply, ServiceError> {
+        if let error { .failure(error) } else { .success(OwnedReply(copying: self)) }
+    }
+}

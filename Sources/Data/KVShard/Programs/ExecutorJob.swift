@@ -307,9 +307,3 @@ extension Request {
         }
     }
 }
-
-extension Reply {
-    var owned: Result<OwnedReply, ServiceError> {
-        if let error { .failure(error) } else { .success(OwnedReply(copying: self)) }
-    }
-}

@@ -87,7 +87,12 @@ package struct ShardReader<Store: RowStore>: Sendable {
         var paged: KeyRow?
         let progress = try lookAtRow(of: key, wantsValue: wantsValue, clocks, memoryOnly, &paged, body)
         guard let paged else { return progress }
-        return try readPages(of: key, paged, clocks, memoryOnly: memoryOnly, isInParts: false, body).progress
+        return try readPages(of: key, paged, clocks, memoryOnly: memoryOnly, isInParts: false) { result in
+            switch result {
+            case .success(let reply): reply.lend(body)
+            case .failure(let refusal): body(.failed(refusal))
+            }
+        }.progress
     }
 
     /// Like `look`, but if the value must be read from pages, it only sets `paged` to the key's row.

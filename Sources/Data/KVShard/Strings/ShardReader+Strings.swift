@@ -9,22 +9,23 @@ extension ShardReader {
     package func readInParts(
         _ request: Request,
         _ clocks: (logged: UInt64, wall: UInt64),
-        _ body: (borrowing Reply) -> Void
+        _ take: (Result<OwnedReply, ServiceError>) -> Void
     ) throws(ApplyError) -> (progress: Progress, rest: Listing?) {
+        func copy(_ reply: borrowing Reply) { take(reply.owned) }
         switch request.body {
         case .collection(let collection):
-            return try run(collection, request, clocks, memoryOnly: false, isInParts: true, body)
+            return try run(collection, request, clocks, memoryOnly: false, isInParts: true, copy)
         case .get where request.flags.contains(.inParts):
             var paged: KeyRow?
-            let progress = try lookAtRow(of: request.key, wantsValue: true, clocks, false, &paged, body)
+            let progress = try lookAtRow(of: request.key, wantsValue: true, clocks, false, &paged, copy)
             guard let paged else { return (progress, nil) }
-            return try readPages(of: request.key, paged, clocks, memoryOnly: false, isInParts: true, body)
+            return try readPages(of: request.key, paged, clocks, memoryOnly: false, isInParts: true, take)
         default:
-            return (try read(request, loggedTime: clocks.logged, wallTime: clocks.wall, memoryOnly: false, body), nil)
+            return (try read(request, loggedTime: clocks.logged, wallTime: clocks.wall, memoryOnly: false, copy), nil)
         }
     }
 
-    /// Answers a `get` of a live string in pages.
+    /// Answers a `get` of a live string in pages, and hands over the joined pages without a further copy.
     @inline(never)
     func readPages(
         of key: UnsafeRawBufferPointer,
@@ -32,7 +33,7 @@ extension ShardReader {
         _ clocks: (logged: UInt64, wall: UInt64),
         memoryOnly: Bool,
         isInParts: Bool,
-        _ body: (borrowing Reply) -> Void
+        _ take: (Result<OwnedReply, ServiceError>) -> Void
     ) throws(ApplyError) -> (progress: Progress, rest: Listing?) {
         let context = commandContext(clocks, memoryOnly: memoryOnly, isInParts: isInParts)
         let outcome: CommandOutcome
@@ -48,14 +49,11 @@ extension ShardReader {
         } catch {
             throw ApplyError(error, in: shard)
         }
-        switch outcome.result {
-        case .failure(let refusal): body(.failed(refusal))
-        case .success(let bytes):
+        let reply = outcome.result.map { bytes in
             let (kind, length) = outcome.isOpened ? (Reply.Outcome.opened, 0) : (.found, Int64(bytes.count))
-            bytes.withUnsafeBytes {
-                body(Reply(kind, version: row.version, expiresAt: row.expiresAt, integer: length, value: $0))
-            }
+            return OwnedReply(kind, version: row.version, expiresAt: row.expiresAt, integer: length, value: bytes)
         }
+        take(reply)
         return (.answered, outcome.rest)
     }
 

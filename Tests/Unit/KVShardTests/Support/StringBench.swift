@@ -57,8 +57,11 @@ final class StringBench {
     {
         var answer: Answer?
         let rest = try batch(fill).bytes.withUnsafeBytes {
-            try reader.readInParts(try Request($0), (warm.time, warm.time)) {
-                answer = Answer(ordinal: 0, reply: OwnedReply(copying: $0), code: $0.error?.code)
+            try reader.readInParts(try Request($0), (warm.time, warm.time)) { result in
+                switch result {
+                case .success(let reply): answer = Answer(ordinal: 0, reply: reply)
+                case .failure(let error): answer = .failed(0, error.code)
+                }
             }.rest
         }
         return (try #require(answer), rest)

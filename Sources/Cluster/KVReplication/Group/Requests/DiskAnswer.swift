@@ -16,7 +16,7 @@ struct DiskAnswer: Sendable {
     init(_ read: HeldRequest, _ reader: ShardReader<Tablet>, loggedTime: UInt64, wallTime: UInt64) throws {
         var reply: Result<OwnedReply, ServiceError>?
         let end: (progress: ShardReader<Tablet>.Progress, rest: Listing?) = try read.bytes.withUnsafeBytes { bytes in
-            try reader.readInParts(try Request(bytes), (loggedTime, wallTime)) { reply = Self.copy($0) }
+            try reader.readInParts(try Request(bytes), (loggedTime, wallTime)) { reply = $0 }
         }
         (self.reply, rest, needsMemory) = (reply, end.rest, end.progress == .needsDisk)
     }
@@ -28,10 +28,6 @@ struct DiskAnswer: Sendable {
     }
 
     var byteCount: Int { (try? reply?.get())?.value?.count ?? 0 }
-
-    static func copy(_ reply: borrowing Reply) -> Result<OwnedReply, ServiceError> {
-        if let error = reply.error { .failure(error) } else { .success(OwnedReply(copying: reply)) }
-    }
 
     /// Nil unless the reply has further parts.
     var firstPart: (reply: OwnedReply, rest: Listing)? {
