@@ -6,6 +6,7 @@ import KVReplication
 package import KVRequests
 package import KVService
 import KVShard
+import KVStorage
 import Logging
 
 /// Takes snapshots for backups, and serves their files and the log that follows them.
@@ -235,7 +236,13 @@ package final class Backups: @unchecked Sendable {
                 return completion(.failure(ServiceError(.notFound, text)))
             }
             let (fileSystem, file) = (core.environment.fileSystem, "\(folder)/\(shard)/\(parts[2])")
-            core.environment.background.submit {
+            core.environment.background.submit { [node = core.settings.node] in
+                if offset == 0, let damage = Self.damage(in: file, fileSystem) {
+                    let text =
+                        "node \(node) has a damaged file, so this backup could not be restored: \(damage);"
+                        + " back up from another node, or rebuild this node's replica"
+                    return completion(.failure(ServiceError(.corruption, text)))
+                }
                 do throws(FileError) {
                     completion(.success(try Self.read(file, fileSystem, offset, count)))
                 } catch {
@@ -253,6 +260,15 @@ package final class Backups: @unchecked Sendable {
             true
         default: false
         }
+    }
+
+    /// Verifies a table's checksums; other errors are left to the read that follows.
+    private static func damage(in path: String, _ fileSystem: any FileSystem) -> StorageError? {
+        guard SSTableCheck.isTable(path) else { return nil }
+        do throws(StorageError) { try SSTableCheck.run(fileSystem, path) } catch {
+            if case .corruption = error { return error }
+        }
+        return nil
     }
 
     private static func read(
