@@ -55,7 +55,7 @@ extension EndToEnd {
         }
 
         @Test(.thorough, needsArchives, arguments: archives)
-        func `opens with every key, also after splits, and so does its backup`(_ file: URL) throws {
+        func `opens with every key, also after splits and a compaction, and so does its backup`(_ file: URL) throws {
             try StoredArchive.unpack(file, nodeCount: 3) { archive in
                 let expected = try Data(contentsOf: archive.folder.file("expected.jsonl"))
                 try archive.serveData { endpoints in
@@ -68,10 +68,16 @@ extension EndToEnd {
                 try archive.serveData { endpoints in
                     let reopened = try endpoints.export()
                     #expect(reopened == expected)
+                    try endpoints.convert()
+                    let converted = try endpoints.export()
+                    #expect(converted == expected)
                 }
                 try archive.serveBackup(nodeCount: 1) { endpoints in
                     let restored = try endpoints.export()
                     #expect(restored == expected)
+                    try endpoints.convert()
+                    let converted = try endpoints.export()
+                    #expect(converted == expected)
                 }
             }
         }

@@ -7,7 +7,8 @@ extension EndToEnd {
     /// releases.
     struct `the data types of earlier releases` {
         @Test(StoredArchive.needed(in: "stored-types"), arguments: StoredArchive.all(in: "stored-types"))
-        func `give the stored answers, also after splits, and so does their backup`(_ file: URL) throws {
+        func `give the stored answers, also after splits and a compaction, and so does their backup`(_ file: URL) throws
+        {
             try StoredArchive.unpack(file, nodeCount: 4) { archive in
                 let answers = try Self.answers(in: archive)
                 try archive.serveData { endpoints in
@@ -15,6 +16,8 @@ extension EndToEnd {
                     let users = try endpoints.kvctl("user", "list").successfulText()
                     #expect(users.split(whereSeparator: \.isWhitespace).contains("app"), "\(users)")
                     try endpoints.splitShards()
+                    try Self.expect(answers, from: endpoints)
+                    try endpoints.convert()
                     try Self.expect(answers, from: endpoints)
                 }
                 try archive.serveBackup(nodeCount: 3) { endpoints in
@@ -49,9 +52,14 @@ extension EndToEnd {
                     let found = try HTTPExchange.send("POST", "/v3/kv/range", port: endpoints.etcd[1], body: range)
                     #expect(found.object["kvs"] as? [[String: String]] == etcdKeys)
                 }
-                try archive.serveData { try expectAll(answers, from: $0) }
+                func expectAllAndConvert(_ answers: [StoredAnswer], at endpoints: StoredArchive.Endpoints) throws {
+                    try expectAll(answers, from: endpoints)
+                    try endpoints.convert()
+                    try expectAll(answers, from: endpoints)
+                }
+                try archive.serveData { try expectAllAndConvert(answers, at: $0) }
                 let restored = answers.filter { $0.name != "KV.CHANGES" }
-                try archive.serveBackup(nodeCount: 3) { try expectAll(restored, from: $0) }
+                try archive.serveBackup(nodeCount: 3) { try expectAllAndConvert(restored, at: $0) }
                 try archive.serveScheduledBackup(nodeCount: 3) { try expectAll(restored, from: $0) }
             }
         }

@@ -160,6 +160,13 @@ extension StoredArchive {
             try kvctl("digest").successfulText()
         }
 
+        /// Raises the feature level, and rewrites all tables in the newest formats.
+        func convert() throws {
+            _ = try Poll.until(waitSecondsMax) { try kvctl("cluster", "finish-upgrade").code == 0 }
+            try kvctl("cluster", "finish-upgrade").successfulText()
+            try kvctl("compact").successfulText()
+        }
+
         /// The output of `kvctl export`, which must succeed.
         func export() throws -> Data {
             let export = try kvctl("export")
