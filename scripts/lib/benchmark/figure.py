@@ -10,7 +10,8 @@ from typing import Any
 JSON = dict[str, Any]
 RATIO, RATE, COUNT = "×", "/s", ""
 # The decimal places for each unit.
-DIGITS = {RATIO: 2, RATE: 0, COUNT: 0, "s": 2, "ms": 3, "µs": 0, "MB": 0, "MiB": 2, "%": 2, "of 1": 4}
+DIGITS = {RATIO: 2, RATE: 0, COUNT: 0, "s": 2, "ms": 3, "µs": 0, "KiB": 1, "MB": 0, "MiB": 2, "MB/s": 2,
+          "%": 2, "of 1": 4}
 
 
 @dataclass(frozen=True)

@@ -32,7 +32,9 @@ def describe(folder: Path, programs: Collection[str]) -> dict[str, str]:
         "kv": ask(find_program("kvnode" if "kvnode" in programs else "kvbench"), "--version"),
         "Source tree": ask("git", "-C", ROOT, "describe", "--always", "--dirty"),
     }
-    for peer, program, pattern in (("Redis", "redis-server", r"v=(\S+)"), ("etcd", "etcd", "etcd Version:(.*)")):
+    peers = (("Redis", "redis-server", r"v=(\S+)"), ("etcd", "etcd", "etcd Version:(.*)"),
+             ("Kvrocks", "kvrocks", r"version (\S+)"))
+    for peer, program, pattern in peers:
         if program in programs:
             found[peer] = ask(program, "--version", pattern=pattern)
     if "redis-server" in programs and shutil.which("valkey-server"):

@@ -22,12 +22,14 @@ from stop_signals import exit_on_stop_signals
 # Next to the build, because /tmp may be in memory, where a sync costs nothing.
 SCRATCH = ROOT / ".build"
 PACKAGES = {"redis-server": "redis-server", "redis-benchmark": "redis-tools", "etcd": "etcd-server", "wrk": "wrk",
-            "db_bench": "rocksdb-tools"}
+            "db_bench": "rocksdb-tools", "strace": "strace"}
 FAILURES = (ClusterError, OSError, subprocess.SubprocessError, http.client.HTTPException)
 
 
 def check_machine(programs: set[str], disk_bytes: float, scratch: Path) -> None:
-    for program in sorted(programs - PACKAGES.keys()):
+    if "kvrocks" in programs and not shutil.which("kvrocks"):
+        raise ClusterError("cannot find kvrocks; install conda-forge's package, and put the program on PATH")
+    for program in sorted(programs - PACKAGES.keys() - {"kvrocks"}):
         if not os.environ.get(program.upper()) and not (ROOT / ".build/release" / program).exists():
             raise ClusterError(f"{program} has no release build; run: scripts/build-release {program}")
         find_program(program)

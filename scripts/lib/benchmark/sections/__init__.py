@@ -1,6 +1,7 @@
 """The measurements, by section. Their names are unique across all sections."""
 
 from benchmark.sections import (
+    beyond_memory,
     changes,
     client_libraries,
     cluster,
@@ -10,6 +11,7 @@ from benchmark.sections import (
     etcd_api,
     eviction,
     failures,
+    large_node,
     messaging,
     operations,
     overview,
@@ -28,6 +30,7 @@ SECTIONS = {
                 client_libraries.CLIENTS],
     "types": collection_types.MEASUREMENTS + messaging.MEASUREMENTS,
     "strings": strings.MEASUREMENTS,
+    "disk": beyond_memory.MEASUREMENTS + large_node.MEASUREMENTS,
     "changes": changes.MEASUREMENTS,
     "eviction": eviction.MEASUREMENTS,
     "scale": scale.MEASUREMENTS,
