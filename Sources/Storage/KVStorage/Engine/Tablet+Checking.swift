@@ -4,7 +4,9 @@ import Synchronization
 extension Tablet {
     private var checkedPath: String { options.directory + "/CHECKED" }
 
-    /// The file number up to which an unfinished check had come; nil if there is no such check. Call it on a worker.
+    /// The file number up to which an unfinished check had come; nil if there is no such check.
+    ///
+    /// Call it on a worker.
     package func resumedCheck() -> UInt64? {
         guard options.fileSystem.exists(checkedPath), let text = try? options.fileSystem.readAll(checkedPath) else {
             return nil

@@ -4,7 +4,9 @@ package struct InspectedEntry: Equatable, Sendable {
     package var key: [UInt8]
     package var sequence: UInt64
     package var isDeletion: Bool
-    /// The value; empty for a deletion. Only its head is here while `isValueElsewhere` is true.
+    /// The value; empty for a deletion.
+    ///
+    /// Only its head is here while `isValueElsewhere` is true.
     package var value: [UInt8]
     /// The value's id and length, if it is in a value file and has not been read from there.
     var reference: (id: ValueID, length: Int)? {

@@ -33,8 +33,7 @@ package final class SSTableInspector {
     /// The filter and the last index key of each partition; empty unless all partitions are readable.
     private(set) var partitions: [(separator: [UInt8], filter: BloomView)] = []
     private let values: InspectedValues
-    /// The origins of the values that could not be read; each gets one finding.
-    /// For each origin, the position of its finding and the values that were not found.
+    /// For each origin with values that could not be read, the position of its one finding, and those values.
     private var lostValues: [UInt64: (finding: Int, ordinals: Set<Int>)] = [:]
     private let scratches = ReadScratchPool()
 
