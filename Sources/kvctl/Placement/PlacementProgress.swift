@@ -21,8 +21,11 @@ enum PlacementTarget: Equatable {
         guard placement.driver != nil else { return .pending }
         switch self {
         case .rest, .divided:
-            guard placement.isAtRest else { break }
-            let obstacles = placement.waiting.filter(\.isBlocked).map(\.text)
+            let isStandbyDown = placement.nodes.contains { $0.isStandby && !$0.isReachable }
+            guard placement.isAtRest || (isStandbyDown && placement.isMainSiteAtRest) else { break }
+            let obstacles = placement.waiting.filter { $0.isBlocked && !(isStandbyDown && $0.goal == "standby") }.map(
+                \.text
+            )
             if !obstacles.isEmpty { return .blocked(obstacles.joined(separator: "; ")) }
             guard self == .divided, placement.groups.count(where: { !$0.shards.isEmpty }) < 2 else { return .reached }
             return .blocked(Self.reasonForOneGroup(placement))
@@ -61,6 +64,15 @@ enum PlacementTarget: Equatable {
         case .moved(let group, _, _), .removed(let group): step.group == group
         case .emptied(let node): step.from == node
         }
+    }
+}
+
+extension ClusterPlacement {
+    /// Whether the driver will do nothing more by itself, apart from its work for the standby.
+    fileprivate var isMainSiteAtRest: Bool {
+        let blocked = Set(waiting.filter(\.isBlocked).map(\.goal)).union(["standby"])
+        return steps.allSatisfy { $0.goal == "standby" } && waiting.allSatisfy { $0.isBlocked || $0.goal == "standby" }
+            && goals.allSatisfy { $0.isMet || blocked.contains($0.goal) }
     }
 }
 

@@ -108,6 +108,18 @@ struct PlacementTests {
         #expect(PlacementTarget.rest.verdict(placement) == .reached)
     }
 
+    @Test func `a standby node that is down does not hold up the wait for rest`() {
+        var placement = cluster(groupOn: ["1", "2", "3"])
+        placement.waiting = [.init(goal: "standby", isBlocked: false, text: "node 4 is down")]
+        for node in 0..<4 { placement.nodes[node].isReachable = true }
+        placement.nodes[3].isStandby = true
+        #expect(PlacementTarget.rest.verdict(placement) == .pending)
+        placement.nodes[3].isReachable = false
+        #expect(PlacementTarget.rest.verdict(placement) == .reached)
+        placement.steps = [move("1")]
+        #expect(PlacementTarget.rest.verdict(placement) == .pending)
+    }
+
     @Test func `dividing is done only when several groups own shards`() {
         var placement = cluster(groupOn: ["2", "3", "4"])
         placement.groups.append(.init(id: GroupID(2)))
