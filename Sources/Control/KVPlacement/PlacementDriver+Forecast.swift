@@ -12,6 +12,26 @@ extension PlacementDriver {
     ///
     /// The forecast assumes that placement is not paused, and that unreachable nodes stay unreachable.
     package func forecast(_ present: Situation, after commands: [ControllerCommand] = []) -> PlacementPlan {
+        play(present, after: commands).plan
+    }
+
+    /// Why a switch of sites would leave voters in both sites; nil if it can finish.
+    ///
+    /// A cluster that is stuck half way already may switch in either direction.
+    package func refusalOfSwitch(in present: Situation, by commands: [ControllerCommand]) -> String? {
+        let (plan, state) = play(present, after: commands)
+        let stranded = state.groupsWithVoterInStandby
+        guard !stranded.isEmpty, play(present, after: []).state.groupsWithVoterInStandby.isEmpty else { return nil }
+        let cause = plan.result.waiting.first(where: \.isBlocked)?.text ?? "see 'kvctl placement status'"
+        return
+            "the switch could not finish, and would leave \(Words.list("group", stranded)) with voters in both sites."
+            + " The new main site needs room for \(present.replicas) copies of the data: \(cause)"
+    }
+
+    private func play(
+        _ present: Situation,
+        after commands: [ControllerCommand]
+    ) -> (plan: PlacementPlan, state: ControllerState) {
         var (driver, future, plan) = (self, present, PlacementPlan())
         for command in commands { _ = future.state.apply(command) }
         plan.isChanged = future.state != present.state
@@ -62,11 +82,15 @@ extension PlacementDriver {
             plan.notes += present.costsOfDividing
             if let use { plan.notes.append(use) }
         }
-        return plan
+        return (plan, future.state)
     }
 }
 
 extension ControllerState {
+    fileprivate var groupsWithVoterInStandby: [GroupID] {
+        dataGroups.filter { voterNodes(of: $0).contains(where: isStandby) }
+    }
+
     /// The consequences of a change of the zones' roles that the steps do not show.
     fileprivate func notesOnRoles(since before: ControllerState) -> [String] {
         var notes: [String] = []

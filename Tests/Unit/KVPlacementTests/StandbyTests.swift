@@ -206,6 +206,20 @@ extension ModelCluster {
         #expect(cluster.layouts == ["ss+a", "ss+b", "ss+c"] && cluster.status.controllers == ["4", "5"])
     }
 
+    @Test func `a switch is refused if the new site has room for only one copy`() throws {
+        var cluster = try ModelCluster.withStandby("abc", "sss")
+        func refusal() throws -> String? {
+            let commands = try cluster.situation.commands(
+                for: .zones(.switchSites(to: ["s"], acceptsFewerReplicas: false))
+            )
+            return cluster.driver.refusalOfSwitch(in: cluster.situation, by: commands)
+        }
+        #expect(try refusal() == nil)
+        for node: UInt64 in 4...6 { cluster[node].capacityBytes = 16 * gibibyte }
+        cluster.settle()
+        #expect(try refusal()?.contains("voters in both sites") == true)
+    }
+
     @Test func `without the role, standby replicas become voters where needed, and otherwise go`() throws {
         var cluster = try ModelCluster.withStandby("ab", "s")
         try cluster.order(.zones(.cancelStandby(["s"])))

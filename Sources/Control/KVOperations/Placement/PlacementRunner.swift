@@ -207,6 +207,24 @@ package final class PlacementRunner: @unchecked Sendable {
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
     ) {
+        guard case .zones(.switchSites) = change else { return order(change, isDryRun: isDryRun, completion) }
+        withFreshReports(completion) { [self] _ throws(ServiceError) in
+            let before = situation
+            let commands = try commands(for: change, in: before)
+            core.environment.scanners.submit { [self, driver = placing.driver] in
+                if let reason = driver.refusalOfSwitch(in: before, by: commands) {
+                    return completion(.failure(ServiceError(.conflict, reason)))
+                }
+                order(change, isDryRun: isDryRun, completion)
+            }
+        }
+    }
+
+    private func order(
+        _ change: ParsedPlacementChange,
+        isDryRun: Bool,
+        _ completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
+    ) {
         withFreshReports(completion) { [self] control throws(ServiceError) in
             let before = situation
             let commands = try commands(for: change, in: before)
@@ -291,7 +309,7 @@ extension PlacementRunner {
         ]
     }
 
-    private func change(_ order: ParsedPlacementChange, _ isDryRun: Bool?) async throws -> PlacementPlan {
-        try await awaitResult { changePlacement(order, isDryRun: isDryRun == true, completion: $0) }
+    private func change(_ wanted: ParsedPlacementChange, _ isDryRun: Bool?) async throws -> PlacementPlan {
+        try await awaitResult { changePlacement(wanted, isDryRun: isDryRun == true, completion: $0) }
     }
 }
