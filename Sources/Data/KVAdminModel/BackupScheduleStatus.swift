@@ -69,6 +69,10 @@ public struct BackupScheduleStatus: Sendable, Equatable, Codable {
         package init(time: String, message: String) { (self.time, self.message) = (time, message) }
     }
 
+    /// The start of a standby node's alarm `backup_behind`, if the node cannot use the destination.
+    package static let unfitStandbyText =
+        "the backups would stop after a switch of sites, because this standby node cannot use the destination"
+
     /// `off`; `starting` until a backup is known; `behind` while the alarm is raised; otherwise `ok`.
     public var state = "off"
     /// Nil if the schedule is off.

@@ -2,8 +2,8 @@ import FoundationEssentials
 import KVClient
 
 extension NodeStatus {
-    /// Whether a recovered cluster has replaced this node's cluster.
-    var isSuperseded: Bool { alarms.contains { $0.hasPrefix("superseded:") } }
+    /// Whether the node has stopped serving, because other nodes have its cluster's real or newer data.
+    var isSuperseded: Bool { alarms.contains { $0.hasPrefix("superseded:") || $0.hasPrefix("founded_again:") } }
 }
 
 /// The members' best knowledge of the standby; a node that is cut off from it knows only an old recovery point.
@@ -26,4 +26,14 @@ func standbyText(_ statuses: [NodeStatus]) -> String {
     let state = standby.isConsistent ? "consistent" : "NOT CONSISTENT: \(standby.inconsistencyReason)"
     let nodes = "node\(standby.nodes.count == 1 ? "" : "s") \(standby.nodes.joined(separator: ", "))"
     return "\nstandby (\(nodes)): \(point); \(state)\n"
+}
+
+/// Warns on standard error of the standby nodes that could not continue the scheduled backups.
+func warnOfUnfitStandby(_ client: KVClient) async {
+    let prefix = "backup_behind: "
+    for status in await client.status(within: .seconds(2)).compactMap(\.value) {
+        for alarm in status.alarms where alarm.hasPrefix(prefix + BackupScheduleStatus.unfitStandbyText) {
+            write("kvctl: warning: node \(status.node): \(alarm.dropFirst(prefix.count))\n", to: .standardError)
+        }
+    }
 }

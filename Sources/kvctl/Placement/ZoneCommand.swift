@@ -137,6 +137,7 @@ extension OrderOptions {
         goals: Set<String>
     ) async throws {
         try await perform { session in
+            if goals.contains("standby") { await warnOfUnfitStandby(session.client) }
             var plan = try await session.client.perform(request)
             if dryRun { return try await preview(plan, session) }
             let watch = ZoneWatch(goals: goals)

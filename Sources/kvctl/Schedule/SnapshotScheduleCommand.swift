@@ -51,9 +51,16 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         let wanted = try destination.map(schedule)
         try await global.performOverHTTP(changing: .administration) { session in
             var schedule = wanted
-            // Without --keep, never shorten the retention, so that a forgotten option deletes no backups.
-            if let wanted, keep == nil, let present = try await session.client.backupStatus().schedule {
-                schedule?.retentionSeconds = max(wanted.retentionSeconds, present.retentionSeconds)
+            if let wanted, let present = try await session.client.backupStatus().schedule {
+                // Without --keep, never shorten the retention, so that a forgotten option deletes no backups.
+                if keep == nil { schedule?.retentionSeconds = max(wanted.retentionSeconds, present.retentionSeconds) }
+                if wanted.keyFile == nil, let key = present.keyFile {
+                    let text = "the new backups are NOT ENCRYPTED, unlike the old ones; to encrypt them, schedule"
+                    write(
+                        "kvctl: warning: \(text) an empty destination with --key-file \(shellWord(key))\n",
+                        to: .standardError
+                    )
+                }
             }
             var status =
                 if let schedule {

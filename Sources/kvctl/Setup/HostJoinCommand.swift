@@ -57,6 +57,7 @@ struct HostJoinCommand: AsyncParsableCommand {
         if standby, waiting.wait {
             _ = try await ZoneWatch(goals: ["zones", "standby"]).wait(subject, client, within: deadline - .now)
         }
+        if standby { await warnOfUnfitStandby(client) }
         let members = try await client.members()
         let outcome = waiting.wait ? "done" : "accepted; 'kvctl member list' shows the progress"
         try present(members, text: "\(subject): \(outcome)\n" + members.notes.map { "note: \($0)\n" }.joined())

@@ -15,6 +15,9 @@ package final class ArchiveService: BackupScheduling {
     private static let reportInterval = Duration.seconds(3)
     private static let reportPatience = Duration.seconds(2)
 
+    /// How often a standby node tries the destination after a success, and after a failure.
+    private static let probeIntervalsMs: (fit: UInt64, unfit: UInt64) = (600_000, 5_000)
+
     private struct State {
         var record: ScheduleRecord?
         var directing: (director: Director, task: Task<Void, Never>)?
@@ -22,6 +25,8 @@ package final class ArchiveService: BackupScheduling {
         var report: DirectorReport?
         /// The node that answered the latest request for a report.
         var reporter: String?
+        /// Why this standby node could not write to the destination after a switch of sites.
+        var unfitness: String?
     }
 
     private let host: ArchiveHost
@@ -49,17 +54,40 @@ package final class ArchiveService: BackupScheduling {
             tasks.addTask(executorPreference: executor) { [self] in
                 while await host.pause(Self.reportInterval) { await fetchReport() }
             }
+            tasks.addTask(executorPreference: executor) { [self] in await probeFromStandby() }
             tasks.addTask(executorPreference: executor) { [self] in
                 var shown: String?
                 repeat {
                     let status = state.withLock { $0.record == nil } ? nil : await host.status()
                     direct(in: status?.directingTerm)
-                    let text = status?.isRemoved == false ? health.status.alarm : nil
+                    let text = status?.isRemoved == false ? health.status.alarm ?? state.withLock { $0.unfitness } : nil
                     if text != shown { alarm(text) }
                     shown = text
                 } while await host.pause(Self.tick)
                 direct(in: nil)
             }
+        }
+    }
+
+    /// A standby node gets no jobs, so it would otherwise notice a missing key or mount only once it is needed.
+    private func probeFromStandby() async {
+        var last: (claim: Claim, dueMs: UInt64)?
+        while await host.pause(Self.tick) {
+            guard let claim = state.withLock({ $0.record?.claim }), case let status = await host.status(),
+                status.standbyNodes.contains(status.node)
+            else {
+                last = nil
+                state.withLock { $0.unfitness = nil }
+                continue
+            }
+            guard last?.claim != claim || host.clock.wallMilliseconds >= last?.dueMs ?? 0 else { continue }
+            var problem: String?
+            do { _ = try await perform(.probe(claim: claim)) } catch {
+                problem = "\(BackupScheduleStatus.unfitStandbyText): \(error.text)"
+            }
+            state.withLock { [problem] in $0.unfitness = problem }
+            let interval = problem == nil ? Self.probeIntervalsMs.fit : Self.probeIntervalsMs.unfit
+            last = (claim, host.clock.wallMilliseconds + interval)
         }
     }
 
