@@ -40,7 +40,10 @@ package final class OfflineRecovery: @unchecked Sendable {
         let lastIndex = control.lastIndex
         let shardCount = state.shardMap.flatMap { isComplete || $0.ranges.splits.isEmpty ? nil : $0.shardCount }
         let ticket = RecoveryTicket(
-            cluster: core.identity.cluster.successor(random: core.environment.randomness.next()),
+            cluster: core.identity.cluster.successor(
+                random: core.environment.randomness.next(),
+                sharedUntilMs: core.host.clock.wallMilliseconds
+            ),
             controllerIndex: isComplete ? nil : lastIndex,
             shardCount: shardCount
         )

@@ -54,9 +54,15 @@ struct Survivors {
     ///
     /// A missing node may have carried out an earlier plan. The new cluster then descends from that plan's cluster, so
     /// that the node stops serving when the two meet.
-    func successor(of cluster: ClusterID, for survivors: [NodeID], random: UInt64) -> ClusterID {
-        guard let plan = latestPlan else { return cluster.successor(random: random) }
-        return plan.survivors.allSatisfy(survivors.contains) ? plan.cluster : plan.cluster.successor(random: random)
+    func successor(
+        of cluster: ClusterID,
+        for survivors: [NodeID],
+        random: UInt64,
+        sharedUntilMs: UInt64? = nil
+    ) -> ClusterID {
+        guard let plan = latestPlan else { return cluster.successor(random: random, sharedUntilMs: sharedUntilMs) }
+        guard !plan.survivors.allSatisfy(survivors.contains) else { return plan.cluster }
+        return plan.cluster.successor(random: random, sharedUntilMs: sharedUntilMs)
     }
 }
 

@@ -47,7 +47,8 @@ struct UndoCommand: AsyncParsableCommand {
     @Flag(help: "Replace the keys that exist, which erases their newer values.") var replace = false
     @Flag(help: "Count and list the keys, and change nothing.") var dryRun = false
     @Flag(help: "Continue even if a cache then evicts other keys.") var evict = false
-    @Flag(help: "Accept the backups of another cluster.") var otherCluster = false
+    @Flag(help: "Accept the backups of another cluster, or of a site that a recovery has abandoned.") var otherCluster =
+        false
     @Flag(help: "Make the change without asking for confirmation.") var yes = false
     @Option(
         help: ArgumentHelp(

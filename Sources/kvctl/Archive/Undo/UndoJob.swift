@@ -1,6 +1,7 @@
 import KVBackup
 import KVBase
 import KVClient
+import KVController
 import KVEnvironment
 import KVPosix
 
@@ -86,6 +87,26 @@ struct UndoJob {
         return origin == .own || origin == .unknown
     }
 
+    /// Refuses a time at which the cluster that made the backups had already parted from this one.
+    private func checkSharedHistory(of source: UndoSource, _ target: String?, at timeMs: UInt64?) async throws {
+        guard let timeMs, let own = target.flatMap({ ClusterID($0) }),
+            let old = try await source.cluster().flatMap({ ClusterID($0) }),
+            own.descends(from: old)
+        else { return }
+        let risk = "later backups may have writes that only the abandoned site had"
+        guard let untilMs = own.sharedUntilMs, timeMs > untilMs else {
+            if own.sharedUntilMs == nil || !own.isChild(of: old) {
+                tell("warning: choose a time before the recovery, because \(risk)")
+            }
+            return
+        }
+        let fact = "this cluster has the history of those backups only until \(backupTimeText(untilMs)), and \(risk)"
+        guard command.otherCluster || request.isPreview else {
+            throw CtlFailure.badRequest("\(fact); choose an earlier time, or pass --other-cluster to copy such writes")
+        }
+        tell("warning: \(fact)")
+    }
+
     private func earlierLedger(_ identity: [String], _ cluster: String?) throws -> UndoLedger? {
         guard var ledger = WorkFolder.note(UndoLedger.self, in: path) else { return nil }
         switch ledger.succession(by: request.isPreview ? [] : identity, into: cluster) {
@@ -106,6 +127,7 @@ struct UndoJob {
     private func begin(_ source: UndoSource, _ cluster: String?, nowMs: UInt64) async throws -> UndoLedger {
         var timeMs = try request.time.resolved(nowMs: nowMs)
         if timeMs == nil { timeMs = try await source.latestMs() }
+        try await checkSharedHistory(of: source, cluster, at: timeMs)
         if request.replaces {
             let time = timeMs.map(backupTimeText) ?? "the backup"
             try confirm("This erases what was written to the selected keys since \(time).")

@@ -34,7 +34,8 @@ struct LineageTests {
         func lineage(of other: ClusterID, from own: ClusterID) -> Lineage? {
             Lineage.of(hello(in: other, incarnation: 99), identity(in: own), ControllerState())
         }
-        let child = old.successor(random: 10)
+        let child = old.successor(random: 10, sharedUntilMs: 1_772_366_400_123)
+        #expect(child.sharedUntilMs == 1_772_366_400_123 && old.successor(random: 10).sharedUntilMs == nil)
         for descendant in [child, child.successor(random: 20)] {
             #expect(lineage(of: descendant, from: old) == .successor)
             #expect(lineage(of: old, from: descendant) == .predecessor)
