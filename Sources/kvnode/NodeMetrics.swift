@@ -85,6 +85,7 @@ final class NodeMetrics: Sendable {
         showStorage(node, in: registry)
         showPlacement(node, in: registry)
         showStandby(node.status.standby, in: registry)
+        registry.gauge(.standbyKeptTablets).set(Double(node.status.keptTabletCount))
         showWatches(node.changes, in: registry)
         showEviction(node.eviction, in: registry)
     }

@@ -84,14 +84,14 @@ groups:
   - name: kv-alarms
     rules:
       - alert: KVAlarm
-        expr: kv_alarm{job="kv", alarm!~"backup_behind|standby_behind|standby_inconsistent|group_stopped|disk_failing|tablet_failing|log_disk_full|commit_stalled|superseded|cluster_diverged|no_majority|slots_locked"} == 1
+        expr: kv_alarm{job="kv", alarm!~"backup_behind|standby_behind|standby_inconsistent|group_stopped|disk_failing|tablet_failing|log_disk_full|commit_stalled|superseded|founded_again|cluster_diverged|no_majority|slots_locked"} == 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} raised {{ $labels.alarm }}"
           description: "See kvctl status or GET /readyz for details."
       - alert: KVAlarmCritical
-        expr: kv_alarm{job="kv", alarm=~"group_stopped|disk_failing|tablet_failing|log_disk_full|commit_stalled|superseded|cluster_diverged|no_majority|slots_locked"} == 1
+        expr: kv_alarm{job="kv", alarm=~"group_stopped|disk_failing|tablet_failing|log_disk_full|commit_stalled|superseded|founded_again|cluster_diverged|no_majority|slots_locked"} == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} raised {{ $labels.alarm }}"

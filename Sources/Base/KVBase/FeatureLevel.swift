@@ -35,4 +35,6 @@ package enum FeatureLevel {
     package static let estimates: UInt8 = 14
     /// Value files and partitioned indexes.
     package static let extendedTables: UInt8 = 14
+    /// A node that supports this feature level knows a standby's horizon, its kept tablets and its checks of leaders.
+    package static let commonCuts: UInt8 = 14
 }

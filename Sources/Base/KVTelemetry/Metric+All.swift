@@ -56,7 +56,7 @@ extension Metric {
         .etcdLaggingWatches, .etcdSnapshotsTotal, .etcdSnapshotBytesTotal,
         .backupScheduled, .backupLagSeconds, .backupLastTime, .backupGaps, .backupStoredBytes,
         .backupUploadedBytesTotal,
-        .standbyNodes, .standbyRecoveryPoint, .standbyLagSeconds, .standbyConsistent,
+        .standbyNodes, .standbyRecoveryPoint, .standbyLagSeconds, .standbyConsistent, standbyKeptTablets,
         .watches, .watchCompactedTotal, .watchEventsTotal, .watchReadsTotal, .watchTailBytes,
         .historyBytes, .historyOldestTime, .historyTrimsTotal,
         .diskFreeBytes, .diskSizeBytes, .memoryLimitBytes, .processMaxDescriptors, .processThreads,

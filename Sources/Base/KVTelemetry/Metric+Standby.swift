@@ -1,4 +1,4 @@
-// The metrics of the standby. Every node reports them for the whole standby.
+// The metrics of the standby. Every node reports all but the last for the whole standby.
 
 extension Metric {
     package static let standbyNodes = Metric(
@@ -22,5 +22,10 @@ extension Metric {
         "kv_standby_consistent",
         .gauge,
         help: "1 if the cluster has a standby that holds each transaction whole or not at all."
+    )
+    package static let standbyKeptTablets = Metric(
+        "kv_standby_kept_tablets",
+        .gauge,
+        help: "Old copies of shards that this node keeps until the standby has newer ones."
     )
 }

@@ -167,11 +167,25 @@ extension ControllerState {
             shardMap = map
             // The owner has the shard already, so no replica compares the revision or the hash. The arrival only lets
             // other groups release their older copies.
-            let source = former == new.group ? arrivals[shard]?.source ?? former : former
+            let earlier = arrivals[shard].flatMap { $0.remains == nil ? $0.source : nil }
+            let source = former == new.group ? earlier ?? former : former
             arrivals[shard] = new.heldEpoch.map { Arrival(from: source, epoch: $0, revision: 0, chainedHash: 0) }
+            if let remains = layout.remains[shard] { arrivals[shard] = Arrival(remains, epoch: new.epoch) }
             unsettledShards.remove(shard)
-            if placement != nil, new.heldEpoch != nil { unsettledShards.insert(shard) }
+            if placement != nil, arrivals[shard] != nil { unsettledShards.insert(shard) }
         }
         return true
+    }
+}
+
+extension ControllerState.Arrival {
+    /// The arrival of a shard that no group has; group 0 stands in for the source.
+    fileprivate init(_ remains: RecoveredLayout.Remains, epoch: Epoch) {
+        self.init(from: .controller, epoch: epoch, revision: UInt64(remains.rawValue), chainedHash: 0)
+    }
+
+    /// Nil unless a recovery has found the shard in no group.
+    package var remains: RecoveredLayout.Remains? {
+        source == .controller ? RecoveredLayout.Remains(rawValue: UInt8(clamping: revision)) : nil
     }
 }

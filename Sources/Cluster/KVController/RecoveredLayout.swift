@@ -12,6 +12,14 @@ package struct RecoveredLayout: Sendable, Equatable {
         package init(_ replica: ReplicaID, on node: NodeID) { (self.replica, self.node) = (replica, node) }
     }
 
+    /// Where a shard's data comes from, if no group has it.
+    package enum Remains: UInt8, Sendable {
+        /// Nothing is left, and the shard starts empty.
+        case nothing = 0
+        /// The owner's node has kept a tablet with the shard's slots.
+        case keptTablet = 1
+    }
+
     /// A shard's owner, if the surviving data contradicts the shard map.
     package struct Owner: Sendable, Equatable {
         package var group: GroupID
@@ -38,6 +46,8 @@ package struct RecoveredLayout: Sendable, Equatable {
     /// The upper halves of splits that another group than the recorded one must repeat.
     package var repeatedSplits: [ShardID: GroupID] = [:]
     package var owners: [ShardID: Owner] = [:]
+    /// The shards that their owners must first adopt from outside any group; this needs `FeatureLevel.commonCuts`.
+    package var remains: [ShardID: Remains] = [:]
 
     package init(survivors: [NodeID: ReplicaID], voter: NodeID, firstNewReplica: UInt64) {
         (self.survivors, self.voter, self.firstNewReplica) = (survivors, voter, firstNewReplica)
@@ -49,6 +59,7 @@ extension RecoveredLayout: EncodedField {
         bytes.append(fields: survivors, voter, firstNewReplica, groups.mapValues { [$0.replica: $0.node] })
         bytes.append(fields: missedCuts, repeatedSplits)
         bytes.append(table: owners) { $0.append(fields: $1.group, $1.epoch, $1.heldEpoch ?? Epoch(0)) }
+        if !remains.isEmpty { bytes.append(table: remains) { $0.append($1.rawValue) } }
     }
 
     init(_ reader: inout ByteReader) throws(DecodingError) {
@@ -71,6 +82,15 @@ extension RecoveredLayout: EncodedField {
             let (group, epoch, held) = (try reader.readGroup(), try reader.readCounter(), try reader.readCounter())
             return Owner(group, epoch: Epoch(epoch), heldEpoch: held == 0 ? nil : Epoch(held))
         }
+        guard !reader.isAtEnd else { return }
+        remains = try reader.readShards("remains") { reader throws(DecodingError) in
+            let code = try reader.readByte()
+            guard let kind = Remains(rawValue: code) else {
+                throw .invalid(offset: reader.offset - 1, what: "remains of kind \(code)")
+            }
+            return kind
+        }
+        if remains.isEmpty { throw .invalid(offset: reader.offset, what: "an empty list of remains") }
     }
 }
 

@@ -31,6 +31,7 @@ extension Node: PeerReceiver {
         core.calls.failCalls(to: node)
         control.sentinel.peerDisconnected(node)
         control.clusterRecoverer.peerDisconnected(node)
+        control.standby.peerDisconnected(node)
         requests.waitServer.dismissWaiters { $1 == node }
         for group in core.groups.sorted {
             if closedByPeer { group.leaderConnectionClosed(node) }
@@ -89,13 +90,14 @@ extension Node: PeerReceiver {
         case .userChange: try control.ruleChanges.order(payload, from: node, reply: reply)
         case .usersApplied: try control.ruleChanges.awaitIndex(payload, reply: reply)
         case .survivingReplica: reply(.success(try control.groupRecoverer.describeSurvivor(payload)))
-        case .recoverySurvey: control.recoveryParticipant.survey(reply: reply)
+        case .recoverySurvey: control.recoveryParticipant.survey(payload, reply: reply)
         case .recoveryOrder: try control.recoveryParticipant.obey(try RecoveryOrder(decoding: payload), reply: reply)
         case .record: try recordKeeper.obey(payload, reply: reply)
         case .service: try services.receive(payload, from: node, reply: reply)
         case .standbyProgress: try control.standby.receiveProgress(payload, from: node)
         case .standbyPoll: reply(.success(try control.standby.answerPoll(payload, from: node)))
-        case .standbyCut: reply(.success(control.standby.describeCut()))
+        case .standbyCut: reply(.success(control.standby.describeCut(payload)))
+        case .standbyHistory: try control.standby.answerHistoryCheck(payload, reply: reply)
         }
     }
 
@@ -116,9 +118,13 @@ extension Node: PeerReceiver {
 
     package func admit(_ hello: PeerHello, completion: @escaping @Sendable (PeerVerdict) -> Void) {
         control.handshakes.admit(hello, completion: completion)
+        control.secondFounding.meet(hello)
     }
 
-    package func peerRefuses(_ node: NodeID, reason: String) { control.handshakes.peerRefuses(node, reason: reason) }
+    package func peerRefuses(_ node: NodeID, reason: String) {
+        control.handshakes.peerRefuses(node, reason: reason)
+        control.secondFounding.peerRefuses(node, reason: reason)
+    }
 
     package func join(_ hello: PeerHello, completion: @escaping @Sendable (JoinAnswer) -> Void) {
         control.handshakes.join(hello, completion: completion)

@@ -104,6 +104,7 @@ extension Node {
         for group in core.groups.sorted { group.resumeQuarantine() }
         control.membership.resumeSuperseded()
         control.recoveryParticipant.start()
+        control.secondFounding.start()
         control.takeovers.startWatchingRecoveries()
         control.keyUsage.start()
         control.standby.start()

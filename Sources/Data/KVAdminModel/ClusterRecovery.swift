@@ -30,9 +30,13 @@ package struct ClusterRecovery: Sendable, Equatable, Codable {
         package var lastTimeMs: UInt64
         /// Whether the group certainly keeps every acknowledged write.
         package var losesNothing: Bool
+        /// If the standby has entries after the common cut: the last of them, which is kept at most.
+        package var laterIndex: UInt64?
+        /// The time of the newest such entry, in milliseconds since 1970.
+        package var laterTimeMs: UInt64?
 
         private enum CodingKeys: String, LenientKey {
-            case id, survivor, lastIndex, lastTimeMs, losesNothing
+            case id, survivor, lastIndex, lastTimeMs, losesNothing, laterIndex, laterTimeMs
         }
 
         package init(_ id: GroupID, survivor: NodeID?, lastIndex: LogIndex, lastTimeMs: UInt64, losesNothing: Bool) {
@@ -46,7 +50,7 @@ package struct ClusterRecovery: Sendable, Equatable, Codable {
     package var detail: String
     /// The id of the cluster that answers.
     package var cluster: String
-    /// Identifies the losses of a preview; nil in other stages.
+    /// Identifies the losses of a preview, or of a blocked recovery that can give up `lostSlots`; otherwise nil.
     package var plan: String?
     /// Whether the survivors restart under a new cluster id.
     package var startsNewCluster = false
@@ -66,12 +70,14 @@ package struct ClusterRecovery: Sendable, Equatable, Codable {
     package var recoveryPointMs: UInt64?
     /// If the standby supplies all data and may hold half of a transaction: the reason.
     package var standbyInconsistency: String?
+    /// The ranges of slots, such as `0-4095`, of which no running node has a copy.
+    package var lostSlots: [String] = []
     package var warnings: [String] = []
 
     private enum CodingKeys: String, LenientKey {
         case stageName = "stage"
         case detail, cluster, plan, startsNewCluster, groups, withoutMajority, survivors, lostNodes, lostZones, fenced,
-            recentlyLost, recoveryPointMs, standbyInconsistency, warnings
+            recentlyLost, recoveryPointMs, standbyInconsistency, lostSlots, warnings
     }
 
     package init(_ stage: Stage, _ detail: String, in cluster: ClusterID) {
@@ -92,6 +98,7 @@ package struct ClusterRecovery: Sendable, Equatable, Codable {
     /// Whether an operator who has accepted `accepted` has also accepted this preview.
     package func losesNoMore(than accepted: ClusterRecovery) -> Bool {
         guard cluster == accepted.cluster, Set(lostNodes).isSubset(of: accepted.lostNodes),
+            Set(lostSlots).isSubset(of: accepted.lostSlots),
             Set(warnings).isSubset(of: accepted.warnings), accepted.startsNewCluster || !startsNewCluster,
             recoveryPointMs ?? 0 >= accepted.recoveryPointMs ?? 0,
             standbyInconsistency == nil || accepted.standbyInconsistency != nil

@@ -253,6 +253,8 @@ public struct NodeStatus: Sendable, Equatable, Codable {
     public var evictionRulesSinceMs: UInt64?
     /// The standby's recovery point and consistency; nil if the cluster has no standby, or on an older node.
     public var standby: Standby?
+    /// How many tablets this standby node keeps outside its replicas.
+    package var keptTabletCount = 0
     /// The slot ranges in ascending order, each with the group that owns it; empty if unknown.
     package var slotRanges: [SlotRange] = []
     /// The addresses that this node advertises to clients, by protocol.

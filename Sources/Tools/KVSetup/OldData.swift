@@ -5,7 +5,7 @@ package import KVEnvironment
 /// The files move into a subfolder, because the data directory may be a mount point. Nothing is deleted.
 package struct OldData {
     private static let identity = "node.yaml"
-    private static let marker = "SUPERSEDED"
+    private static let markers = ["SUPERSEDED", "FOUNDED-AGAIN"]
 
     /// Whether the node can never serve from this data again, because it was superseded or removed.
     package let isRetired: Bool
@@ -23,8 +23,10 @@ package struct OldData {
         let incarnation = lines.first { $0.hasPrefix("incarnation: ") }?.suffix(16).filter(\.isHexDigit)
         name = SetupFormat.oldDataPrefix + (incarnation ?? "data")
         isRetired =
-            lines.contains("removed: true") || files.exists("\(directory)/\(Self.marker)")
-            || files.exists("\(directory)/\(name)/\(Self.marker)")
+            lines.contains("removed: true")
+            || Self.markers.contains { [name] in
+                files.exists("\(directory)/\($0)") || files.exists("\(directory)/\(name)/\($0)")
+            }
         let separate = log.flatMap { $0 != directory && !$0.hasPrefix(directory + "/") && files.exists($0) ? $0 : nil }
         directories = [directory] + (separate.map { [$0] } ?? [])
         self.files = files

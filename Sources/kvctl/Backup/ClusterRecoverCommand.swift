@@ -5,7 +5,7 @@ struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
         abstract: "Finish an upgrade, or recover the cluster after the loss of a majority.",
-        subcommands: [FinishUpgradeCommand.self, ClusterRecoverCommand.self]
+        subcommands: [FinishUpgradeCommand.self, ClusterRecoverCommand.self, ClusterResumeCommand.self]
     )
 }
 
@@ -27,6 +27,9 @@ struct ClusterRecoverCommand: AsyncParsableCommand {
     @OptionGroup var global: GlobalOptions
     @Flag(help: "Give up the lost nodes, and the writes that only they have.") var acceptDataLoss = false
     @Flag(help: "Recover from a standby even if it may hold half of a transaction.") var acceptInconsistent = false
+    @Flag(help: "Recover even if no running node has some slots, which then start empty.") var acceptLostSlots = false
+    @Flag(help: "Keep each group's writes after the standby's common cut, even if earlier writes are missing.")
+    var keepLaterWrites = false
     @Option(help: ArgumentHelp("Refuse unless the preview is still the one with this id.", valueName: "id"))
     var plan: String?
     @Flag(help: "Show what would be lost, without changing anything.") var dryRun = false
@@ -51,15 +54,25 @@ struct ClusterRecoverCommand: AsyncParsableCommand {
             let first = try await run.firstReport()
             switch first.stage {
             case .preview: try check(first, isOrder: isOrder, run)
+            case .blocked where first.plan != nil:
+                guard acceptLostSlots else {
+                    if printsTable { write(first.previewText()) }
+                    let remedy = "To continue without the keys of those shards, add --accept-lost-slots"
+                    throw conflict("cannot recover the cluster: \(first.detail). \(remedy)")
+                }
+                try check(first, isOrder: isOrder, run)
             case .underWay: break
             case .serving, .electing: throw conflict("the cluster needs no recovery: \(first.detail)")
             case .blocked, .waiting, .cancelled: throw conflict("cannot recover the cluster: \(first.detail)")
             }
             guard !dryRun else {
-                let state = first.stage == .preview ? "dry run: nothing was changed" : "under way: \(first.detail)"
+                let state = first.plan != nil ? "dry run: nothing was changed" : "under way: \(first.detail)"
                 return try present(first, text: state + "\n")
             }
-            let last = try await run.finish(accepting: first.stage == .preview ? first : nil)
+            let last = try await run.finish(
+                accepting: first.plan == nil ? nil : first,
+                keepsLaterWrites: keepLaterWrites
+            )
             var result = first.at(last.stage, last.detail)
             (result.cluster, result.withoutMajority, result.fenced) = (last.cluster, [], [])
             try present(result, text: result.successText)
@@ -81,7 +94,10 @@ struct ClusterRecoverCommand: AsyncParsableCommand {
         }
         let isInconsistent = preview.standbyInconsistency != nil
         guard (isOrder && (acceptInconsistent || !isInconsistent)) || dryRun else {
-            let flags = "--accept-data-loss" + (isInconsistent ? " --accept-inconsistent" : "")
+            let flags =
+                "--accept-data-loss" + (isInconsistent ? " --accept-inconsistent" : "")
+                + (preview.lostSlots.isEmpty ? "" : " --accept-lost-slots")
+                + (keepLaterWrites ? " --keep-later-writes" : "")
             let next = "kvctl cluster recover \(flags) --plan \(preview.plan ?? "")"
             let risk = isInconsistent ? " although half of a transaction may remain" : ""
             let failure = CtlFailure.badRequest("nothing was changed; to recover\(risk), run '\(next)'")

@@ -18,12 +18,16 @@ extension ClusterRecovery {
         return "zone\(lostZones.count == 1 ? "" : "s") \(lostZones.joined(separator: ", ")) (\(nodesText(lostNodes)))"
     }
 
+    /// Whether the standby has entries after its common cut.
+    var hasLaterWrites: Bool { groups.contains { $0.laterIndex != nil } }
+
     /// Lists what the operator is asked to accept.
     func previewText(nowMs: UInt64 = PosixClock().wallMilliseconds) -> String {
         var lines = ["plan \(plan ?? ""): \(detail)", "continues with: \(nodesText(survivors))"]
         if !lostNodes.isEmpty { lines.append("gives up:       \(lossText)") }
         let (whole, lossy) = (groups.filter(\.losesNothing).map(\.id), groups.filter { !$0.losesNothing })
         if !whole.isEmpty { lines.append("loses nothing:  \(Self.groupsText(whole))") }
+        if !lostSlots.isEmpty { lines.append("LOSES ALL KEYS of the slots \(lostSlots.joined(separator: ", "))") }
         if let recoveryPointMs {
             let age = Self.ageText(of: recoveryPointMs, nowMs: nowMs)
             lines.append("has every write from before \(backupTimeText(recoveryPointMs)) (\(age))")
@@ -32,17 +36,19 @@ extension ClusterRecovery {
         }
         if let standbyInconsistency { lines.append("the standby is NOT CONSISTENT: \(standbyInconsistency)") }
         if !lossy.isEmpty {
-            let rows = lossy.prefix(Self.listedGroupsMax).map { group in
-                let time = group.lastTimeMs > 0 ? backupTimeText(group.lastTimeMs) : "-"
-                return [group.id, group.survivor.map { "node \($0)" } ?? "none", String(group.lastIndex), time]
-            }
-            let table = tableText(
-                ["GROUP", "SURVIVOR", "LAST INDEX", "LAST WRITE"],
-                rows,
-                right: ["GROUP", "LAST INDEX"]
-            )
+            let titles =
+                ["GROUP", "SURVIVOR", "LAST INDEX", "LAST WRITE"]
+                + (hasLaterWrites ? ["LATER INDEX", "LATER WRITE"] : [])
+            let rows = lossy.prefix(Self.listedGroupsMax).map { Array($0.cells.prefix(titles.count)) }
+            let table = tableText(titles, rows, right: ["GROUP", "LAST INDEX", "LATER INDEX"])
             lines.append("\nThese groups lose any writes after their survivor's last one:\n" + table.dropLast())
             if lossy.count > rows.count { lines.append("and \(lossy.count - rows.count) more, which '-o json' lists") }
+        }
+        if hasLaterWrites {
+            lines.append(
+                "All groups are cut at one time. --keep-later-writes keeps their later writes instead, but a client's"
+                    + " write may then remain without its earlier write to another group."
+            )
         }
         let recent =
             "\(nodesText(recentlyLost)) left less than a minute ago, and may only be restarting. Waiting loses nothing."
@@ -86,5 +92,14 @@ extension ClusterRecovery {
 
     private static func groupsText(_ ids: [String]) -> String {
         "group\(ids.count == 1 ? "" : "s") \(PlacementText.ranges(ids))"
+    }
+}
+
+extension ClusterRecovery.Group {
+    fileprivate var cells: [String] {
+        let node: String = survivor.map { "node \($0)" } ?? "none"
+        let time: String = lastTimeMs > 0 ? backupTimeText(lastTimeMs) : "-"
+        let later: [String?] = [laterIndex?.description, laterTimeMs.map(backupTimeText)]
+        return [id, node, String(lastIndex), time] + later.map { $0 ?? "-" }
     }
 }

@@ -49,7 +49,7 @@ struct RecoveryRun {
     /// Accepts every preview that loses no more than `accepted`, and returns once all groups serve.
     ///
     /// `accepted` is nil if somebody else has started the recovery.
-    mutating func finish(accepting accepted: ClusterRecovery?) async throws -> ClusterRecovery {
+    mutating func finish(accepting accepted: ClusterRecovery?, keepsLaterWrites: Bool) async throws -> ClusterRecovery {
         isFinishing = true
         var hasBegun = accepted == nil
         var next = accepted
@@ -60,7 +60,7 @@ struct RecoveryRun {
             } else {
                 report = try await ask(AdminRequest(\.recovery.preview))
             }
-            if report.stage == .preview {
+            if report.plan != nil {
                 guard let accepted, report.losesNoMore(than: accepted) else {
                     if printsTable { write("\n" + report.previewText()) }
                     throw CtlFailure.partial(
@@ -68,7 +68,12 @@ struct RecoveryRun {
                             + " if you can, and run the command again"
                     )
                 }
-                let body = RecoveryBody(plan: report.plan, acceptInconsistent: accepted.standbyInconsistency != nil)
+                let body = RecoveryBody(
+                    plan: report.plan,
+                    acceptInconsistent: accepted.standbyInconsistency != nil,
+                    acceptLostSlots: !accepted.lostSlots.isEmpty,
+                    keepLaterWrites: keepsLaterWrites && report.hasLaterWrites
+                )
                 do {
                     report = try await askOnce(AdminRequest(\.recovery.accept, body: body))
                 } catch let error as ClientError where Self.isPassing(error) || Self.isConflict(error) {

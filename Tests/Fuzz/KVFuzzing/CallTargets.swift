@@ -32,6 +32,7 @@ enum CallTargets {
         roundTrip(payload, ProgressNotice.init(decoding:), \.encoded)
         roundTrip(payload, StandbyPoll.init(decoding:), \.encoded)
         roundTrip(payload, PollAnswer.init(decoding:), \.encoded)
+        roundTrip(payload, HistoryCheck.init(decoding:), \.encoded)
         roundTrip(payload, CutAnswer.init(decoding:), \.encoded)
         roundTrip(withChecksum(payload), StandbyRecord.init(decoding:), \.encoded)
         roundTrip(payload, AnswerNotice.init(decoding:), \.encoded)
@@ -97,6 +98,7 @@ enum CallTargets {
         var replica = ReplicaSurvey(summary: summary, tablets: [ShardID(1): .init(epoch: Epoch(2), slots: 5..<9)])
         replica.standbyIndex = 3
         survey.replicas[GroupID(2)] = replica
+        survey.copies = [TabletCopy(shard: ShardID(1), version: .init(epoch: Epoch(2), index: 7), markedSlots: 5..<9)]
         return [record.encoded, survey.encoded, RecoveryOrder.prepare(plan).encoded]
     }
 
@@ -134,6 +136,13 @@ enum CallTargets {
             PollAnswer(roster: roster, replicas: [leader]).encoded,
             CutAnswer(replicas: [cut], announced: [group: 7], groups: [group], doubt: "a", point: point).encoded,
             Array(record.encoded.dropFirst(4)),
+            HistoryCheck(
+                group: group,
+                replica: id,
+                term: 3,
+                index: 7,
+                fingerprint: .init(term: 3, time: 9, checksum: 1)
+            ).encoded,
         ]
     }
 

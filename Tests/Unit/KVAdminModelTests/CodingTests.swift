@@ -22,7 +22,7 @@ struct CodingTests {
                     #"{"removed":true,"locations":[{}],"evictionRulesSinceMs":1,"standby":{},"#
                         + #""standbyNodes":["4"],"silentStandbyNodes":["4"]}"#
                 ),
-                ["slotRanges", "addresses"]
+                ["keptTabletCount", "slotRanges", "addresses"]
             ),
             (decode(NodeStatus.Storage.self), ["dataBytes", "expiredKeys", "evictedKeys"]),
             (decode(NodeStatus.GroupLocation.self), ["voterCount"]),

@@ -6,7 +6,9 @@ public struct ClusterVerdict: Sendable, Equatable {
     public let notes: [String]
 
     /// These alarms say nothing about the nodes, so they must not stop a rolling restart, which waits for health.
-    private static let advisoryAlarms = ["hot_slot:", "backup_behind:", "standby_behind:", "standby_inconsistent:"]
+    private static let advisoryAlarms = [
+        "hot_slot:", "backup_behind:", "standby_behind:", "standby_inconsistent:", "few_voters:",
+    ]
 
     /// Whether nothing is wrong.
     public var isHealthy: Bool { reasons.isEmpty }
@@ -15,7 +17,7 @@ public struct ClusterVerdict: Sendable, Equatable {
     ///
     /// Every node must respond, be ready, have no alarm and belong to the same cluster. Every group must have exactly
     /// one leader in its highest term. Removed nodes, unreachable endpoints that are not members, and the alarms
-    /// about hot slots, backups and the standby only add a note.
+    /// about hot slots, backups, the standby and too few voters only add a note.
     public init(_ answers: [NodeAnswer<NodeStatus>]) {
         var reasons: [String] = []
         var notes: [String] = []

@@ -74,6 +74,8 @@ package enum PeerTopic: UInt32 {
     case openAnswers = 97
     /// An empty notice: the sender keeps replies that peers have yet to fetch, so its removal should wait.
     case keptReplies = 98
+    /// A `HistoryCheck`, which asks a leader whether its log continues that of a standby replica.
+    case standbyHistory = 99
 }
 
 extension PeerTopic {

@@ -51,12 +51,16 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case recovering
     /// A recovered cluster has replaced this node's cluster, so the node serves no requests.
     case superseded
-    /// A recovery split the cluster into an old and a new cluster, and both have running nodes.
+    /// Hosts without their data have founded the cluster a second time, so the node serves no requests.
+    case foundedAgain = "founded_again"
+    /// Running nodes have two histories of the cluster, after a recovery or a return from older disk images.
     case clusterDiverged = "cluster_diverged"
     /// A host's clock is wrong; despite the name, the clock may also be ahead.
     case clockBehind = "clock_behind"
     /// A group has fewer working replicas than it should.
     case underReplicated = "under_replicated"
+    /// The main site has fewer nodes than a group should have voters.
+    case fewVoters = "few_voters"
     /// The placement driver has found a group without a leader.
     case noMajority = "no_majority"
     /// Data has to move, and no node has room for it.

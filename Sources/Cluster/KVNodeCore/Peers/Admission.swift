@@ -98,6 +98,11 @@ package enum Admission: Equatable {
 }
 
 extension Admission.Refusal {
+    /// The start of the message for `lostData`, by which the refused node recognizes it; every release sends it.
+    package static func lostDataPrefix(of node: NodeID, _ incarnation: Incarnation, knownTo witness: NodeID) -> String {
+        "node \(node) has incarnation \(incarnation), but node \(witness) knows it as "
+    }
+
     /// The refusal message, which both nodes log; it names the nodes by id so that it makes sense in either log.
     func reason(_ hello: PeerHello, _ identity: NodeIdentity) -> String {
         let (peer, own) = (hello.node, identity.node)
@@ -136,8 +141,7 @@ extension Admission.Refusal {
             return
                 "node \(peer) supports feature level \(hello.featureLevel), the cluster uses \(needed): upgrade node \(peer)"
         case .lostData(let known):
-            return
-                "node \(peer) has incarnation \(hello.incarnation), but node \(own) knows it as \(known): this host lost its data"
+            return Self.lostDataPrefix(of: peer, hello.incarnation, knownTo: own) + "\(known): this host lost its data"
                 + " and must not vote. If its disk is only unmounted, mount it. Otherwise move its data directory aside, start it with"
                 + " --join and run 'kvctl member replace \(peer) \(peer) HOST:PORT'. If a majority lost its data, first run"
                 + " 'kvctl recover' on a node that still has it"

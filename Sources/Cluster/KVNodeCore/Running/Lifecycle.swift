@@ -52,6 +52,12 @@ package final class Lifecycle: @unchecked Sendable {
                 "node \(settings.node) was superseded by a recovered cluster; use a node of that cluster"
             )
         }
+        if participation.isFoundedAgain {
+            return ServiceError(
+                .unavailable,
+                "node \(settings.node) serves no requests, because it was started without its data: see 'kvctl alarm'"
+            )
+        }
         if isCopy {
             return ServiceError(
                 .unavailable,

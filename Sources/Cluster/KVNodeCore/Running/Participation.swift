@@ -12,6 +12,8 @@ package struct Participation {
     private(set) var isCopy = false
     /// Whether a recovered cluster has replaced this node's cluster.
     package private(set) var isSuperseded = false
+    /// Whether the node belongs to a second founding of its cluster, which the operator has not accepted.
+    package var isFoundedAgain = false
     /// Whether the node takes part in a recovery of its cluster, and serves no requests until that has ended.
     package var isRecovering = false
     /// Whether the file that records `isSuperseded` is written, or being written.
@@ -30,11 +32,11 @@ package struct Participation {
     /// Whether the node has never taken part in a cluster, and is not about to do so.
     var isBlank: Bool { !isFormed && !isForming }
 
-    /// Whether the node has stopped serving, for a recovery or for the rest of this process's life.
+    /// Whether the node has stopped serving, for a recovery or because it is excluded.
     package var isRetired: Bool { isRecovering || isExcluded }
 
-    /// Whether the node has no part in its cluster for the rest of this process's life.
-    package var isExcluded: Bool { isRemoved || isCopy || isSuperseded }
+    /// Whether the node has no part in its cluster until the process ends, or until a second founding is accepted.
+    package var isExcluded: Bool { isRemoved || isCopy || isSuperseded || isFoundedAgain }
 
     package mutating func beginForming() { isForming = true }
 

@@ -220,7 +220,12 @@ package final class ClusterView: @unchecked Sendable {
     ///
     /// Always false for a data group without shards, and for a replica that is being added or removed.
     package func isLeaderless(_ group: GroupReplica) -> Bool {
-        !group.isLeader && group.leaderNode == nil && isServing(group.id) && isComplete(group)
+        !group.isLeader && (group.leaderNode == nil || hasLostTouch(group)) && isServing(group.id) && isComplete(group)
+    }
+
+    /// A learner never campaigns, and so never forgets its leader; only group 0 can tell, because it does not sleep.
+    private func hasLostTouch(_ group: GroupReplica) -> Bool {
+        group.id == .controller && group.silentTicks > 2 * settings.group.electionTicks
     }
 
     package var shardLayout: ShardLayout { sharedLayout.withLock { $0 } }

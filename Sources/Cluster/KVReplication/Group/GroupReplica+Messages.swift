@@ -22,6 +22,7 @@ extension GroupReplica {
             if isFromLeader { leadership.heardWhileStopped(fromLeader: node, term: message.term, ownTerm: core.term) }
             return
         }
+        guard gate?.admits(message, from: node, to: self) != false else { return }
         // This replica may not yet have applied the membership change that adds the sender. Remember the sender's node,
         // so that a reply can reach it.
         if membership.node(of: message.from) == nil {

@@ -178,6 +178,9 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         for sender in outgoing.values { sender.chunkBytes = changed.snapshotChunkBytes }
     }
 
+    /// The present value of `log.retained_max`.
+    package func logBytesMax(of initial: GroupSettings) -> UInt64 { (changedSettings ?? initial).snapshotLogBytesMax }
+
     private func settings(of group: GroupReplica) -> GroupSettings { changedSettings ?? group.settings }
 
     private func hasRoomToSend(_ group: GroupReplica, to replica: ReplicaID) -> Bool {

@@ -40,7 +40,8 @@ package final class LockResolver {
     package func tick(now: UInt64) {
         var former = exchange(&watches, with: [:])
         for group in core.groups.roster.awake where group.isLeader {
-            for (shard, round) in group.heldLocks {
+            // After a recovery, another group may have a newer copy of the shard.
+            for (shard, round) in group.heldLocks where !isOutdated(shard, in: group) {
                 let known = former[shard]?.round == round ? former.removeValue(forKey: shard) : nil
                 watches[shard] = known ?? Watch(round: round, since: now)
                 if let known, known.call == nil, now - known.since >= Self.patienceNanoseconds {
@@ -49,6 +50,12 @@ package final class LockResolver {
             }
         }
         for watch in former.values { watch.call.map(calls.cancel) }
+    }
+
+    private func isOutdated(_ shard: ShardID, in group: GroupReplica) -> Bool {
+        core.cluster.owner(of: shard).map {
+            $0.group != group.id && $0.epoch > group.tablet(of: shard)?.presentEpoch ?? $0.epoch
+        } == true
     }
 
     private func resolve(_ round: RoundID, in shard: ShardID) {

@@ -11,6 +11,7 @@ package final class ControlPlane {
     package let replicaKeeper: ReplicaKeeper
     package let membership: Membership
     package let handshakes: Handshakes
+    package let secondFounding: SecondFounding
     package let clockKeeper: ClockKeeper
     package let shardMover: ShardMover
     package let founder: ClusterFounder
@@ -47,8 +48,10 @@ package final class ControlPlane {
         replicaKeeper = ReplicaKeeper(core, leftovers: parts.leftovers)
         membership = Membership(core, requests.parking)
         handshakes = Handshakes(core, membership)
+        secondFounding = SecondFounding(core, requests.parking)
         clockKeeper = ClockKeeper(core)
-        shardMover = ShardMover(core, replicaKeeper)
+        let keptTablets = KeptTablets(core)
+        shardMover = ShardMover(core, replicaKeeper, keptTablets)
         founder = ClusterFounder(core)
         users = UserAdministration(core)
         ruleChanges = RuleChanges(core, users)
@@ -63,10 +66,10 @@ package final class ControlPlane {
         shardOrders = ShardOrders(core, reports, memberList)
         backups = Backups(core)
         tabletJobs = TabletJobs(core)
-        standby = StandbyKeeper(core)
+        standby = StandbyKeeper(core, keptTablets)
         groupRecoverer = GroupRecoverer(core, shardMover)
         takeovers = Takeovers(core)
-        let surveyor = Surveyor(core, groupRecoverer, shardMover)
+        let surveyor = Surveyor(core, groupRecoverer, shardMover, keptTablets)
         recoveryParticipant = RecoveryParticipant(core, surveyor, standby, record: parts.recovery)
         clusterRecoverer = ClusterRecoverer(core, surveyor, standby)
         readinessWatch = ReadinessWatch(core)
@@ -86,6 +89,6 @@ extension ControlPlane {
     /// The components' handlers of administrative operations.
     package var adminHandlers: [AdminHandler] {
         administration.handlers + leadership.handlers + shardOrders.handlers + placementRunner.handlers
-            + groupRecoverer.handlers + clusterRecoverer.handlers
+            + groupRecoverer.handlers + clusterRecoverer.handlers + secondFounding.handlers
     }
 }

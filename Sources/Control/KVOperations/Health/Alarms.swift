@@ -1,5 +1,6 @@
 package import KVAdminModel
 import KVBase
+import KVController
 import KVEnvironment
 package import KVNodeCore
 import KVReplication
@@ -142,6 +143,7 @@ package final class Alarms: @unchecked Sendable {
                 found.append((.tabletFailing, text))
             }
         }
+        if let text = lackOfVoters { found.append((.fewVoters, text)) }
         if let text = lastingLocks { found.append((.slotsLocked, text)) }
         for text in shardMover.moving.alarmTexts { found.append((.moveGivenUp, text)) }
         for text in clockKeeper.clockProblems { found.append((.clockBehind, text)) }
@@ -165,6 +167,20 @@ package final class Alarms: @unchecked Sendable {
             found.append((.nodeDuplicated, text))
         }
         return found + placementRunner.placing.alarms + standby.alarms + core.health.hostAlarms
+    }
+
+    /// Says that the groups cannot get their configured number of voters; only the leader of group 0 does.
+    private var lackOfVoters: String? {
+        let state = core.controller.state
+        guard core.groups[.controller]?.isLeader == true, let wanted = state.placement?.replicas,
+            case let count = state.joinedVoters.count, count < wanted
+        else { return nil }
+        let site = state.standbyNodes.isEmpty ? "the cluster" : "the main site"
+        let remedy =
+            state.standbyNodes.isEmpty ? "" : ", or let the standby vote with 'kvctl zone standby ZONE --cancel'"
+        return
+            "each group should have \(wanted) voters, but \(site) has only \(count == 1 ? "1 node" : "\(count) nodes"),"
+            + " so the loss of one more host can stop writes or lose them. Add hosts\(remedy)"
     }
 
     /// Describes the shards that one transaction round has kept locked for too long; nil if there are none.

@@ -50,7 +50,7 @@ package final class StatusReporter: @unchecked Sendable {
         status.silentStandbyNodes = core.cluster.silentStandbyNodes.ordered().map(\.description)
         status.disks = core.health.disks
         status.snapshots = outgoingSnapshots
-        status.standby = standby.status
+        (status.standby, status.keptTabletCount) = (standby.status, standby.keptTabletCount)
         status.locations = groupLocations
         status.slotRanges = slotRanges
         let generation = core.controller.state.eviction.generation

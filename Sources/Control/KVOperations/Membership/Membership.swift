@@ -198,8 +198,9 @@ package final class Membership: @unchecked Sendable {
         core.lifecycle.participation.markSuperseded()
         let text =
             "this node serves no requests, because a recovery replaced its cluster: \(evidence). To continue with the recovered"
-            + " cluster, stop this node and move its data directory aside. Then run 'kvctl member add \(core.settings.node) HOST:PORT' in the"
-            + " recovered cluster, and start this host with --join and an empty directory. To continue with the"
+            + " cluster, stop this node and move its data directory aside. If this host should become the standby, run 'kvctl zone standby ZONE'"
+            + " in the recovered cluster first; otherwise it gets voters. Then run 'kvctl member add \(core.settings.node) HOST:PORT'"
+            + " there, and start this host with --join and an empty directory. To continue with the"
             + " old cluster, stop the recovered one, then delete the file \(core.settings.supersededPath) on each old host and restart its node"
         core.health.raise(.superseded, text)
         core.log.critical("\(text)")

@@ -16,10 +16,14 @@ struct ClusterRebuild {
     private(set) var groups: [ClusterRecovery.Group] = []
     /// Each data group's survivor, with the last index that it keeps.
     private(set) var kept: [GroupID: (survivor: ReplicaSurvey, index: LogIndex)] = [:]
+    /// The slots of which no copy is left, and that the plan would start empty; nil if there are none.
+    private(set) var loss: (slots: [Range<Int>], refusal: String)?
+    /// Why a group continues without a replica that survives.
+    private var damage: ServiceError?
 
     /// `state` is the state after the log of the newest replica of group 0.
     ///
-    /// - Throws: `conflict` if a group or a shard has no usable replica.
+    /// - Throws: `conflict` if the survivors cannot form a cluster, even without the slots in `loss`.
     init(_ state: ControllerState, _ survivors: Survivors) throws(ServiceError) {
         self.state = state
         members = Survivors(survivors.surveys.filter { Self.canStay($0, in: state) })
@@ -38,7 +42,7 @@ struct ClusterRebuild {
         )
         try restart(.controller, from: control, at: control.survey.end)
         describe(.controller, from: control, at: control.survey.end)
-        let chosen = try chooseSurvivors()
+        let chosen = chooseSurvivors()
         let projection = ShardProjection(chosen)
         for group in dataGroups {
             guard let survivor = chosen[group], let end = projection.ends[group] else {
@@ -52,7 +56,11 @@ struct ClusterRebuild {
             try restart(group, from: survivor, at: end)
         }
         try assignShards(projection)
+        if let damage, loss == nil { throw damage }
     }
+
+    /// Whether shards can come from kept tablets, or start empty.
+    var mayUseRemains: Bool { state.placement != nil && members.surveys.allSatisfy { $0.copies != nil } }
 
     /// Returns the plan that the survivors store.
     func plan(for cluster: ClusterID, ballot: UInt64) -> RecoveryPlan {
@@ -61,7 +69,8 @@ struct ClusterRebuild {
         plan.term = RecoveryTerms.first(after: members.surveys.flatMap(\.replicas.values).map(\.term).max() ?? 0)
         plan.firstNewReplica = state.placement == nil ? 0 : layout.firstNewReplica
         // The lost members cannot agree to the level, and need not: they never join the new cluster.
-        let commands: [ControllerCommand] = [.levelRaised(UInt32(FeatureLevel.zoneRoles)), .clusterRecovered(layout)]
+        let level = layout.remains.isEmpty ? FeatureLevel.zoneRoles : FeatureLevel.commonCuts
+        let commands: [ControllerCommand] = [.levelRaised(UInt32(level)), .clusterRecovered(layout)]
         plan.commands = commands.map(\.encoded)
         return plan
     }
@@ -81,7 +90,7 @@ struct ClusterRebuild {
     }
 
     /// Chooses for each group the intact replica that can apply most of its log.
-    private func chooseSurvivors() throws(ServiceError) -> [GroupID: LocatedReplica] {
+    private mutating func chooseSurvivors() -> [GroupID: LocatedReplica] {
         var ends: [NodeID: [GroupID: LogEnd]] = [:]
         for survey in members.surveys {
             let own = survey.replicas.filter(\.value.isIntact).mapValues {
@@ -98,8 +107,8 @@ struct ClusterRebuild {
                 return (end.term, end.index, replica.node == layout.voter ? 1 : 0)
             }
             chosen[group] = replicas.filter(\.survey.isIntact).max { rank($0) < rank($1) }
-            if chosen[group] == nil, !replicas.isEmpty {
-                throw Self.refusal("every surviving replica of group \(group) is damaged or stopped", state, [group])
+            if chosen[group] == nil, !replicas.isEmpty, damage == nil {
+                damage = Self.refusal("every surviving replica of group \(group) is damaged or stopped", state, [group])
             }
         }
         return chosen
@@ -164,11 +173,11 @@ struct ClusterRebuild {
         }
     }
 
-    /// Starts a group anew that has no surviving replica; `assignShards` refuses that if its data is needed.
-    private mutating func refound(_ group: GroupID) {
+    /// Starts a group anew that has no surviving replica; `assignShards` finds out whether its data is needed.
+    private mutating func refound(_ group: GroupID, on node: NodeID? = nil) {
         let id = state.placement == nil ? layout.survivors[layout.voter] : nil
         let fresh = ReplicaID(layout.firstNewReplica + UInt64(layout.groups.count))
-        layout.groups[group] = RecoveredLayout.Survivor(id ?? fresh, on: layout.voter)
+        layout.groups[group] = RecoveredLayout.Survivor(id ?? fresh, on: node ?? layout.voter)
         // The lost entries of group 0 may have given the group a shard.
         let wasEmpty = state.shardMap?.shards(of: group).isEmpty == true && groups[0].losesNothing
         groups.append(.init(group, survivor: nil, lastIndex: 0, lastTimeMs: 0, losesNothing: wasEmpty))
@@ -177,7 +186,9 @@ struct ClusterRebuild {
     // MARK: Shards
 
     private mutating func assignShards(_ projection: ShardProjection) throws(ServiceError) {
-        guard let cuts = MissedSplits(halves: projection.halves).cuts(missingFrom: state) else {
+        let copies = mayUseRemains ? members.surveys.flatMap { own in (own.copies ?? []).map { (own.node, $0) } } : []
+        let halves = projection.halves + copies.compactMap { _, copy in copy.markedSlots.map { (copy.shard, $0) } }
+        guard let cuts = MissedSplits(halves: halves).cuts(missingFrom: state) else {
             throw Self.refusal(
                 "the survivors have split shards in a way that their log of group 0 does not describe",
                 state,
@@ -187,14 +198,51 @@ struct ClusterRebuild {
         layout.missedCuts = cuts
         var draft = state
         if case .refused(let reason) = draft.apply(.clusterRecovered(layout)) { throw Self.refusal(reason, state, []) }
-        let missing = projection.assignShards(of: draft, in: &layout)
-        guard missing.isEmpty else {
-            let owners = Set(missing.compactMap { draft.shardMap?.owner(of: $0).group }).ordered()
+        var missing = projection.assignShards(of: draft, in: &layout)
+        guard let map = draft.shardMap else { return }
+        let epochMax = copies.reduce(Epoch(0)) { max($0, $1.1.version.epoch) }
+        for shard in map.ranges.shards {
+            guard
+                let (node, copy) = copies.filter({ $1.covers(shard, among: map.ranges) }).max(by: {
+                    $0.1.version < $1.1.version
+                }),
+                missing.contains(shard)
+                    || projection.version(of: shard, among: map.ranges).map({ $0 < copy.version }) != false
+            else { continue }
+            missing.removeAll { $0 == shard }
+            let epoch = max(map.owner(of: shard).epoch, projection.epoch(of: shard), epochMax)
+            rebuild(shard, of: map.owner(of: shard).group, from: .keptTablet, on: node, after: epoch)
+        }
+        if !missing.isEmpty {
+            let owners = Set(missing.map { map.owner(of: $0).group }).ordered()
             let text =
                 "no running node has a usable replica of \(listText("group", owners)), with \(listText("shard", missing))"
-            throw Self.refusal(text, state, owners)
+            let refusal = damage ?? Self.refusal(text, state, owners)
+            guard mayUseRemains else { throw refusal }
+            loss = (missing.map(map.ranges.slots), refusal.message)
+            for shard in missing {
+                let (owner, epoch) = (map.owner(of: shard), projection.epoch(of: shard))
+                let node = layout.groups[owner.group]?.node ?? layout.voter
+                rebuild(shard, of: owner.group, from: .nothing, on: node, after: max(owner.epoch, epoch, epochMax))
+            }
         }
         if let reason = state.refusal(of: .clusterRecovered(layout)) { throw Self.refusal(reason, state, []) }
+    }
+
+    /// Gives a shard to a group whose only voter is on `node`; the group is added if there is none.
+    private mutating func rebuild(
+        _ shard: ShardID,
+        of owner: GroupID,
+        from remains: RecoveredLayout.Remains,
+        on node: NodeID,
+        after epoch: Epoch
+    ) {
+        let local = layout.groups.filter { $0.value.node == node }.keys
+        let new = max(state.nextGroup, GroupID((layout.groups.keys.max() ?? .controller).rawValue + 1))
+        let group = local.contains(owner) ? owner : local.min() ?? new
+        if group == new { refound(group, on: node) }
+        layout.owners[shard] = RecoveredLayout.Owner(group, epoch: epoch.next, heldEpoch: nil)
+        layout.remains[shard] = remains
     }
 
     private static func refusal(_ reason: String, _ state: ControllerState, _ groups: [GroupID]) -> ServiceError {

@@ -41,17 +41,37 @@ package final class ClusterRecoverer: @unchecked Sendable {
 
     package func peerDisconnected(_ node: NodeID) { disconnectedAt[node] = core.clock.monotonicNanoseconds }
 
+    /// The operator's choices next to the plan.
+    package struct Choices: Sendable {
+        package var needsConsistency = false
+        package var acceptsLostSlots = false
+        /// Whether the standby first applies its entries after the common cut, which changes the plan.
+        package var keepsLaterWrites = false
+
+        package init(needsConsistency: Bool = false, acceptsLostSlots: Bool = false, keepsLaterWrites: Bool = false) {
+            (self.needsConsistency, self.acceptsLostSlots) = (needsConsistency, acceptsLostSlots)
+            self.keepsLaterWrites = keepsLaterWrites
+        }
+    }
+
     /// Shows the preview or the progress, and starts the recovery if the preview has the plan `accepted`.
-    package func recover(accepting accepted: String?, needsConsistency: Bool = false, completion: @escaping Completion)
+    package func recover(accepting accepted: String?, _ choices: Choices = Choices(), completion: @escaping Completion)
     {
         assess(completion) { [self] verdict, survivors in
             guard let accepted, let action = verdict.action else { return completion(.success(verdict.report)) }
             guard accepted == verdict.report.plan else { return completion(.failure(Self.outdated(accepted))) }
-            if needsConsistency, let reason = verdict.report.standbyInconsistency {
+            guard verdict.report.lostSlots.isEmpty || choices.acceptsLostSlots else {
+                return completion(.success(verdict.report))
+            }
+            if choices.needsConsistency, let reason = verdict.report.standbyInconsistency {
                 let text =
                     "nothing was changed, because the standby may hold half of a transaction (\(reason)): to recover"
                     + " anyway, also send 'acceptInconsistent': true"
                 return completion(.failure(ServiceError(.badRequest, text)))
+            }
+            if choices.keepsLaterWrites, verdict.report.groups.contains(where: { $0.laterIndex != nil }) {
+                let waiting = verdict.report.at(.waiting, "waiting for the standby to apply its later writes")
+                return standby.keepLaterWrites { completion(.success(waiting)) }
             }
             exclusively(completion) { [self] completion in
                 switch action {
@@ -92,7 +112,7 @@ package final class ClusterRecoverer: @unchecked Sendable {
                     "every survivor must run a version that has this command: upgrade \(listText("node", outdated))"
                 return completion(.success(ClusterRecovery(.blocked, text, in: core.identity.cluster)))
             }
-            core.calls.callAll(levels.keys.ordered(), .recoverySurvey, []) { answers in
+            core.calls.callAll(levels.keys.ordered(), .recoverySurvey, NodeSurvey.question) { answers in
                 var surveys: [NodeSurvey] = []
                 for (node, answer) in answers {
                     do { surveys.append(try NodeSurvey(decoding: answer.get())) } catch {
@@ -198,8 +218,15 @@ package final class ClusterRecoverer: @unchecked Sendable {
                     return completion(.success(verdict.report.at(.waiting, text)))
                 }
                 let random = core.environment.randomness.next()
-                let cluster = fenced.successor(of: core.identity.cluster, for: nodes, random: random)
-                commit(rebuild.plan(for: cluster, ballot: ballot), verdict.report, completion)
+                let sharedUntilMs = verdict.report.recoveryPointMs ?? core.host.clock.wallMilliseconds
+                let cluster = fenced.successor(
+                    of: core.identity.cluster,
+                    for: nodes,
+                    random: random,
+                    sharedUntilMs: sharedUntilMs
+                )
+                let report = verdict.report.at(.preview, RecoveryPlanner.rebuildText)
+                commit(rebuild.plan(for: cluster, ballot: ballot), report, completion)
             }
         }
     }
@@ -295,10 +322,17 @@ extension ClusterRecoverer {
                 guard let plan = body.plan else {
                     throw ServiceError(.badRequest, "'plan' is required: take it from GET /admin/v1/recovery")
                 }
-                let report = try await awaitResult {
-                    self.recover(accepting: plan, needsConsistency: body.acceptInconsistent != true, completion: $0)
+                let choices = Choices(
+                    needsConsistency: body.acceptInconsistent != true,
+                    acceptsLostSlots: body.acceptLostSlots == true,
+                    keepsLaterWrites: body.keepLaterWrites == true
+                )
+                let report = try await awaitResult { self.recover(accepting: plan, choices, completion: $0) }
+                if report.stage == .blocked {
+                    let remedy =
+                        report.lostSlots.isEmpty ? "" : ". To give up the slots, also send 'acceptLostSlots': true"
+                    throw ServiceError(.conflict, report.detail + remedy)
                 }
-                if report.stage == .blocked { throw ServiceError(.conflict, report.detail) }
                 if report.groups.isEmpty { call.noteDryRun() }
                 return report
             },

@@ -12,6 +12,8 @@ struct NodeSurvey: Sendable, Equatable {
     /// Whether a replica is still being created, written or moved, so that the survey may soon be outdated.
     var isBusy = false
     var replicas: [GroupID: ReplicaSurvey] = [:]
+    /// The kept tablets, and on a standby node the tablets of all replicas; nil if the node's release keeps none.
+    var copies: [TabletCopy]?
 }
 
 /// An entry at which a log could end; positions compare like logs in an election.

@@ -1,4 +1,5 @@
 import KVBase
+import KVController
 import KVEnvironment
 package import KVNodeCore
 import KVReplication
@@ -63,7 +64,7 @@ package final class RecoveryParticipant: @unchecked Sendable {
         core.log.notice("serving in the recovered cluster", metadata: ["cluster": "\(core.identity.cluster)"])
         follow(next, wasCommitted: false)
         // If the write fails, the node merely arrives again after its next restart.
-        store(next) { _ in }
+        store(next, completion: { _ in })
     }
 
     /// Returns whether a peer belongs to the cluster that this node's plan leads to, and then carries out that plan.
@@ -73,18 +74,18 @@ package final class RecoveryParticipant: @unchecked Sendable {
         guard record.plan?.cluster == hello.cluster, !core.lifecycle.participation.isExcluded else { return false }
         var next = record
         // If the write fails, the peer's next attempt to connect repeats it.
-        if !exchange(&next.isCommitted, with: true) { store(next) { _ in } }
+        if !exchange(&next.isCommitted, with: true) { store(next, completion: { _ in }) }
         return true
     }
 
     // MARK: The coordinator's calls
 
-    package func survey(reply: @escaping CallCompletion) {
+    package func survey(_ question: [UInt8], reply: @escaping CallCompletion) {
         // A replica that was being created when the fence arrived is not fenced yet.
         if core.lifecycle.isRecovering { fenceReplicas() }
         var shown = record
         if record.isEmpty { shown.survivors.removeAll { core.peers.seenLevels[$0] != nil } }
-        surveyor.survey(with: shown) { reply($0.map(\.encoded)) }
+        surveyor.survey(with: shown, listsCopies: question == NodeSurvey.question) { reply($0.map(\.encoded)) }
     }
 
     package func obey(_ order: RecoveryOrder, reply: @escaping CallCompletion) throws {
@@ -95,9 +96,24 @@ package final class RecoveryParticipant: @unchecked Sendable {
                 throw ServiceError(.conflict, "it has applied further entries of group \(id)")
             }
             holdStandby(at: plan)
+            if plan.needsKeptTablets(on: core.settings.node), next != record {
+                return surveyor.keepCopies { [self] areKept in
+                    guard areKept else {
+                        return reply(.failure(ServiceError(.unavailable, "it cannot keep its tablets; check its disk")))
+                    }
+                    // Another order may have arrived meanwhile.
+                    do throws(ServiceError) { store(try record.obeying(order), reply: reply) } catch {
+                        reply(.failure(error))
+                    }
+                }
+            }
         }
+        store(next, reply: reply)
+    }
+
+    private func store(_ next: RecoveryRecord, reply: @escaping CallCompletion) {
         guard next != record else { return reply(.success([])) }
-        store(next) { reply($0.map { .failure($0) } ?? .success([])) }
+        store(next, completion: { reply($0.map { .failure($0) } ?? .success([])) })
     }
 
     // MARK: The record
@@ -202,6 +218,17 @@ package final class RecoveryParticipant: @unchecked Sendable {
         core.log.error("\(text)")
         _ = core.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [weak self] in
             if let self, !core.lifecycle.isStopping { carryOut(plan) }
+        }
+    }
+}
+
+extension RecoveryPlan {
+    fileprivate func needsKeptTablets(on node: NodeID) -> Bool {
+        guard let last = commands.last,
+            case .clusterRecovered(let layout) = try? last.withUnsafeBytes({ try ControllerCommand($0) })
+        else { return false }
+        return layout.remains.contains { shard, remains in
+            remains == .keptTablet && layout.owners[shard].flatMap { layout.groups[$0.group] }?.node == node
         }
     }
 }

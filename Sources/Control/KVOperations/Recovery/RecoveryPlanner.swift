@@ -17,9 +17,11 @@ struct RecoveryPlanner {
 
     struct Verdict {
         var report: ClusterRecovery
-        /// Nil unless the report is a preview.
+        /// Nil unless the report has a plan.
         var action: Action?
     }
+
+    static let rebuildText = "the survivors restart as a new cluster"
 
     let cluster: ClusterID
     /// The state of group 0 after the coordinator's log.
@@ -58,12 +60,18 @@ struct RecoveryPlanner {
         if fenced.isEmpty, state.placement != nil, !lacking.contains(.controller), let verdict = repair(lacking) {
             return verdict
         }
+        if let restarted = standby?.silentNodes.first(where: survivors.nodes.contains) {
+            return stop(.waiting, "waiting for node \(restarted), which may only be restarting")
+        }
         guard !isStandbyApplying else { return stop(.waiting, "waiting for the standby to apply its last entries") }
         do { return preview(try ClusterRebuild(state, survivors)) } catch {
-            let mayUseStandby = standby.map { $0.inconsistency == nil } == true
-            let advice = ". The standby is consistent, so you can also stop the main site's nodes, and use it alone"
-            return stop(.blocked, error.message + (mayUseStandby ? advice : ""))
+            return stop(.blocked, error.message + adviceOnStandby)
         }
+    }
+
+    private var adviceOnStandby: String {
+        guard standby.map({ $0.inconsistency == nil }) == true else { return "" }
+        return ". The standby is consistent, so you can also stop the main site's nodes, and use it alone"
     }
 
     private var fenced: [NodeID] { survivors.nodes(where: \.record.isFenced) }
@@ -76,6 +84,8 @@ struct RecoveryPlanner {
             return surveyed?.survey.standbyIndex.map { $0 != settled.appliedIndex } == true
         }
     }
+
+    private var areAllIntact: Bool { survivors.surveys.allSatisfy { $0.replicas.values.allSatisfy(\.isIntact) } }
 
     private var allGroups: [GroupID] { [.controller] + state.dataGroups }
 
@@ -159,26 +169,55 @@ struct RecoveryPlanner {
     // MARK: Under a new cluster id
 
     private func preview(_ rebuild: ClusterRebuild) -> Verdict {
-        var report = report(.preview, "the survivors restart as a new cluster", staying: rebuild.members.nodes)
+        var report = report(.preview, Self.rebuildText, staying: rebuild.members.nodes)
         (report.groups, report.startsNewCluster) = (rebuild.groups, true)
+        if let loss = rebuild.loss {
+            report = report.at(.blocked, loss.refusal + adviceOnStandby)
+            report.lostSlots = Self.joined(loss.slots).map { "\($0.lowerBound)-\($0.upperBound - 1)" }
+        }
+        if !rebuild.layout.remains.isEmpty, state.featureLevel < FeatureLevel.commonCuts {
+            report.warnings.append("This raises the feature level, so earlier releases can no longer open the data.")
+        }
         var isConsistent = false
         if let standby {
             let isCovered = standby.groups.allSatisfy { rebuild.kept[$0.group]?.index ?? .max >= $0.appliedIndex }
-            if rebuild.kept.values.allSatisfy({ $0.survivor.standbyIndex != nil }) {
+            let control = survivors.newestController?.survey
+            if control?.standbyIndex != nil, rebuild.kept.values.allSatisfy({ $0.survivor.standbyIndex != nil }) {
                 report.standbyInconsistency = standby.inconsistency ?? (isCovered ? nil : "a node has not joined fully")
                 isConsistent = report.standbyInconsistency == nil
+                showLaterWrites(of: standby, in: &report)
             } else if standby.inconsistency == nil {
                 report.warnings.append(
                     "Nodes of the main site survive, and their newer writes are kept. To keep only whole transactions"
                         + " instead, stop those nodes, and recover from the standby alone."
                 )
             }
-            // A replica that is ahead of the others may have dropped the newest copy of a moving shard.
-            if isConsistent || (isCovered && rebuild.layout.owners.isEmpty) {
+            // A replica that is ahead of the others may have dropped the newest copy of a moving shard, unless its node
+            // has kept that copy.
+            let hasAllCopies =
+                rebuild.mayUseRemains && standby.silentNodes.isEmpty && areAllIntact
+                && standby.groups.allSatisfy { rebuild.members.nodes.contains($0.node) }
+            if isConsistent || hasAllCopies || (isCovered && rebuild.layout.owners.isEmpty), rebuild.loss == nil {
                 report.recoveryPointMs = standby.point?.milliseconds
             }
         }
         return Verdict(report: completed(report, isConsistent: isConsistent), action: .rebuild(rebuild))
+    }
+
+    private func showLaterWrites(of standby: SettledStandby, in report: inout ClusterRecovery) {
+        for replica in standby.groups {
+            guard let time = standby.laterTimes[replica.group],
+                let line = report.groups.firstIndex(where: { $0.id == replica.group.description })
+            else { continue }
+            (report.groups[line].laterIndex, report.groups[line].laterTimeMs) = (replica.commitIndex, time)
+        }
+    }
+
+    /// Sorts ranges, and joins the adjacent ones.
+    private static func joined(_ ranges: [Range<Int>]) -> [Range<Int>] {
+        ranges.ordered { $0.lowerBound < $1.lowerBound }.reduce(into: []) { all, next in
+            all.append(all.last?.upperBound == next.lowerBound ? all.removeLast().lowerBound..<next.upperBound : next)
+        }
     }
 
     // MARK: Reports
@@ -219,7 +258,7 @@ struct RecoveryPlanner {
                 "Lost nodes that are only cut off can take writes until they meet the new cluster, and those writes are"
                     + " lost. Stop them if you can.",
                 "The new cluster cannot continue the old backups. Afterwards, run 'kvctl snapshot schedule DESTINATION'"
-                    + " with a new destination.",
+                    + " with a new destination, and with the old options, such as --key-file.",
             ]
         } else {
             report.warnings.append("Older backups cannot be extended. Unless backups are scheduled, take a new one.")
@@ -228,6 +267,7 @@ struct RecoveryPlanner {
             report.warnings.append("Placement is paused, so groups get no new replicas until 'kvctl placement resume'.")
         }
         var bytes = [UInt8](fields: cluster, report.lostNodes, report.warnings, report.standbyInconsistency != nil)
+        if !report.lostSlots.isEmpty { bytes.append(fields: report.lostSlots) }
         for group in losses { bytes.append(fields: group.id, group.lastIndex, group.lastTimeMs) }
         report.plan = String(String(UInt64(CRC32C.checksum(bytes)) | 1 << 32, radix: 16).dropFirst())
         return report

@@ -96,6 +96,23 @@ struct ShardProjection {
         tablets.values.flatMap { own in own.compactMap { shard, tablet in tablet.slots.map { (shard, $0) } } }
     }
 
+    /// The newest version of a shard's slots that a log leads to; it may be in a tablet from before a split.
+    func version(of shard: ShardID, among ranges: ShardRanges) -> TabletCopy.Version? {
+        tablets.flatMap { group, own in
+            own.filter { !$0.value.isReleased }.map { held, tablet in
+                let version = TabletCopy.Version(
+                    epoch: tablet.epoch,
+                    isFrozen: tablet.isFrozen,
+                    index: ends[group]?.index ?? 0
+                )
+                return TabletCopy(shard: held, version: version, markedSlots: tablet.slots)
+            }
+        }.filter { $0.covers(shard, among: ranges) }.map(\.version).max()
+    }
+
+    /// The highest epoch of any tablet of a shard, released or not.
+    func epoch(of shard: ShardID) -> Epoch { tablets.values.compactMap { $0[shard]?.epoch }.max() ?? Epoch(0) }
+
     /// Adds to `layout` what makes the shard map of `state` agree with the tablets, and returns the shards that no
     /// group can serve.
     ///
@@ -115,8 +132,8 @@ struct ShardProjection {
             let lacksArrival = state.arrivals[shard]?.epoch ?? Epoch(0) > heldEpoch ?? Epoch(0)
             // A new arrival also keeps the source from releasing a shard before the owner has adopted it.
             guard group != owner.group || isAhead || lacksArrival || adopted.contains(shard) else { continue }
-            let epoch = tablets.values.compactMap { $0[shard]?.epoch }.reduce(owner.epoch, max).next
-            layout.owners[shard] = RecoveredLayout.Owner(group, epoch: epoch, heldEpoch: heldEpoch)
+            let next = max(epoch(of: shard), owner.epoch).next
+            layout.owners[shard] = RecoveredLayout.Owner(group, epoch: next, heldEpoch: heldEpoch)
         }
         return missing
     }

@@ -4,9 +4,13 @@ import KVNodeCore
 // The encoding of the answer to a peer call whose topic is `recoverySurvey`. See docs/formats/recovery.md.
 
 extension NodeSurvey {
+    /// The question that asks for `copies` too; a node of level 13 sends no payload, and ignores it.
+    static let question: [UInt8] = [1]
+
     var encoded: [UInt8] {
         var bytes = [UInt8](fields: node, incarnation, record.encoded, connected, isBusy)
         bytes.append(table: replicas) { $1.write(to: &$0) }
+        if let copies { bytes.append(list: copies) { $0.append(fields: $1.name) } }
         return bytes
     }
 
@@ -22,6 +26,14 @@ extension NodeSurvey {
             for _ in 0..<(try reader.readListCount()) {
                 let group: GroupID = try reader.readID()
                 survey.replicas[group] = try ReplicaSurvey(&reader)
+            }
+            guard !reader.isAtEnd else { return survey }
+            survey.copies = []
+            for _ in 0..<(try reader.readListCount()) {
+                guard let copy = TabletCopy(name: try reader.readText()) else {
+                    throw .invalid(offset: reader.offset, what: "the name of a tablet")
+                }
+                survey.copies?.append(copy)
             }
             return survey
         }

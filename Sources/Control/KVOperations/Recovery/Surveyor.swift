@@ -17,19 +17,21 @@ final class Surveyor: @unchecked Sendable {
     private let core: NodeCore
     private let groupRecoverer: GroupRecoverer
     private let shardMover: ShardMover
+    private let kept: KeptTablets
 
-    init(_ core: NodeCore, _ groupRecoverer: GroupRecoverer, _ shardMover: ShardMover) {
-        self.core = core
+    init(_ core: NodeCore, _ groupRecoverer: GroupRecoverer, _ shardMover: ShardMover, _ kept: KeptTablets) {
+        (self.core, self.kept) = (core, kept)
         self.groupRecoverer = groupRecoverer
         self.shardMover = shardMover
     }
 
-    func survey(with record: RecoveryRecord, completion: @escaping Completion<NodeSurvey>) {
+    func survey(with record: RecoveryRecord, listsCopies: Bool, completion: @escaping Completion<NodeSurvey>) {
         var survey = NodeSurvey(node: core.settings.node, incarnation: core.identity.incarnation, record: record)
         survey.connected = core.cluster.connected.keys.ordered()
         survey.isBusy =
             core.controller.state.groups.keys.contains(where: core.groups.isOpening)
             || core.groups.sorted.contains { $0.stopReason == nil && !$0.hasSettledLog }
+        if listsCopies { survey.copies = kept.all + standbyTablets.map(TabletCopy.init) }
         var ends: [GroupID: LogIndex] = [:]
         for group in core.groups.sorted {
             survey.replicas[group.id] = appliedPart(of: group)
@@ -39,6 +41,17 @@ final class Surveyor: @unchecked Sendable {
             if group.stopReason == nil, end > group.appliedIndex { ends[group.id] = end }
         }
         addTails(ends.ordered { $0.key < $1.key }[...], to: survey, completion)
+    }
+
+    /// Turns the copies that a survey lists into kept tablets, which outlast the replicas.
+    func keepCopies(completion: @escaping @Sendable (_ areKept: Bool) -> Void) {
+        kept.keep(standbyTablets, completion: completion)
+    }
+
+    /// A replica that does not continue its group may still have the newest copy of a shard.
+    private var standbyTablets: [HostedTablet] {
+        guard core.host.applyGate != nil else { return [] }
+        return core.groups.data.filter(\.hasSoundData).flatMap(\.tablets).filter { !$0.isReleased }
     }
 
     /// Computes the state of group 0 after its log through `end`.
@@ -60,7 +73,9 @@ final class Surveyor: @unchecked Sendable {
         survey.lowestPeerReplica = group.lowestPeerReplica
         survey.isIntact = group.stopReason == nil && !group.isQuarantined
         survey.isServing = group.hasAppliedItsTerm && !group.mayBeReplaced
-        if core.host.applyGate != nil, group.isLearner { survey.standbyIndex = group.heldIndex }
+        if core.host.applyGate != nil, group.isLearner {
+            (survey.standbyIndex, survey.isIntact) = (group.heldIndex, group.hasSoundData)
+        }
         for hosted in group.tablets where group.id != .controller {
             survey.tablets[hosted.shard] = ReplicaSurvey.Tablet(
                 epoch: hosted.presentEpoch,
@@ -100,8 +115,10 @@ final class Surveyor: @unchecked Sendable {
     private func lacksSource(for entry: ShardOrderEntry, in replica: ReplicaSurvey) -> Bool {
         guard case .adopt(let source, _, _) = entry.order, replica.tablets[entry.shard]?.epoch ?? Epoch(0) < entry.epoch
         else { return false }
-        if case .ready = shardMover.source(of: entry.shard, entry.epoch, in: source) { return false }
-        return true
+        switch shardMover.source(of: entry.shard, entry.epoch, in: source) {
+        case .ready, .remains: return false
+        case .awaited, .late, .gone: return true
+        }
     }
 
     private func fold<Value: Sendable>(

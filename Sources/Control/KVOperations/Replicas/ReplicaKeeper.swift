@@ -106,6 +106,7 @@ package final class ReplicaKeeper: @unchecked Sendable {
     private func deleteReplicas(goneFrom desired: DesiredReplicas) {
         guard !core.settings.plantedBugs.contains(.keepsWhatIsGone) else { return }
         for group in core.groups.sorted where desired.isGone(group.replica, of: group.id) {
+            guard core.host.applyGate?.mayDelete(group) != false else { continue }
             retire(group)
             beginDeletion(of: group.id, group)
         }

@@ -25,11 +25,12 @@ import Logging
 package final class ShardMover: @unchecked Sendable {
     private let core: NodeCore
     private let replicaKeeper: ReplicaKeeper
+    private let kept: KeptTablets
 
     private(set) var moving: MovingShards
 
-    init(_ core: NodeCore, _ replicaKeeper: ReplicaKeeper) {
-        self.core = core
+    init(_ core: NodeCore, _ replicaKeeper: ReplicaKeeper, _ kept: KeptTablets) {
+        (self.core, self.kept) = (core, kept)
         self.replicaKeeper = replicaKeeper
         moving = MovingShards(frozenNanosecondsMax: core.settings.moveFreezeNanosecondsMax)
     }
@@ -40,6 +41,7 @@ package final class ShardMover: @unchecked Sendable {
     package func pursueMoves(isTimeToLook: Bool) {
         if isTimeToLook {
             replicaKeeper.syncGroups()
+            if core.host.applyGate == nil { kept.remove(neededBefore: .max) }
             moving.expireAlarms(now: core.clock.monotonicNanoseconds)
         }
         guard core.groups.mayHaveMovingShards || isTimeToLook, core.lifecycle.isFormed, !core.lifecycle.isStopping
@@ -106,7 +108,9 @@ package final class ShardMover: @unchecked Sendable {
     /// Proposes the next step for a shard; returns whether it did.
     private func propose(_ next: ShardCourse, _ shard: ShardID, _ group: GroupReplica, owner: GroupID) -> Bool {
         switch next {
-        case .freeze(let epoch): guard group.propose(.freeze, shard: shard, epoch: epoch) else { return false }
+        case .freeze(let epoch):
+            if owner != group.id, group.proposeUnlocking(outdated: shard) { return true }
+            guard group.propose(.freeze, shard: shard, epoch: epoch) else { return false }
         case .split(let split, let epoch, let isRepeat):
             guard group.propose(.split(split, isRepeat: isRepeat), shard: shard, epoch: epoch) else { return false }
         case .resume(let epoch, let since): group.propose(.resume(since: since), shard: shard, epoch: epoch)
@@ -124,7 +128,11 @@ package final class ShardMover: @unchecked Sendable {
             }
             group.propose(.release(to: owner), shard: shard, epoch: epoch)
         }
-        if core.controller.state.featureLevel >= FeatureLevel.etcd {
+        if case .adopt(let arrival) = next, arrival.remains != nil {
+            // The lost writes of the shard may have had higher versions.
+            let jump = ShardOrder.continueRevisions(from: core.host.clock.wallMilliseconds * 1_000)
+            group.propose(jump, shard: shard, epoch: arrival.epoch)
+        } else if core.controller.state.featureLevel >= FeatureLevel.etcd {
             for (served, epoch) in next.revivedShards(of: shard) { group.proposeMissedJump(of: served, epoch: epoch) }
         }
         let step = if case .split(let split, _, _) = next { "split at slot \(split.cut)" } else { "\(next)" }
@@ -157,6 +165,7 @@ package final class ShardMover: @unchecked Sendable {
     }
 
     package func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource {
+        if group == .controller { return remains(of: shard, epoch) }
         let isSettled = core.controller.state.isSettled(shard, epoch)
         let pending: ShardSource = isSettled ? .late : .awaited
         guard let former = core.groups[group] else {
@@ -173,6 +182,26 @@ package final class ShardMover: @unchecked Sendable {
             return .gone("group \(group) has already released the shard on this node")
         }
         return .ready(tablet)
+    }
+
+    /// The data with which a recovery has told the shard's owner to rebuild the shard.
+    private func remains(of shard: ShardID, _ epoch: Epoch) -> ShardSource {
+        let state = core.controller.state
+        guard let map = state.shardMap, let arrival = state.arrivals[shard], arrival.epoch >= epoch else {
+            return .awaited
+        }
+        guard arrival.epoch == epoch, map.owner(of: shard).epoch == epoch else {
+            return .gone("the shard has changed again")
+        }
+        guard arrival.remains == .keptTablet else {
+            return .remains(ShardRemains(of: shard, among: map.ranges, kept: nil))
+        }
+        // Other nodes may have kept older tablets.
+        guard state.voterNodes(of: map.owner(of: shard).group) == [core.settings.node],
+            let copy = kept.all.filter({ $0.covers(shard, among: map.ranges) }).max(by: { $0.version < $1.version })
+        else { return .gone("this node does not have the tablet that the recovery chose") }
+        let tablet = (kept.directory(of: copy), copy.slots(among: map.ranges))
+        return .remains(ShardRemains(of: shard, among: map.ranges, kept: tablet))
     }
 
     package func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking {

@@ -11,6 +11,8 @@ struct AppliedPrefix: Sendable, Equatable {
     /// The newest closed round, if the replica holds shard 0.
     var closedRound = RoundID()
     var stages: [ShardID: ShardStage] = [:]
+    /// The shards in `stages` whose data the replica has deleted.
+    var released: Set<ShardID> = []
     /// Only in group 0: the groups that no longer exist.
     var removedGroups: Set<GroupID> = []
 }
@@ -36,6 +38,7 @@ extension AppliedPrefix {
         self.index = index
         for hosted in tablets {
             stages[hosted.shard] = ShardStage(hosted.presentEpoch, hosted.isFrozen ? .changing : .settled)
+            if hosted.isReleased { released.insert(hosted.shard) }
             guard hosted.shard == .ofCoordinator, !hosted.isReleased else { continue }
             let row = try hosted.tablet.get(RoundRows.closedRound)
             closedRound = try row?.withUnsafeBytes { try RoundRows.decode($0).round } ?? RoundID()

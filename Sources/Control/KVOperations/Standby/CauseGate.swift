@@ -1,11 +1,14 @@
 import KVBase
 import KVEnvironment
 import KVNodeCore
+import KVRaft
 import KVReplication
 import KVStorage
 import Logging
 
 /// Lets a standby node's replicas apply an entry only after the standby has applied the entry's causes.
+///
+/// It also keeps the replicas from following a leader that has lost entries, and from discarding the only copy of a shard.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class CauseGate: ApplyGate, @unchecked Sendable {
@@ -24,6 +27,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         var commitIndex: LogIndex = 0
         /// The entries through this index do not wait, because an earlier wait was given up.
         var excusedEnd: LogIndex = 0
+        var storedIndex: LogIndex = 0
 
         init(_ group: GroupReplica) {
             (replica, replayEnd) = (group.replica, group.heldIndex)
@@ -50,7 +54,11 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     /// The last entries that the plan of a recovery keeps.
     var ends: [GroupID: LogIndex] = [:]
 
+    let cut: CommonCut
+    let trust: LeaderTrust
+
     private let store: LedgerStore
+    private let kept: KeptTablets
     private let controller: ControllerStateMachine
     private let node: NodeID
     private let bugs: PlantedBugs
@@ -60,8 +68,12 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     private var tracks: [GroupID: Track] = [:]
     /// The groups for which nothing waits; empty unless a doubt is durable.
     private var excused: Set<GroupID> = []
+    /// `progress.hasConflict` as of the last tick; every message asks for it.
+    private var hasHeardOfConflict = false
 
-    init(_ core: NodeCore, _ store: LedgerStore) {
+    init(_ core: NodeCore, _ store: LedgerStore, _ kept: KeptTablets) {
+        (cut, trust, self.kept) = (CommonCut(core, store), LeaderTrust(core, store), kept)
+        progress.horizon = cut.durableHorizon
         (self.store, controller, node, bugs) = (store, core.controller, core.settings.node, core.settings.plantedBugs)
         (clock, turnEnd, log) = (core.clock, core.turnEnd, core.log)
     }
@@ -69,6 +81,11 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     private func track(_ group: GroupReplica) -> Track {
         if let known = tracks[group.id], known.replica == group.replica { return known }
         let new = Track(group)
+        // Before a restart, the replica may have applied and announced any committed entry without waiting.
+        if store.record.doubt != nil {
+            new.excusedEnd = group.syncedCommitIndex
+            store.ledger.renewDoubt(at: clock.monotonicNanoseconds)
+        }
         tracks[group.id] = new
         return new
     }
@@ -101,12 +118,17 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         (track.examined, track.wait) = (entry.index, nil)
         // A replayed entry must not wait again, because its first wait may have been given up.
         let unchecked = max(track.replayEnd, track.excusedEnd, store.record.point?.indexes[group] ?? 0)
-        guard !causes.all.isEmpty, entry.index > unchecked else { return }
-        track.wait = Wait(index: entry.index, since: clock.monotonicNanoseconds, causes: causes.all)
+        // Group 0 does not wait for the horizon, because it creates the replicas that the horizon needs.
+        let isEarly = entry.time > progress.horizon && group != .controller && store.record.roster.hasFurtherGroups
+        guard isEarly || !causes.all.isEmpty, entry.index > unchecked else { return }
+        let all = causes.all + (isEarly ? [.time(entry.time)] : [])
+        track.wait = Wait(index: entry.index, since: clock.monotonicNanoseconds, causes: all)
     }
 
     private func skips(_ cause: Cause) -> Bool {
-        guard !excused.isEmpty, excused.contains(progress.source(of: cause, store.record.roster)) else { return false }
+        guard progress.source(of: cause, store.record.roster).map(excused.contains) ?? cut.isWaived else {
+            return false
+        }
         store.ledger.renewDoubt(at: clock.monotonicNanoseconds)
         return true
     }
@@ -115,9 +137,66 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         tracks[group]?.wait.map { clock.monotonicNanoseconds >= $0.since + Self.longNanoseconds } == true
     }
 
-    func prepareForSnapshot(of group: GroupID, then install: @escaping @Sendable () -> Void) {
-        guard !bugs.contains(.consistentAfterSnapshot) else { return install() }
-        store.doubt("group \(group) on node \(node) has installed a snapshot", then: install)
+    /// Whether a local replica waits for the horizon.
+    var awaitsHorizon: Bool { tracks.keys.contains { if case .time = missingCause(of: $0) { true } else { false } } }
+
+    // MARK: Following
+
+    func admits(_ message: Message, from node: NodeID, to group: GroupReplica) -> Bool {
+        // Raft answers a deposed leader with the newer term.
+        guard [.append, .heartbeat, .snapshot].contains(message.payload.kind), message.term >= group.term else {
+            return true
+        }
+        return trust.trusts(node, toLead: group) && !isFrozen
+    }
+
+    /// Whether the main site has lost committed entries, so that no group may follow it.
+    var isFrozen: Bool { hasHeardOfConflict || !store.record.conflicts.isEmpty }
+
+    // MARK: Discarding
+
+    func mayRelease(_ tablet: HostedTablet, of group: GroupReplica) -> Bool {
+        kept.hasKept(onlyCopies(among: [tablet], of: group))
+    }
+
+    func mayDelete(_ group: GroupReplica) -> Bool {
+        let hasSuccessor = progress.index(of: group.id, besides: group.replica) >= group.heldIndex
+        return kept.hasKept(onlyCopies(among: group.tablets, of: group, hasSuccessor: hasSuccessor))
+    }
+
+    func prepareToReplaceTablets(
+        of group: GroupReplica,
+        with tablets: [HostedTablet],
+        completion: @escaping @Sendable (Bool) -> Void
+    ) {
+        let dropped = group.tablets.filter { old in
+            !tablets.contains {
+                $0.shard == old.shard && !$0.isReleased && $0.tablet.mark.slots == old.tablet.mark.slots
+            }
+        }
+        kept.keep(onlyCopies(among: dropped, of: group)) { [self, id = group.id] isKept in
+            guard isKept, !bugs.contains(.consistentAfterSnapshot) else { return completion(isKept) }
+            store.doubt("group \(id) on node \(node) has installed a snapshot") { completion(true) }
+        }
+    }
+
+    /// Those of a replica's tablets that have data, unless the standby certainly has newer copies of all of them.
+    ///
+    /// An equally new copy does not count, because its replica might rely on this one. `hasSuccessor` lifts that rule.
+    private func onlyCopies(
+        among tablets: [HostedTablet],
+        of group: GroupReplica,
+        hasSuccessor: Bool = false
+    )
+        -> [HostedTablet]
+    {
+        let full = group.hasSoundData ? tablets.filter { !$0.isReleased } : []
+        var needs: [ShardID: ShardStage] = [:]
+        for hosted in full {
+            needs[hosted.shard] = ShardStage(hosted.presentEpoch, hosted.isFrozen || hasSuccessor ? .settled : .planned)
+        }
+        return full.isEmpty || progress.missingShard(discarding: needs, from: group.replica, of: group.id) == nil
+            ? [] : full
     }
 
     // MARK: Announcing
@@ -127,14 +206,15 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         let (track, applied) = (track(group), group.appliedIndex)
         track.commitIndex = group.commitIndex
         if track.wait?.index ?? .max <= applied { track.wait = nil }
-        if applied > track.prefix.newest.index, group.stopReason == nil, !group.isQuarantined,
+        if applied > track.prefix.newest.index, group.hasSoundData,
             let prefix = prefix(of: group, track)
         {
             track.prefix.add(prefix)
         }
         let hasGrown = track.prefix.advance(syncedCommit: group.syncedCommitIndex)
-        if !track.prefix.isSynced { group.logCommit() }
-        return hasGrown
+        let stored = exchange(&track.storedIndex, with: group.syncedCommitIndex)
+        if !track.prefix.isSynced || track.storedIndex < group.commitIndex { group.logCommit() }
+        return hasGrown || track.storedIndex > stored
     }
 
     private func prefix(of group: GroupReplica, _ track: Track) -> AppliedPrefix? {
@@ -160,7 +240,9 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
             group: group.id,
             id: group.replica,
             prefix: track.prefix.announced,
-            awaited: cause.map { progress.source(of: $0, store.record.roster) }
+            awaited: cause.flatMap { progress.source(of: $0, store.record.roster) },
+            storedIndex: track.storedIndex,
+            hasConflict: store.record.conflicts[group.id] != nil
         )
     }
 
@@ -172,17 +254,22 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
 
     // MARK: Giving up
 
-    /// Moves the recovery point forward, and ends the node's doubt if it may.
+    /// Moves the horizon and the recovery point forward, and ends the node's doubt if it may.
     func advance() {
         store.ledger.advance(progress, bugs: bugs)
-        if store.record.doubt == nil { excused = [] }
+        cut.advance()
+        hasHeardOfConflict = progress.hasConflict
+        guard store.record.doubt == nil else { return }
+        excused = []
+        if let askedAt = store.ledger.pointAskedAt { kept.remove(neededBefore: askedAt) }
     }
 
     /// Takes commit indexes that were confirmed by a poll that began at `askedAt`.
     func note(_ indexes: [GroupID: LogIndex], askedAt: UInt64) {
         for (group, track) in tracks {
-            guard let wait = track.wait, wait.since < askedAt, let cause = missingCause(of: group) else { continue }
-            let source = progress.source(of: cause, store.record.roster)
+            guard let wait = track.wait, wait.since < askedAt, let cause = missingCause(of: group),
+                let source = progress.source(of: cause, store.record.roster)
+            else { continue }
             if wait.bound?.group != source, let index = indexes[source] { track.wait?.bound = (source, index) }
         }
     }
@@ -193,23 +280,37 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     ///   - confirmedAt: When the latest poll began in which group 0 had a leader; nil if that is not recent. Without the
     ///     main site, the standby could never become consistent again, so no wait is given up.
     ///   - isLogFull: Whether waiting entries fill the disk, so that their causes may find no room.
+    ///   - isLogLong: Whether the log has reached `log.retained_max`.
     ///   - isUp: Whether a standby node answers.
-    func review(confirmedAt: UInt64?, isLogFull: Bool, isUp: (NodeID) -> Bool) {
+    func review(confirmedAt: UInt64?, isLogFull: Bool, isLogLong: Bool, isUp: (NodeID) -> Bool) {
         let (now, roster) = (clock.monotonicNanoseconds, store.record.roster)
         func obstacle(_ waiter: GroupID, _ source: GroupID, _ bound: LogIndex?) -> StandbyProgress.Obstacle {
             let found = progress.obstacle(of: waiter, awaiting: source, bound: bound, roster, isUp: isUp)
             return found == .slowReplica && isLogFull ? .noReplica : found
         }
         excused = excused.filter { obstacle($0, $0, nil) == .noReplica }
+        // The entry of group 0 that creates a missing replica may wait for an entry that waits for the horizon.
+        let absent = roster.groups.keys.filter { progress.best(of: $0) == nil && obstacle($0, $0, nil) == .noReplica }
+        let obstacleToHorizon =
+            isLogFull || isLogLong
+            ? "its log has reached \(isLogFull ? "the end of the disk" : "log.retained_max")"
+            : absent.min().map { "group \($0) has no standby replica" }
         for (group, track) in tracks.filter({ $0.value.wait != nil }).ordered(by: { $0.key < $1.key }) {
             guard let wait = track.wait, let cause = missingCause(of: group) else { continue }
             let source = progress.source(of: cause, roster)
-            let found = obstacle(group, source, wait.bound.flatMap { $0.group == source ? $0.index : nil })
-            let isHopeless = (found == .noReplica || found == .lostCause) && confirmedAt ?? 0 > wait.since
-            track.wait?.hopelessSince = isHopeless ? wait.hopelessSince ?? now : nil
-            guard isHopeless, now >= (wait.hopelessSince ?? now) + Self.hopelessNanoseconds else { continue }
+            let found = source.map { source in
+                obstacle(group, source, wait.bound.flatMap { $0.group == source ? $0.index : nil })
+            }
+            let isHopeless = found.map { $0 == .noReplica || $0 == .lostCause } ?? (obstacleToHorizon != nil)
+            let since = isHopeless && confirmedAt ?? 0 > wait.since ? wait.hopelessSince ?? now : nil
+            track.wait?.hopelessSince = since
+            guard let since, confirmedAt ?? 0 >= since + Self.hopelessNanoseconds else { continue }
             track.wait?.hopelessSince = nil
-            giveUp(wait.index, of: group, awaiting: source, excusesSource: found == .noReplica)
+            if let source {
+                giveUp(wait.index, of: group, awaiting: source, excusesSource: found == .noReplica)
+            } else if let obstacleToHorizon {
+                cut.giveUp(because: obstacleToHorizon)
+            }
         }
     }
 

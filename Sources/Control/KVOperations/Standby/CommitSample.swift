@@ -31,6 +31,10 @@ struct CommitSample {
     let askedAt: UInt64
     /// The same moment in milliseconds since 1970.
     let milliseconds: UInt64
+    /// The time of the newest entry that the asking node had received, in milliseconds since 1970.
+    var loggedTime: UInt64 = 0
+    /// The indexes that the standby stored as committed when the poll began.
+    var storedIndexes: [GroupID: LogIndex] = [:]
     private(set) var indexes: [GroupID: LogIndex] = [:]
     private var heard: [GroupID: [PollAnswer.Replica]] = [:]
 
@@ -60,6 +64,13 @@ struct CommitSample {
     /// The lowest group without an index; nil if the sample is complete.
     func missingGroup(of roster: StandbyRoster) -> GroupID? {
         indexes[.controller] == nil ? .controller : roster.groups.keys.filter { indexes[$0] == nil }.min()
+    }
+
+    /// The lowest group whose leader has committed less than the standby had stored, and still stores.
+    ///
+    /// Such a leader has lost entries, so its index says nothing about the standby.
+    func regressedGroup(_ progress: StandbyProgress) -> GroupID? {
+        indexes.filter { $1 < min(storedIndexes[$0] ?? 0, progress.storedIndex(of: $0)) }.keys.min()
     }
 
     /// The point that the standby reaches by applying these indexes.

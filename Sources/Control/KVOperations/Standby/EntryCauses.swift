@@ -28,6 +28,8 @@ enum Cause: Sendable, Equatable {
     /// Shard 0 has closed the round, in whichever group held that shard.
     case decision(RoundID)
     case stage(GroupID, ShardID, ShardStage)
+    /// The standby stores all writes that were acknowledged before this logged time, in milliseconds since 1970.
+    case time(UInt64)
 }
 
 /// The causes that the standby must have applied before it applies an entry; see docs/design/recovery-point.md.

@@ -69,7 +69,7 @@ final class LedgerStore: @unchecked Sendable {
         }
     }
 
-    /// Writes the record if it has changed; a new recovery point alone may wait.
+    /// Writes the record if it has changed; a new recovery point or horizon alone may wait.
     func saveIfDue() {
         guard writeCount == 0 else { return }
         var saved = file.state
@@ -78,7 +78,9 @@ final class LedgerStore: @unchecked Sendable {
         let isBusy =
             hasFailed || saved.point?.indexes != record.point?.indexes || lag > StandbyBoard.usualLagMillisecondsMax
         let isLate = clock.monotonicNanoseconds >= savedAt + (isBusy ? Self.busyNanoseconds : Self.idleNanoseconds)
-        if !isLate { (saved.point, saved.roster.index) = (record.point, record.roster.index) }
+        if !isLate {
+            (saved.point, saved.roster.index, saved.horizon) = (record.point, record.roster.index, record.horizon)
+        }
         if saved != record || (hasFailed && isLate) { write {} }
     }
 

@@ -29,10 +29,20 @@ package struct SettledStandby: Sendable, Equatable {
     /// Whether the replicas are working through entries that they have stored, so that a later cut will be final.
     package var isApplying = false
 
+    /// If the common cut holds entries back: the time of the newest entry of each group.
+    package var laterTimes: [GroupID: UInt64] = [:]
+
     package struct Point: Sendable, Equatable {
         package var milliseconds: UInt64
         package var clockNode: NodeID
     }
+}
+
+/// The question of where a standby node's logs would be cut; a node of level 13 sends no payload, and ignores it.
+enum CutQuestion: UInt8 {
+    case describe = 1
+    /// Apply the entries after the common cut, and then describe the logs.
+    case keepLaterWrites = 2
 }
 
 /// A standby node's answer to the question of where its logs would be cut.
@@ -47,6 +57,12 @@ struct CutAnswer: Sendable, Equatable {
     var groups: [GroupID] = []
     var doubt: String?
     var point: RecoveryPoint?
+    /// Nil if the node runs a release without a common cut.
+    var horizon: UInt64?
+    /// Whether the node has a replica that waits for the horizon.
+    var awaitsHorizon = false
+    /// The time of the newest entry of each replica.
+    var lastTimes: [GroupID: UInt64] = [:]
 }
 
 /// Decides from successive rounds of answers when the standby has settled.
@@ -86,7 +102,8 @@ struct Settling {
         let isHeard = all.allSatisfy { sender in
             sender.announced.allSatisfy { group, index in all.allSatisfy { $0.heard[group] ?? 0 >= index } }
         }
-        let isFinal = before == replicas && isHeard && all.allSatisfy(\.isAtRest)
+        let hasOneHorizon = Set(all.compactMap(\.horizon)).count <= 1
+        let isFinal = before == replicas && isHeard && hasOneHorizon && all.allSatisfy(\.isAtRest)
         guard isFinal || isApplying || busyRounds >= Self.busyRoundsMax || stuckRounds >= Self.stuckRoundsMax else {
             return nil
         }
@@ -109,6 +126,11 @@ struct Settling {
         result.groups = groups.compactMap { best[$0] }
         result.spares = replicas.filter { best[$0.group] != $0 || !groups.contains($0.group) }
         result.missingGroups = groups.filter { best[$0] == nil }
+        if answers.values.contains(where: \.awaitsHorizon) {
+            for replica in result.groups where replica.commitIndex > replica.appliedIndex {
+                result.laterTimes[replica.group] = answers[replica.node]?.lastTimes[replica.group]
+            }
+        }
         for node in nodes {
             guard let point = answers[node]?.point, point.milliseconds > result.point?.milliseconds ?? 0,
                 groups.allSatisfy({ best[$0]?.appliedIndex ?? 0 >= point.indexes[$0] ?? 0 })

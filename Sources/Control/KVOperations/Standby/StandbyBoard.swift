@@ -12,6 +12,8 @@ struct StandbyReport: Sendable, Equatable {
     var hindrance = ""
     /// Why the standby is not consistent; empty if the node knows no reason.
     var inconsistency = ""
+    /// How a leader's log differs from the committed entries of a replica on this node; empty if none does.
+    var conflict = ""
 }
 
 /// A standby node's question for the terms and commit indexes of a node's replicas.
@@ -67,13 +69,23 @@ struct StandbyBoard {
         if status.lagMs ?? .max > Self.usualLagMillisecondsMax {
             status.lagReason = silence ?? newest?.report.hindrance ?? ""
         }
+        if let conflict { status.lagReason = conflict }
         status.inconsistencyReason = silence ?? reports.map(\.report.inconsistency).first { !$0.isEmpty } ?? ""
         status.isConsistent = status.inconsistencyReason.isEmpty
         return status
     }
 
+    private var conflict: String? { rows.values.compactMap(\.report?.conflict).filter { !$0.isEmpty }.min() }
+
     func alarms(at now: UInt64) -> [(alarm: NodeAlarm, text: String)] {
         guard let status = status(at: now) else { return [] }
+        if let conflict {
+            let text =
+                "the main site has lost acknowledged writes, as after a start from older disk images: \(conflict). The"
+                + " standby keeps these writes, and has stopped following. To continue with them, stop the main site, and"
+                + " run 'kvctl cluster recover'. To give them up, replace the standby's nodes: 'kvctl member replace'"
+            return [(.clusterDiverged, text)]
+        }
         func seconds(since time: UInt64) -> UInt64 { (now - time) / 1_000_000_000 }
         let all = rows.ordered { $0.key < $1.key }
         if let (node, row) = all.first(where: { seconds(since: $0.value.heardAt) >= Self.behindSecondsMin }) {

@@ -32,14 +32,19 @@ final class StandbyFollower: @unchecked Sendable {
     /// When the latest poll began in which group 0 had a leader.
     private var confirmedAt: UInt64?
 
-    init(_ core: NodeCore, _ store: LedgerStore) {
+    init(_ core: NodeCore, _ store: LedgerStore, _ kept: KeptTablets) {
         (self.core, self.store) = (core, store)
-        gate = CauseGate(core, store)
+        gate = CauseGate(core, store, kept)
+        gate.cut.onChange = { [weak self] in self?.announceHorizon() }
     }
 
     private var now: UInt64 { core.clock.monotonicNanoseconds }
     private var roster: StandbyRoster { store.record.roster }
     private var peers: [NodeID] { roster.nodes.filter { $0 != core.settings.node && core.calls.canCall($0) } }
+
+    private func knowsCuts(_ node: NodeID) -> Bool {
+        core.cluster.connected[node]?.featureLevel ?? core.settings.featureLevel >= FeatureLevel.commonCuts
+    }
 
     private func isUp(_ node: NodeID) -> Bool {
         node == core.settings.node
@@ -58,6 +63,29 @@ final class StandbyFollower: @unchecked Sendable {
         guard !news.isEmpty else { return }
         hasAdvanced = true
         announce(ProgressNotice(isComplete: false, replicas: news), to: peers)
+        raiseHorizon()
+    }
+
+    private func raiseHorizon() {
+        guard roster.hasFurtherGroups else { return }
+        store.ledger.raiseHorizon(gate.progress)
+        gate.cut.advance()
+    }
+
+    private func announceHorizon() {
+        gate.progress.horizon = max(gate.progress.horizon, gate.cut.durableHorizon)
+        announce(ProgressNotice(isComplete: false, replicas: []), to: peers)
+    }
+
+    /// The time of the newest entry that a local standby replica has received.
+    private var loggedTime: UInt64 {
+        core.groups.data.reduce(0) { $1.isLearner ? max($0, $1.lastEntryTime) : $0 }
+    }
+
+    /// Moves the horizon past all entries that this node has received.
+    func keepLaterWrites() {
+        store.ledger.raiseHorizon(to: loggedTime)
+        gate.cut.advance()
     }
 
     /// Returns whether a replica is a standby replica; a change raises a doubt before anything is announced.
@@ -88,8 +116,12 @@ final class StandbyFollower: @unchecked Sendable {
         gate.progress.take(notice, from: core.settings.node, roster)
         core.turnEnd.ask()
         guard !nodes.isEmpty else { return }
-        let payload = notice.encoded
-        for node in nodes { core.calls.tell(node, .standbyProgress, payload) }
+        var sent = notice
+        sent.horizon = gate.progress.horizon
+        let payload = sent.encoded
+        for node in nodes {
+            core.calls.tell(node, .standbyProgress, knowsCuts(node) ? payload : sent.encodedForLevel13)
+        }
     }
 
     func receive(_ notice: ProgressNotice, from node: NodeID) {
@@ -97,6 +129,7 @@ final class StandbyFollower: @unchecked Sendable {
         heardAt[node] = now
         if !notice.isComplete { hasAdvanced = true }
         gate.progress.take(notice, from: node, roster)
+        raiseHorizon()
         core.turnEnd.ask()
     }
 
@@ -109,11 +142,14 @@ final class StandbyFollower: @unchecked Sendable {
         gate.review(
             confirmedAt: confirmedAt.flatMap { now < $0 + StandbyBoard.silenceNanoseconds ? $0 : nil },
             isLogFull: log.isDiskFull && log.retainedBytes > core.settings.group.retainedLogBytes,
+            isLogLong: log.retainedBytes > core.snapshots.logBytesMax(of: core.settings.group),
             isUp: isUp
         )
         store.saveIfDue()
         let report = report
-        if hasAdvanced || tickCount % Self.idleTicks == 0 || report.inconsistency != polledInconsistency {
+        if hasAdvanced || gate.awaitsHorizon || tickCount % Self.idleTicks == 0
+            || report.inconsistency != polledInconsistency
+        {
             poll(with: report)
         }
         tickCount += 1
@@ -122,10 +158,12 @@ final class StandbyFollower: @unchecked Sendable {
     private func poll(with report: StandbyReport) {
         (hasAdvanced, polledInconsistency) = (false, report.inconsistency)
         let nodes = core.cluster.connected.keys.ordered() + [core.settings.node]
-        let sample = CommitSample(askedAt: now, milliseconds: core.host.clock.wallMilliseconds)
+        var sample = CommitSample(askedAt: now, milliseconds: core.host.clock.wallMilliseconds)
+        (sample.loggedTime, sample.storedIndexes) = (loggedTime, gate.progress.storedIndexes)
         samples[sample.askedAt] = (sample, nodes.count)
-        let payload = StandbyPoll(rosterIndex: roster.index, report: report).encoded
+        let poll = StandbyPoll(rosterIndex: roster.index, report: report)
         for node in nodes {
+            let payload = knowsCuts(node) ? poll.encoded : poll.encodedForLevel13
             core.calls.call(node, .standbyPoll, payload, timeoutNanoseconds: StandbyBoard.silenceNanoseconds) {
                 [weak self, askedAt = sample.askedAt] in self?.take(try? PollAnswer(decoding: $0.get()), askedAt)
             }
@@ -133,7 +171,7 @@ final class StandbyFollower: @unchecked Sendable {
     }
 
     private func take(_ answer: PollAnswer?, _ askedAt: UInt64) {
-        if let newer = answer?.roster { onRoster(newer) }
+        if let newer = answer?.roster, !gate.isFrozen { onRoster(newer) }
         guard roster.nodes.contains(core.settings.node), var (sample, openCalls) = samples.removeValue(forKey: askedAt)
         else { return }
         let confirmed = sample.add(answer?.replicas ?? [])
@@ -143,9 +181,11 @@ final class StandbyFollower: @unchecked Sendable {
         // A frozen node must not delay the point, so the sample ends as soon as it is complete.
         if let missing = sample.missingGroup(of: roster) {
             if openCalls > 0 { samples[askedAt] = (sample, openCalls) } else { unconfirmed = missing }
-        } else {
+        } else if let regressed = sample.regressedGroup(gate.progress) {
+            unconfirmed = regressed
+        } else if !gate.isFrozen {
             unconfirmed = nil
-            store.ledger.aim(at: sample.point(for: roster), askedAt: askedAt)
+            store.ledger.aim(at: sample.point(for: roster), askedAt: askedAt, loggedTime: sample.loggedTime)
             gate.advance()
         }
     }
@@ -159,24 +199,42 @@ final class StandbyFollower: @unchecked Sendable {
         let absent = roster.groups.keys.filter { gate.progress.best(of: $0) == nil }.min()
         let absence = absent.map { "group \($0) has no standby replica with data yet" }
         report.inconsistency = silence ?? absence ?? damage ?? store.record.doubt ?? ""
+        report.conflict = store.record.conflicts.min { $0.key < $1.key }?.value ?? ""
         if lag ?? .max > StandbyBoard.usualLagMillisecondsMax { report.hindrance = silence ?? absence ?? delay }
         return report
     }
 
-    /// Names a local standby replica whose data cannot be trusted.
+    /// Names a local standby replica that cannot continue its log.
     var damage: String? {
-        core.groups.sorted.first { ($0.stopReason != nil || $0.isQuarantined) && $0.isLearner }.map {
+        if let cutShort = core.groups.data.first(where: isCutShort) {
+            return "group \(cutShort.id) was removed before its last entries reached node \(core.settings.node)"
+        }
+        return core.groups.sorted.first { ($0.stopReason != nil || $0.isQuarantined) && $0.isLearner }.map {
             "group \($0.id) \($0.isQuarantined ? "is being rebuilt" : "has stopped") on node \(core.settings.node)"
         }
+    }
+
+    /// Whether the main site has removed a group whose replica here still serves a shard, and has nothing left to apply.
+    ///
+    /// Polls no longer cover that group, so the horizon passes the writes that the replica lacks.
+    private func isCutShort(_ group: GroupReplica) -> Bool {
+        roster.groups[group.id] == nil && roster.index >= core.controller.appliedIndex && group.isLearner
+            && group.appliedIndex >= group.commitIndex && group.tablets.contains { !$0.isFrozen }
     }
 
     private var delay: String {
         let behind = store.ledger.goals.first.map { gate.progress.groups(behind: $0.point.indexes) } ?? []
         let replicas = behind.compactMap { gate.progress.best(of: $0) }
-        // Prefer a replica that does not wait, because the others may be waiting for it.
-        if let replica = replicas.first(where: { $0.news.awaited == nil }) ?? replicas.first {
+        // Prefer a replica that lacks entries or does not wait, because the others may be waiting for it.
+        let lacking = replicas.first {
+            $0.news.storedIndex < store.ledger.goals.first?.point.indexes[$0.news.group] ?? 0
+        }
+        if let replica = lacking ?? replicas.first(where: { $0.news.awaited == nil }) ?? replicas.first {
             let state = replica.news.awaited.map { "waits for group \($0)" } ?? "is behind its leader"
             return "group \(replica.news.group) on node \(replica.node) \(state)"
+        }
+        if let shard = gate.progress.missingShard() {
+            return "shard \(shard) has moved, and its new copy has not arrived"
         }
         return unconfirmed.map { "node \(core.settings.node) reaches no leader and majority of group \($0)" } ?? ""
     }

@@ -5,13 +5,16 @@ import KVShard
 
 enum StandbyFormat {
     static let fileName = "standby"
-    static let fileVersion: UInt8 = 1
+    static let fileVersion: UInt8 = 2
+    /// The version without a horizon and conflicts.
+    static let fileVersionOfLevel13: UInt8 = 1
 }
 
 extension StandbyRecord {
     var encoded: [UInt8] {
         var body = [UInt8](fields: StandbyFormat.fileVersion, cluster, roster, learners, doubt ?? "")
         body.append(ifPresent: point)
+        body.append(fields: horizon, conflicts)
         var bytes: [UInt8] = []
         bytes.append(littleEndian: CRC32C.checksum(body))
         return bytes + body
@@ -24,20 +27,38 @@ extension StandbyRecord {
                 throw .invalid(offset: 0, what: "a wrong checksum")
             }
             let version = try reader.readByte()
-            guard version == StandbyFormat.fileVersion else { throw .invalid(offset: 4, what: "version \(version)") }
-            return try StandbyRecord(
+            guard [StandbyFormat.fileVersion, StandbyFormat.fileVersionOfLevel13].contains(version) else {
+                throw .invalid(offset: 4, what: "version \(version)")
+            }
+            var record = try StandbyRecord(
                 cluster: reader.readCluster(),
                 roster: reader.readRoster(),
                 learners: reader.readTable { reader throws(DecodingError) in try reader.readID() },
                 doubt: reader.readReason(),
                 point: reader.readPoint()
             )
+            guard version == StandbyFormat.fileVersion else {
+                if record.roster.hasFurtherGroups { record.doubt = record.doubt ?? "it has had no common cut yet" }
+                return record
+            }
+            record.horizon = try reader.readVarint()
+            record.conflicts = try reader.readTable { reader throws(DecodingError) in try reader.readText() }
+            return record
         }
     }
 }
 
 extension ProgressNotice {
     var encoded: [UInt8] {
+        var bytes = encodedForLevel13
+        bytes.append(fields: horizon)
+        for replica in replicas {
+            bytes.append(fields: replica.storedIndex, replica.hasConflict, replica.prefix.released.ordered())
+        }
+        return bytes
+    }
+
+    var encodedForLevel13: [UInt8] {
         var bytes = [UInt8](fields: isComplete)
         bytes.append(list: replicas) { bytes, replica in
             let prefix = replica.prefix
@@ -55,7 +76,7 @@ extension ProgressNotice {
 
     init(decoding payload: [UInt8]) throws(DecodingError) {
         self = try ByteReader.decode(payload) { reader throws(DecodingError) in
-            try ProgressNotice(
+            var notice = try ProgressNotice(
                 isComplete: reader.readFlag(),
                 replicas: reader.readItems { reader throws(DecodingError) in
                     try Replica(
@@ -66,12 +87,22 @@ extension ProgressNotice {
                     )
                 }
             )
+            guard !reader.isAtEnd else { return notice }
+            notice.horizon = try reader.readVarint()
+            for position in notice.replicas.indices {
+                notice.replicas[position].storedIndex = try reader.readVarint()
+                notice.replicas[position].hasConflict = try reader.readFlag()
+                notice.replicas[position].prefix.released = Set(try reader.readIDs() as [ShardID])
+            }
+            return notice
         }
     }
 }
 
 extension StandbyPoll {
-    var encoded: [UInt8] {
+    var encoded: [UInt8] { encodedForLevel13 + [UInt8](fields: report.conflict) }
+
+    var encodedForLevel13: [UInt8] {
         var bytes = [UInt8](fields: rosterIndex)
         bytes.append(ifPresent: report.point)
         bytes.append(fields: report.lag, report.hindrance, report.inconsistency)
@@ -86,7 +117,8 @@ extension StandbyPoll {
                     point: reader.readFlag() ? reader.readVarint() : nil,
                     lag: reader.readVarint(),
                     hindrance: reader.readText(),
-                    inconsistency: reader.readText()
+                    inconsistency: reader.readText(),
+                    conflict: reader.isAtEnd ? "" : reader.readText()
                 )
             )
         }
@@ -128,12 +160,13 @@ extension CutAnswer {
         }
         bytes.append(fields: isAtRest, announced, heard, groups, doubt ?? "")
         bytes.append(ifPresent: point)
+        if let horizon { bytes.append(fields: horizon, awaitsHorizon, lastTimes) }
         return bytes
     }
 
     init(decoding payload: [UInt8]) throws(DecodingError) {
         self = try ByteReader.decode(payload) { reader throws(DecodingError) in
-            try CutAnswer(
+            var answer = try CutAnswer(
                 replicas: reader.readItems { reader throws(DecodingError) in
                     try SettledStandby.Replica(
                         group: reader.readID(),
@@ -150,6 +183,32 @@ extension CutAnswer {
                 groups: reader.readIDs(),
                 doubt: reader.readReason(),
                 point: reader.readPoint()
+            )
+            guard !reader.isAtEnd else { return answer }
+            (answer.horizon, answer.awaitsHorizon) = (try reader.readVarint(), try reader.readFlag())
+            answer.lastTimes = try reader.readIndexes()
+            return answer
+        }
+    }
+}
+
+extension HistoryCheck {
+    var encoded: [UInt8] {
+        var bytes = [UInt8](fields: group, replica, term, index, fingerprint != nil)
+        if let fingerprint { bytes.append(fields: fingerprint.term, fingerprint.time, fingerprint.checksum) }
+        return bytes
+    }
+
+    init(decoding payload: [UInt8]) throws(DecodingError) {
+        self = try ByteReader.decode(payload) { reader throws(DecodingError) in
+            try HistoryCheck(
+                group: reader.readID(),
+                replica: reader.readID(),
+                term: reader.readVarint(),
+                index: reader.readVarint(),
+                fingerprint: reader.readFlag()
+                    ? Fingerprint(term: reader.readVarint(), time: reader.readVarint(), checksum: reader.readVarint())
+                    : nil
             )
         }
     }

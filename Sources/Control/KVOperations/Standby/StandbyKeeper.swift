@@ -2,7 +2,7 @@ package import KVAdminModel
 package import KVBase
 import KVController
 import KVEnvironment
-import KVNodeCore
+package import KVNodeCore
 import KVReplication
 
 /// Runs a `StandbyFollower` while this node is in the standby, and tells any node how the standby is doing.
@@ -26,13 +26,14 @@ package final class StandbyKeeper: @unchecked Sendable {
 
     private let core: NodeCore
     private let store: LedgerStore
+    private let kept: KeptTablets
     private var follower: StandbyFollower?
     private var board = StandbyBoard()
     private var isStarted = false
 
     /// Closes the gate before any replica runs, if the record or the flushed state of group 0 says so.
-    init(_ core: NodeCore) {
-        self.core = core
+    init(_ core: NodeCore, _ kept: KeptTablets) {
+        (self.core, self.kept) = (core, kept)
         store = LedgerStore(core)
         controllerChanged()
         followRole()
@@ -79,7 +80,7 @@ package final class StandbyKeeper: @unchecked Sendable {
                 core.turnEnd.ask()
             }
         }
-        let new = StandbyFollower(core, store)
+        let new = StandbyFollower(core, store, kept)
         new.onRoster = { [weak self] in self?.adopt($0) }
         (follower, core.host.applyGate) = (new, new.gate)
         if isStarted { scheduleTick(of: new, after: 0) }
@@ -108,7 +109,15 @@ package final class StandbyKeeper: @unchecked Sendable {
         return PollAnswer(to: poll, at: core).encoded
     }
 
+    package func answerHistoryCheck(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
+        try HistoryCheck(decoding: payload).answer(at: core) { reply(.success([$0.rawValue])) }
+    }
+
+    package func peerDisconnected(_ node: NodeID) { follower?.gate.trust.peerDisconnected(node) }
+
     // MARK: Status
+
+    package var keptTabletCount: Int { kept.count }
 
     /// Nil if the cluster has no standby.
     package var status: NodeStatus.Standby? { currentBoard.status(at: core.clock.monotonicNanoseconds) }
@@ -147,8 +156,14 @@ package final class StandbyKeeper: @unchecked Sendable {
         core.home.perform { [self] in ask(Settling(nodes), completion) }
     }
 
+    /// Tells all standby nodes to apply their entries after the common cut; a node that misses this still shows them.
+    func keepLaterWrites(completion: @escaping @Sendable () -> Void) {
+        core.calls.callAll(nodes, .standbyCut, [CutQuestion.keepLaterWrites.rawValue]) { _ in completion() }
+    }
+
     private func ask(_ settling: Settling, _ completion: @escaping @Sendable (SettledStandby) -> Void) {
-        core.calls.callAll(settling.nodes, .standbyCut, [], timeoutNanoseconds: StandbyBoard.silenceNanoseconds) {
+        let question = [CutQuestion.describe.rawValue]
+        core.calls.callAll(settling.nodes, .standbyCut, question, timeoutNanoseconds: StandbyBoard.silenceNanoseconds) {
             [self] replies in
             var (next, answers) = (settling, [NodeID: CutAnswer]())
             for (node, reply) in replies { answers[node] = try? CutAnswer(decoding: reply.get()) }
@@ -159,10 +174,19 @@ package final class StandbyKeeper: @unchecked Sendable {
         }
     }
 
-    package func describeCut() -> [UInt8] {
+    package func describeCut(_ payload: [UInt8]) -> [UInt8] {
         guard let follower else { return CutAnswer(doubt: "node \(core.settings.node) has left the standby").encoded }
+        let question = payload.first.flatMap(CutQuestion.init)
+        if question == .keepLaterWrites { follower.keepLaterWrites() }
         var answer = CutAnswer(groups: core.controller.state.groups.keys.ordered())
-        for group in follower.observeAll() where group.stopReason == nil && !group.isQuarantined {
+        let replicas = follower.observeAll().filter(\.hasSoundData)
+        follower.gate.advance()
+        if question != nil {
+            (answer.horizon, answer.awaitsHorizon) = (follower.gate.progress.horizon, follower.gate.awaitsHorizon)
+            for group in replicas { answer.lastTimes[group.id] = group.lastEntryTime }
+        }
+        answer.isAtRest = !follower.gate.cut.isPending || core.host.log.isDiskFull
+        for group in replicas {
             let (applied, announced) = (group.appliedIndex, follower.gate.news(of: group).prefix.index)
             answer.replicas.append(
                 SettledStandby.Replica(
@@ -177,9 +201,10 @@ package final class StandbyKeeper: @unchecked Sendable {
             answer.announced[group.id] = min(announced, follower.gate.progress.index(of: group.id))
             let hasEnded =
                 applied >= min(group.commitIndex, follower.gate.ends[group.id] ?? .max)
-                || follower.gate.missingCause(of: group.id) != nil
+                || follower.gate.missingCause(of: group.id) != nil || group.isQuarantined
             // A full disk may have no room for the commit index. Nothing depends on the entries that it would cover.
-            if !hasEnded || (announced < applied && !core.host.log.isDiskFull) { answer.isAtRest = false }
+            let isAnnounced = announced >= applied && group.syncedCommitIndex >= group.commitIndex
+            if !hasEnded || (!isAnnounced && !core.host.log.isDiskFull) { answer.isAtRest = false }
         }
         (answer.heard, answer.point) = (follower.gate.progress.indexes, store.record.point)
         answer.doubt = follower.damage ?? store.record.doubt

@@ -9,6 +9,10 @@ struct StandbyRecord: Sendable, Equatable {
     /// Why the standby may hold an entry without its cause; nil if this node knows no reason.
     var doubt: String? = "it has not caught up with the main site yet"
     var point: RecoveryPoint?
+    /// The standby stores all writes that were acknowledged before this logged time, in milliseconds since 1970.
+    var horizon: UInt64 = 0
+    /// For each local replica whose leader lacks its committed entries, a description of the difference.
+    var conflicts: [GroupID: String] = [:]
 }
 
 /// Decides a standby node's recovery point, and when the node doubts that the standby is consistent.
@@ -24,9 +28,11 @@ struct StandbyLedger {
     /// When the last event happened that justifies the doubt.
     private var doubtRenewedAt: UInt64
     /// The points that the standby has yet to reach, oldest first.
-    private(set) var goals: [(askedAt: UInt64, point: RecoveryPoint)] = []
+    private(set) var goals: [(askedAt: UInt64, point: RecoveryPoint, loggedTime: UInt64)] = []
     /// When the poll of `record.point` began; nil if that was before this process started.
-    private var pointAskedAt: UInt64?
+    private(set) var pointAskedAt: UInt64?
+    /// When the latest poll began whose entries the standby stores.
+    private(set) var storedAskedAt: UInt64 = 0
 
     init(_ record: StandbyRecord, now: UInt64) { (self.record, doubtedSince, doubtRenewedAt) = (record, now, now) }
 
@@ -45,7 +51,7 @@ struct StandbyLedger {
         let former = exchange(&record.roster, with: roster)
         guard roster.nodes.contains(node) else {
             doubt("node \(node) was outside the standby", at: now)
-            (record.learners, record.point, goals) = ([:], nil, [])
+            (record.learners, record.conflicts, record.point, goals) = ([:], [:], nil, [])
             return
         }
         if !former.nodes.contains(node) { doubtedSince = now }
@@ -57,7 +63,7 @@ struct StandbyLedger {
     /// Records a group's local standby replica, or that there is none.
     mutating func note(learner: ReplicaID?, of group: GroupID, on node: NodeID, at now: UInt64) {
         guard record.learners[group] != learner else { return }
-        record.learners[group] = learner
+        (record.learners[group], record.conflicts[group]) = (learner, nil)
         if learner != nil {
             doubt("group \(group) has a new standby replica on node \(node)", at: now)
         } else if record.roster.groups[group] != nil {
@@ -65,21 +71,42 @@ struct StandbyLedger {
         }
     }
 
+    /// Records how the leader's log differs from the local replica's, or that it does not.
+    mutating func note(conflict: String?, of group: GroupID) { record.conflicts[group] = conflict }
+
+    // MARK: The horizon
+
+    /// Raises the horizon to the logged time of the newest goal whose entries the standby stores.
+    ///
+    /// A write of that time was proposed before the goal's poll began, so the poll covers all writes that preceded it.
+    mutating func raiseHorizon(_ progress: StandbyProgress) {
+        guard let goal = goals.last(where: { $0.askedAt > storedAskedAt && progress.stores($0.point.indexes) }) else {
+            return
+        }
+        storedAskedAt = goal.askedAt
+        raiseHorizon(to: goal.loggedTime)
+    }
+
+    mutating func raiseHorizon(to time: UInt64) { record.horizon = max(record.horizon, time) }
+
     // MARK: The recovery point
 
-    mutating func aim(at point: RecoveryPoint, askedAt: UInt64) {
+    /// `loggedTime` is the time of the newest entry that this node had received when the poll began.
+    mutating func aim(at point: RecoveryPoint, askedAt: UInt64, loggedTime: UInt64 = 0) {
         guard askedAt > goals.last?.askedAt ?? pointAskedAt ?? 0 else { return }
         // Keep the oldest goal, or a standby that is far behind would never reach one.
         if goals.count == Self.goalsMax { goals = stride(from: 0, to: goals.count, by: 2).map { goals[$0] } }
-        goals.append((askedAt, point))
+        goals.append((askedAt, point, loggedTime))
     }
 
     /// Moves the recovery point to the newest goal that the standby has reached.
     mutating func advance(_ progress: StandbyProgress, bugs: PlantedBugs = []) {
         let excused = bugs.contains(.pointIgnoresLaggingGroup) ? 1 : 0
-        guard let last = goals.lastIndex(where: { progress.groups(behind: $0.point.indexes).count <= excused }) else {
-            return
-        }
+        raiseHorizon(progress)
+        // A snapshot can take a replica past a goal, although the standby never got the writes of a shard that has left.
+        guard let last = goals.lastIndex(where: { progress.groups(behind: $0.point.indexes).count <= excused }),
+            progress.missingShard() == nil
+        else { return }
         (pointAskedAt, record.point) = (goals[last].askedAt, goals[last].point)
         if goals[last].askedAt > doubtRenewedAt { record.doubt = nil }
         goals.removeFirst(last + 1)

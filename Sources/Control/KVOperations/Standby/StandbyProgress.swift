@@ -9,11 +9,17 @@ struct ProgressNotice: Sendable, Equatable {
         var prefix: AppliedPrefix
         /// The group that the replica has been waiting for, if the wait is long.
         var awaited: GroupID?
+        /// The entries through this index are durably known to be committed, whether they are applied or not.
+        var storedIndex: LogIndex = 0
+        /// Whether the replica has committed entries that its leader lacks.
+        var hasConflict = false
     }
 
     /// Whether the node has no other standby replicas.
     var isComplete: Bool
     var replicas: [Replica]
+    /// The newest horizon that the sender knows.
+    var horizon: UInt64 = 0
 }
 
 /// The entries that the standby has durably applied, as far as this node has heard.
@@ -39,10 +45,13 @@ struct StandbyProgress {
 
     private var groups: [GroupID: [Replica]] = [:]
     private var closedRound = RoundID()
+    /// The logged time through which all data groups apply their entries; a standby node has stored it.
+    var horizon: UInt64 = 0
 
     // MARK: Learning
 
     mutating func take(_ notice: ProgressNotice, from node: NodeID, _ roster: StandbyRoster) {
+        horizon = max(horizon, notice.horizon)
         if notice.isComplete {
             let listed = Dictionary(notice.replicas.map { ($0.group, $0.id) }) { one, _ in one }
             keep { $0.node != node || listed[$0.news.group] == $0.news.id }
@@ -56,6 +65,8 @@ struct StandbyProgress {
             // A restarted replica announces less while it replays its log, but will apply the same entries again.
             if groups[news.group]?[known].news.prefix.index ?? 0 > news.prefix.index {
                 groups[news.group]?[known].news.awaited = nil
+                groups[news.group]?[known].news.hasConflict = news.hasConflict
+                groups[news.group]?[known].news.storedIndex = news.storedIndex
             } else {
                 groups[news.group]?[known].news = news
             }
@@ -77,6 +88,7 @@ struct StandbyProgress {
         switch cause {
         case .entry(let group, let index): has(index, of: group)
         case .decision(let round): closedRound >= round
+        case .time(let time): horizon >= time
         case .stage(let group, let shard, let stage):
             groups[group]?.contains { $0.news.prefix.stages[shard].map { $0 >= stage } == true } == true
                 || isRemoved(group)
@@ -86,7 +98,9 @@ struct StandbyProgress {
     /// A removed group counts as fully applied, because group 0 has waited for all of its shards to move away.
     func has(_ index: LogIndex, of group: GroupID) -> Bool { self.index(of: group) >= index || isRemoved(group) }
 
-    func index(of group: GroupID) -> LogIndex { groups[group]?.reduce(0) { max($0, $1.news.prefix.index) } ?? 0 }
+    func index(of group: GroupID, besides replica: ReplicaID? = nil) -> LogIndex {
+        groups[group]?.reduce(0) { $1.news.id == replica ? $0 : max($0, $1.news.prefix.index) } ?? 0
+    }
 
     var indexes: [GroupID: LogIndex] { groups.mapValues { $0.reduce(0) { max($0, $1.news.prefix.index) } } }
 
@@ -104,11 +118,56 @@ struct StandbyProgress {
         groups[.controller]?.contains { $0.news.prefix.removedGroups.contains(group) } == true
     }
 
+    // MARK: Stored entries
+
+    /// The highest index that a replica of the group stores as committed.
+    func storedIndex(of group: GroupID) -> LogIndex {
+        groups[group]?.reduce(0) { max($0, $1.news.storedIndex, $1.news.prefix.index) } ?? 0
+    }
+
+    var storedIndexes: [GroupID: LogIndex] {
+        Dictionary(uniqueKeysWithValues: groups.keys.map { ($0, storedIndex(of: $0)) })
+    }
+
+    func stores(_ indexes: [GroupID: LogIndex]) -> Bool {
+        indexes.allSatisfy { storedIndex(of: $0) >= $1 || isRemoved($0) }
+    }
+
+    /// Whether some replica has committed entries that its leader lacks.
+    var hasConflict: Bool { groups.values.joined().contains(where: \.news.hasConflict) }
+
+    // MARK: Copies of shards
+
+    /// The lowest shard whose newest known state is in no replica, because the shard has moved or was split meanwhile.
+    ///
+    /// The answer assumes that `replica` has discarded the shards in `needs`, for which it needs these stages elsewhere.
+    func missingShard(
+        discarding needs: [ShardID: ShardStage] = [:],
+        from replica: ReplicaID? = nil,
+        of group: GroupID? = nil
+    )
+        -> ShardID?
+    {
+        var (needed, held) = (needs, [ShardID: ShardStage]())
+        for news in groups.values.joined().lazy.map(\.news) {
+            for (shard, stage) in news.prefix.stages {
+                if news.group == .controller || news.prefix.released.contains(shard) {
+                    let least = ShardStage(stage.epoch, news.group == .controller ? .changing : .settled)
+                    needed[shard] = max(needed[shard] ?? least, least)
+                } else if news.id != replica || news.group != group || needs[shard] == nil {
+                    held[shard] = max(held[shard] ?? stage, stage)
+                }
+            }
+        }
+        return needed.filter { shard, least in held[shard].map { $0 >= least } != true }.keys.min()
+    }
+
     // MARK: Long waits
 
-    /// The group whose log should bring the cause.
-    func source(of cause: Cause, _ roster: StandbyRoster) -> GroupID {
+    /// The group whose log should bring the cause; nil for a time, which needs all groups.
+    func source(of cause: Cause, _ roster: StandbyRoster) -> GroupID? {
         switch cause {
+        case .time: return nil
         case .entry(let group, _), .stage(let group, _, _): return group
         case .decision:
             let holders = groups.values.joined().compactMap { replica in

@@ -19,6 +19,9 @@ struct StandbyRoster: Sendable, Equatable {
     /// The group that owns shard 0.
     var coordinator = GroupID.controller
 
+    /// Whether there are several data groups, whose logs need a common cut.
+    var hasFurtherGroups: Bool { groups.count > 2 }
+
     /// Whether a replica's progress counts; a removed group's replica counts until its node deletes it.
     func counts(_ replica: ReplicaID, of group: GroupID, on node: NodeID) -> Bool {
         nodes.contains(node) && groups[group]?.contains { $0.replica == replica } != false

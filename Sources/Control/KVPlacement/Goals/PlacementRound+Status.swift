@@ -50,6 +50,9 @@ extension PlacementRound {
             let example = steps.first?.text ?? decision.status.waiting.first(where: { $0.goal == goal.rawValue })?.text
         else {
             memory.unmetSince[goal] = nil
+            if goal == .replicas, !pendingGoals.contains(goal), let lack = lackOfVoters {
+                return decision.status.goals.append(ClusterPlacement.Goal(goal, isMet: false, lack))
+            }
             let isMet = !pendingGoals.contains(goal)
             let text = isMet ? remarks[goal] ?? textWhenMet(goal) : "waits for the steps that are under way"
             return decision.status.goals.append(ClusterPlacement.Goal(goal, isMet: isMet, text + notes(on: goal)))
@@ -64,6 +67,12 @@ extension PlacementRound {
             decision.problems[.stuck] =
                 "the placement goal '\(goal.rawValue)' has had no new step for \(Words.time(situation.now - since)): \(example)"
         }
+    }
+
+    private var lackOfVoters: String? {
+        guard case let count = state.joinedVoters.count, count < situation.replicas else { return nil }
+        return
+            "groups have \(count) of \(situation.replicas) voters, because only \(Words.count(count, "node")) can vote"
     }
 
     private func notes(on goal: PlacementGoal) -> String {

@@ -10,6 +10,10 @@ package struct RecoveryOperations: Sendable {
     package let cancel = AdminOperation<Void, ClusterRecovery>(.delete, "recovery") { _ in
         "cancelled the recovery of the cluster"
     }
+    /// Lets the receiving node serve a cluster that was founded again; answers whether the node had stopped serving.
+    package let resume = AdminOperation<Void, Resumption>(.post, "recovery/resumption") { _ in
+        "accepted the second founding of the cluster"
+    }
 }
 
 package struct RecoveryBody: AdminBody {
@@ -17,8 +21,20 @@ package struct RecoveryBody: AdminBody {
     package var plan: String?
     /// Must be true if that preview has a `standbyInconsistency`.
     package var acceptInconsistent: Bool?
+    /// Must be true if that preview has `lostSlots`.
+    package var acceptLostSlots: Bool?
+    /// Whether each group of a standby keeps its entries after the common cut.
+    package var keepLaterWrites: Bool?
 
-    package init(plan: String?, acceptInconsistent: Bool) {
+    package init(plan: String?, acceptInconsistent: Bool, acceptLostSlots: Bool = false, keepLaterWrites: Bool = false)
+    {
         (self.plan, self.acceptInconsistent) = (plan, acceptInconsistent ? true : nil)
+        (self.acceptLostSlots, self.keepLaterWrites) = (acceptLostSlots ? true : nil, keepLaterWrites ? true : nil)
     }
+}
+
+package struct Resumption: Sendable, Equatable, Codable {
+    package var changed: Bool
+
+    package init(changed: Bool) { self.changed = changed }
 }

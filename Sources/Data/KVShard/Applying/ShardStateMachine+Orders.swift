@@ -37,7 +37,7 @@ extension ShardStateMachine {
             throw .arrival(shard, from: source)
         case .split(let split, let isRepeat) where mark.admitsSplit(under: command.epoch, isRepeat: isRepeat):
             // The caller has already created the tablet of the upper half; see `ShardOrderEntry.upperHalf`.
-            entry.mark.narrow(to: split.lowerSlots, of: split, under: command.epoch)
+            entry.mark.narrow(to: split.lowerSlots, from: split.slots, under: command.epoch)
             cachedLock = nil
         case .continueRevisions(let moment) where serves(command.epoch) && mark.revision < moment:
             // Work on copies, because `stageJump` also accesses `entry`.
@@ -90,9 +90,7 @@ package struct ShardOrderEntry: Sendable, Equatable {
         var upper = mark
         (upper.appliedIndex, upper.appliedTerm) = (entry.index, entry.term)
         upper.loggedTime = max(mark.loggedTime, entry.time)
-        upper.narrow(to: split.upperSlots, of: split, under: epoch)
-        // An etcd keyspace is stored under its shard's first slot, so it stays with the lower half.
-        upper.flags.remove(.holdsEtcd)
+        upper.narrow(to: split.upperSlots, from: split.slots, under: epoch)
         return (split.upper, upper)
     }
 }
@@ -102,10 +100,13 @@ extension TabletMark {
         next > epoch && flags.isDisjoint(with: isRepeat ? .released : [.frozen, .locked])
     }
 
-    fileprivate mutating func narrow(to half: Range<Int>, of split: ShardSplit, under next: Epoch) {
-        if slots == nil { initialSlotCount = UInt16(split.slots.count) }
-        if flags.contains(.keepsHistory), history.countedSlots == 0 { history.countedSlots = UInt16(split.slots.count) }
-        (slots, epoch) = (half, next)
+    /// Gives up the slots outside `part`; `whole` are the present slots.
+    package mutating func narrow(to part: Range<Int>, from whole: Range<Int>, under next: Epoch) {
+        if slots == nil { initialSlotCount = UInt16(whole.count) }
+        if flags.contains(.keepsHistory), history.countedSlots == 0 { history.countedSlots = UInt16(whole.count) }
+        // An etcd keyspace is stored under its shard's first slot.
+        if part.lowerBound != whole.lowerBound { flags.remove(.holdsEtcd) }
+        (slots, epoch) = (part, next)
         flags.subtract([.frozen, .locked])
     }
 }

@@ -1,4 +1,4 @@
-import KVEnvironment
+package import KVEnvironment
 import Synchronization
 
 /// The point in a tablet's history that a checkpoint will capture, once the earlier writes are flushed.
@@ -68,34 +68,54 @@ extension Tablet {
         }
     }
 
+    /// Writes a tablet without rows in `directory`, replacing anything there; call it on a worker.
+    package static func writeEmpty(
+        as mark: TabletMark,
+        identity: UInt64,
+        into directory: String,
+        _ fileSystem: any FileSystem
+    ) throws(StorageError) {
+        var edit = VersionEdit(listing: .empty)
+        (edit.identity, edit.mark, edit.lastSequence) = (identity, mark, 0)
+        try write(edit, sharing: [], into: directory, fileSystem)
+    }
+
+    private static func write(
+        _ listing: VersionEdit,
+        sharing files: [(path: String, name: String, number: UInt64)],
+        into directory: String,
+        _ fileSystem: any FileSystem
+    ) throws(StorageError) {
+        do throws(FileError) {
+            try fileSystem.removeTree(directory)
+            try fileSystem.createDirectory(directory)
+            for file in files { try fileSystem.shareFile(file.path, to: directory + "/" + file.name) }
+        } catch { throw .file(error) }
+        var edit = listing
+        let number = (files.map(\.number).max() ?? 0) + 1
+        edit.nextFileNumber = number + 1
+        let writer = try ManifestStore.write(fileSystem, directory, number: number, state: edit)
+        do { try writer.close() } catch { throw StorageError(error, directory) }
+        do throws(FileError) { try fileSystem.synchronizeDirectory(parentDirectory(of: directory)) } catch {
+            throw .file(error)
+        }
+    }
+
     @export(interface)
     private func writeCheckpoint(
         _ flushed: FlushedState,
         _ directory: String,
         _ mark: TabletMark?
     ) -> Result<TabletMark, StorageError> {
-        let fileSystem = options.fileSystem
         let version = isDiscardable(flushed.mark) ? .empty : flushed.version
         let files = version.allFiles
         do throws(StorageError) {
-            do throws(FileError) {
-                try fileSystem.removeTree(directory)
-                try fileSystem.createDirectory(directory)
-                for (_, file) in files {
-                    try fileSystem.shareFile(file.path, to: directory + "/" + file.metadata.name)
-                }
-            } catch { throw .file(error) }
             var edit = VersionEdit(listing: version)
             edit.identity = options.randomness.next()
             edit.mark = mark ?? flushed.mark
             edit.lastSequence = flushed.lastSequence
-            let number = (files.map(\.file.metadata.number).max() ?? 0) + 1
-            edit.nextFileNumber = number + 1
-            let writer = try ManifestStore.write(fileSystem, directory, number: number, state: edit)
-            do { try writer.close() } catch { throw StorageError(error, directory) }
-            do throws(FileError) { try fileSystem.synchronizeDirectory(parentDirectory(of: directory)) } catch {
-                throw .file(error)
-            }
+            let shared = files.map { ($0.file.path, $0.file.metadata.name, $0.file.metadata.number) }
+            try Self.write(edit, sharing: shared, into: directory, options.fileSystem)
             return .success(mark ?? flushed.mark)
         } catch {
             guard let damage = missingFile(among: files.map(\.file), after: error) else { return .failure(error) }

@@ -1,8 +1,10 @@
 package import KVAdminModel
 package import KVBase
+import KVEnvironment
 import KVNode
 package import KVOperations
 import KVRequests
+import KVSimulation
 import Synchronization
 
 extension ScriptedCluster {
@@ -25,17 +27,31 @@ extension ScriptedCluster {
         }
     }
 
+    /// Starts lost nodes from earlier copies of their disks, or with empty disks if `images` lacks them.
+    func startAgain(_ ids: [NodeID], from images: [NodeID: SimulatedFileSystem]) throws {
+        for id in ids {
+            let disk = disk(of: id)
+            disk.faults.crashAt = nil
+            cluster.wipe(cluster.host(id))
+            for path in images[id]?.allFiles() ?? [] {
+                try disk.createDurableDirectory(parentDirectory(of: path))
+                try disk.replace(path, with: images[id]?.content(of: path) ?? [])
+            }
+        }
+        for id in ids { start(id) }
+    }
+
     /// Makes one call of `kvctl cluster recover`, and follows it to the coordinator.
     ///
     /// - Throws: `ServiceError`, also if the node stops before it has answered.
     package func callRecovery(
         at id: NodeID,
         accepting plan: String? = nil,
-        needsConsistency: Bool = false
+        _ choices: ClusterRecoverer.Choices = .init()
     ) throws -> ClusterRecovery {
         func call(_ id: NodeID) throws -> ClusterRecovery {
             try callRecoverer(at: id) {
-                $0.recover(accepting: plan, needsConsistency: needsConsistency, completion: $1)
+                $0.recover(accepting: plan, choices, completion: $1)
             }
         }
         do { return try call(id) } catch let error as ServiceError {
@@ -57,12 +73,20 @@ extension ScriptedCluster {
     ///
     /// Returns once every group serves, the recovery is blocked, or it would lose more than was accepted.
     @discardableResult
-    package func finishRecovery(_ accepted: ClusterRecovery, at ids: [NodeID]) throws -> ClusterRecovery {
+    package func finishRecovery(
+        _ accepted: ClusterRecovery,
+        at ids: [NodeID],
+        keepsLaterWrites: Bool = false
+    ) throws -> ClusterRecovery {
         try repeatRecoveryCall(at: ids) { id, report in
-            guard report.stage == .preview, report.losesNoMore(than: accepted) else {
+            guard report.plan != nil, report.losesNoMore(than: accepted) else {
                 return [.serving, .blocked, .preview].contains(report.stage) ? report : nil
             }
-            _ = try callRecovery(at: id, accepting: report.plan)
+            _ = try callRecovery(
+                at: id,
+                accepting: report.plan,
+                .init(acceptsLostSlots: true, keepsLaterWrites: keepsLaterWrites)
+            )
             return nil
         }
     }

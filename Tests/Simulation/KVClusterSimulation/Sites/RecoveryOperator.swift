@@ -9,24 +9,39 @@ import KVSimulation
 
 /// An operator who runs `kvctl cluster recover` until the cluster serves, while the survivors lose power.
 ///
-/// If the survivors lack data, the operator brings the lost nodes back, as the refusal advises.
+/// If the survivors lack some slots, the operator gives them up; the lost nodes never help out.
 final class RecoveryOperator {
     /// The data that a preview promises to keep.
     struct Promise {
         let preview: ClusterRecovery
+        /// In virtual nanoseconds; a later request may have reached the recovered cluster.
+        let acceptedAt: UInt64
         /// The committed entries that the preview keeps.
         var kept = SiteHistory.Cut()
         /// The recovery point in virtual time.
         var point: UInt64?
         /// Whether no data group continues from a voter.
         var isFromStandby = true
+        var keepsLaterWrites = false
 
+        var hasCommonCut: Bool {
+            isFromStandby && preview.startsNewCluster && preview.standbyInconsistency == nil && keepsTransactionsWhole
+                && !keepsLaterWrites
+        }
         var keepsTransactionsWhole: Bool { !preview.warnings.contains { $0.contains("transaction") } }
+
+        func loses(_ slot: Slot) -> Bool {
+            preview.lostSlots.map { $0.split(separator: "-").compactMap { UInt16($0) } }
+                .contains { ($0[0]...$0[1]).contains(slot.rawValue) }
+        }
     }
 
     /// The accepted preview that loses most; nil if the old cluster goes on.
     private(set) var promise: Promise?
     private(set) var counts: [SiteCount: Int] = [:]
+    /// Whether no standby node has lost its disk since the standby last caught up.
+    var isStandbyIntact = true
+    var keepsLaterWrites = false
     private unowned let placed: ScriptedCluster
     private let standby: StandbyWatch
     private let fences: FenceWatch
@@ -36,6 +51,7 @@ final class RecoveryOperator {
     /// Starts the lost nodes, and repairs their links.
     private let bringBack: () -> Void
     private var areLostNodesBack = false
+    private var pointBeforeCall: UInt64?
 
     init(_ placed: ScriptedCluster, _ standby: StandbyWatch, survivors: [NodeID], bringBack: @escaping () -> Void) {
         (self.placed, self.standby, self.survivors, self.bringBack) = (placed, standby, survivors, bringBack)
@@ -56,6 +72,7 @@ final class RecoveryOperator {
             try placed.run(for: .milliseconds(100))
             if let violation = fences.violation { throw violation }
             do {
+                pointBeforeCall = standby.reportedPoint(on: survivors)
                 let report = try placed.callRecovery(at: randomness.pick(survivors) ?? survivors[0])
                 if report.detail != exchange(&last, with: report.detail) { placed.watch.trace("\(report)") }
                 if let members = try follow(report) { return members }
@@ -64,7 +81,22 @@ final class RecoveryOperator {
         throw SiteInvariant.ends.violation("\(last)\n\(placed.watch.summary)")
     }
 
+    /// Checks the standby's promise against a preview or a refusal in the old cluster.
+    private func checkTakeover(_ report: ClusterRecovery) throws {
+        let running = survivors.filter { placed.cluster.host($0).node != nil }
+        guard isStandbyIntact, report.cluster == old, Set(report.survivors) == Set(running.map(\.description)),
+            report.startsNewCluster || report.detail.contains("backup"), promise == nil,
+            running.allSatisfy({ placed.cluster.host($0).node?.control.standby.inspection != nil }),
+            let point = pointBeforeCall, standby.reportedPoint(on: running) ?? 0 >= point
+        else { return }
+        try SiteInvariant.takesOver.require(
+            report.stage == .preview && report.recoveryPointMs ?? 0 >= point,
+            "the standby reports \(point), but the answer is \(report)\n\(placed.watch.summary)"
+        )
+    }
+
     private func follow(_ report: ClusterRecovery) throws -> [NodeID]? {
+        try checkTakeover(report)
         switch report.stage {
         case .serving:
             // A survivor that was down during the cancelling comes back with its fence.
@@ -77,14 +109,13 @@ final class RecoveryOperator {
             _ = try placed.cancelRecovery(at: survivors[0])
             counts[.cancelled] = 1
         case .blocked where report.detail.contains("use it alone"): stop { !placed.state.isStandby($0.id) }
-        case .blocked where !areLostNodesBack && report.detail.contains("backup"):
+        case .blocked where report.plan != nil:
             try SiteInvariant.ends.require(
                 standby.consistentNodes?.allSatisfy(survivors.contains) != true,
                 "the standby is consistent, but \(report.detail)"
             )
-            placed.watch.trace("the lost nodes are needed")
-            (counts[.refused], areLostNodesBack) = (1, true)
-            bringBack()
+            counts[.slotsLost] = 1
+            try accept(report)
         case .blocked where report.detail.contains("stop the nodes that you want to give up"):
             // The other survivors may not know a replacement that has no data yet.
             stop { $0.node?.hostedReplica(of: .controller)?.appliedIndex == 0 }
@@ -112,19 +143,22 @@ final class RecoveryOperator {
         if preview.cluster == old, promise.map({ preview.losesNoMore(than: $0.preview) }) != true {
             promise = try promise(of: preview)
         }
+        let choices = ClusterRecoverer.Choices(acceptsLostSlots: true, keepsLaterWrites: keepsLaterWrites)
         if randomness.chance(0.3) {
             counts[.doubled] = 1
             for id in survivors {
                 placed.world.after(UInt64(randomness.below(10_000_000))) { [unowned placed] in
-                    placed.tell(id) { $0.control.clusterRecoverer.recover(accepting: preview.plan) { _ in } }
+                    placed.tell(id) { $0.control.clusterRecoverer.recover(accepting: preview.plan, choices) { _ in } }
                 }
             }
         }
-        _ = try placed.callRecovery(at: randomness.pick(survivors) ?? survivors[0], accepting: preview.plan)
+        _ = try placed.callRecovery(at: randomness.pick(survivors) ?? survivors[0], accepting: preview.plan, choices)
     }
 
     private func promise(of preview: ClusterRecovery) throws -> Promise {
-        var promise = Promise(preview: preview)
+        var promise = Promise(preview: preview, acceptedAt: placed.world.now)
+        promise.keepsLaterWrites = keepsLaterWrites
+        if preview.groups.contains(where: { $0.laterIndex != nil }) { counts[.cutAtOneTime] = 1 }
         promise.point = preview.recoveryPointMs.map(standby.time)
         for line in preview.groups {
             guard let group = UInt32(line.id).map({ GroupID($0) }) else { continue }

@@ -4,6 +4,9 @@ import KVRequests
 
 /// Compares the data of the cluster that serves in the end with the clients' history and the accepted preview.
 struct SiteAudit {
+    /// The greatest difference between two logged times: the clocks' offsets, and their rounding.
+    private static let skewNanosecondsMax = UInt64(SiteRun.clockOffsetMillisecondsMax + 1) * 1_000_000
+
     let bank: SiteBank
     let history: SiteHistory
     /// Nil if no recovery took place, so that nothing may be lost.
@@ -16,6 +19,8 @@ struct SiteAudit {
             values[String(decoding: row.key, as: UTF8.self)] = String(decoding: row.value, as: UTF8.self)
         }
         var (balances, events) = ([Int: Int](), Set<SiteCount>())
+        // When the first operation succeeded that is lost, and when the last one was sent that is kept.
+        var (firstLost, lastKept) = (UInt64.max, UInt64(0))
         let kept = promise.map { history.completed($0.kept) } ?? history.newest
         for operation in bank.operations {
             let stored = operation.parts.filter { values.removeValue(forKey: $0.receipt.key) != nil }
@@ -23,6 +28,10 @@ struct SiteAudit {
             }
             for (receipt, amount) in stored { balances[receipt.account, default: 0] += amount }
             try SiteInvariant.invented.require(stored.isEmpty || !operation.isRefused, "\(operation) has taken effect")
+            if operation.sentAt < promise?.acceptedAt ?? 0 {
+                if !missing.isEmpty { firstLost = min(firstLost, operation.acknowledgedAt ?? .max) }
+                if !stored.isEmpty { lastKept = max(lastKept, operation.sentAt) }
+            }
             for receipt in missing { try checkLoss(of: receipt, in: operation, kept) }
             if !missing.isEmpty, operation.acknowledgedAt != nil { events.insert(.writesLost) }
             guard !stored.isEmpty, !missing.isEmpty else { continue }
@@ -30,6 +39,10 @@ struct SiteAudit {
             try SiteInvariant.whole.require(mayBeTorn, "\(operation) lacks \(missing)")
             events.insert(.tornAfterWarning)
         }
+        try SiteInvariant.order.require(
+            promise?.hasCommonCut != true || lastKept <= firstLost || lastKept - firstLost <= Self.skewNanosecondsMax,
+            "a write that succeeded at \(firstLost / 1_000_000) ms is lost, but one from \(lastKept / 1_000_000) ms is kept"
+        )
         // Each transfer adds up to 0, so the sum is right if all transfers are whole and all balances match.
         for account in 0..<SiteBank.accountCount {
             let (found, expected) = (values.removeValue(forKey: SiteBank.key(of: account)), balances[account] ?? 0)
@@ -52,6 +65,7 @@ struct SiteAudit {
         in operation: SiteBank.Operation,
         _ kept: SiteHistory.Cut
     ) throws {
+        if !operation.isAfterRecovery, promise?.loses(Slot(key: Array(receipt.key.utf8))) == true { return }
         if let time = operation.acknowledgedAt {
             let text = "\(receipt.key) was acknowledged at \(time / 1_000_000) ms"
             try SiteInvariant.preview.require(promise != nil && !operation.isAfterRecovery, text)

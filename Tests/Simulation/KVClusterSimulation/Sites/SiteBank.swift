@@ -23,6 +23,8 @@ final class SiteBank: ReplySink, @unchecked Sendable {
         let parts: [(receipt: Receipt, amount: Int)]
         /// Whether it was sent after the recovery had ended.
         let isAfterRecovery: Bool
+        /// When it was sent, in virtual nanoseconds.
+        let sentAt: UInt64
         /// When it succeeded, in virtual nanoseconds.
         var acknowledgedAt: UInt64?
         var isRefused = false
@@ -37,6 +39,7 @@ final class SiteBank: ReplySink, @unchecked Sendable {
     /// The members of the recovered cluster; until they are known, requests go to any node.
     var members: [NodeID]?
     var isStopped = false
+    var isPaused = false
     private unowned let cluster: SimulatedCluster
     private let randomness: SeededRandomness
 
@@ -48,7 +51,7 @@ final class SiteBank: ReplySink, @unchecked Sendable {
         cluster.world.after(UInt64(randomness.below(pauseMaxMilliseconds * 1_000_000))) { [self] in
             guard !isStopped else { return }
             let hosts = cluster.live.filter { members?.contains($0.id) != false }
-            if let node = randomness.pick(hosts)?.node { node.submit(nextRequest(), to: self) }
+            if !isPaused, let node = randomness.pick(hosts)?.node { node.submit(nextRequest(), to: self) }
             begin()
         }
     }
@@ -59,7 +62,7 @@ final class SiteBank: ReplySink, @unchecked Sendable {
         let amount = 1 + randomness.below(1_000_000)
         let changes = randomness.chance(0.6) ? [(first, -amount), (second, amount)] : [(first, 0)]
         let parts = changes.map { (receipt: Receipt(operation: number, account: $0), amount: $1) }
-        operations.append(Operation(parts: parts, isAfterRecovery: members != nil))
+        operations.append(Operation(parts: parts, isAfterRecovery: members != nil, sentAt: cluster.world.now))
         var batch = RequestBatch()
         for (receipt, amount) in parts {
             receipt.key.withBytes { batch.put($0, $0, tag: UInt64(number)) }

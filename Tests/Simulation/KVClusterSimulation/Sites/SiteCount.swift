@@ -2,6 +2,10 @@
 enum SiteCount: String, CaseIterable {
     case groupAdded = "groups added next to a standby"
     case groupRemoved = "groups removed next to a standby"
+    case hostAdded = "hosts added to the main site"
+    case hostRemoved = "hosts removed from the main site"
+    case olderImages = "main sites that returned from older disk images"
+    case emptyDisks = "main sites that returned with empty disks"
     case absence = "long absences of a standby node"
     case logOutrun = "standby replicas that skipped entries by a snapshot"
     case diskFilled = "full disks in the standby"
@@ -26,7 +30,9 @@ enum SiteCount: String, CaseIterable {
     case interrupted = "recoveries interrupted by a power loss"
     case doubled = "recoveries started twice"
     case cancelled = "recoveries cancelled because the old site returned"
-    case refused = "recoveries refused for lack of data"
+    case fromKeptTablet = "recoveries that rebuilt a shard from a kept tablet"
+    case cutAtOneTime = "recoveries that dropped writes after the common cut"
+    case slotsLost = "recoveries that gave up slots"
     case oldSiteReturned = "old sites that met the new cluster"
     case newStandby = "old sites that became the standby"
 }

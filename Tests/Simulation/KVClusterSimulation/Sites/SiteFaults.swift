@@ -53,7 +53,7 @@ final class SiteFaults: @unchecked Sendable {
             return
         }
         let host = cluster.host(id)
-        switch randomness.below(8) {
+        switch randomness.below(9) {
         case 0:
             placed.crash(id)
             repair(after: 10..<200) { [cluster] in cluster.start(host) }
@@ -79,6 +79,10 @@ final class SiteFaults: @unchecked Sendable {
             placed.isolate(standby)
             repair(after: 200..<2_000) { [cluster] in cluster.network.heal() }
         case 5: fillDisk(of: host)
+        case 8:
+            // A shard that moves meanwhile stays without its new copy.
+            placed.slowTransfers(to: id, .seconds(3))
+            repair(after: 1_000..<3_000) { [unowned placed] in placed.slowTransfers(to: id, nil) }
         default:
             // Only the standby hears the leader, which must then commit nothing.
             for voter in placed.raftVoters(of: group) where voter != cluster.leader(of: group)?.id {

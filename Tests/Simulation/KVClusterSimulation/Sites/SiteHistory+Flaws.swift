@@ -27,8 +27,12 @@ extension SiteHistory {
     func hasPassedOnShard(since position: Position, within cut: Cut) -> Bool {
         let timeline = tablets[position.group]
         let last = timeline?.value(at: cut[position.group] ?? 0) ?? [:]
+        // A group may be removed before it has released its frozen shards.
+        let isRemoved = controller.value(at: cut[.controller] ?? 0).map {
+            position.group < $0.nextGroup && $0.groups[position.group] == nil
+        }
         return (timeline?.value(at: position.index) ?? [:]).contains { shard, holding in
-            !holding.isFrozen && last[shard]?.isReleased != false
+            !holding.isFrozen && (last[shard]?.isReleased != false || isRemoved == true)
         }
     }
 

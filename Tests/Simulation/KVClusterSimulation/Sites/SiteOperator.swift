@@ -16,6 +16,8 @@ final class SiteOperator: @unchecked Sendable {
 
     private(set) var counts: [SiteCount: Int] = [:]
     var isPaused = false
+    /// Whether a standby node has lost its disk since the standby last caught up.
+    var hasWipedStandbyNode = false
     private unowned let placed: ScriptedCluster
     private let randomness: SeededRandomness
     /// The standby node that has lost its disk, until group 0 awaits its new incarnation.
@@ -23,7 +25,12 @@ final class SiteOperator: @unchecked Sendable {
     /// The process that has yet to answer an order to replace that node.
     private weak var asked: Node?
 
-    init(_ placed: ScriptedCluster) { (self.placed, randomness) = (placed, placed.world.randomness.split()) }
+    /// The host that the operator has yet to add, or to remove again.
+    private var furtherNode: NodeID?
+
+    init(_ placed: ScriptedCluster, furtherNode: NodeID?) {
+        (self.placed, self.furtherNode, randomness) = (placed, furtherNode, placed.world.randomness.split())
+    }
 
     private var state: ControllerState { placed.state }
     private var leader: Node? { placed.cluster.leader(of: .controller)?.node }
@@ -38,6 +45,7 @@ final class SiteOperator: @unchecked Sendable {
 
     private func act() {
         guard let group = randomness.pick(state.dataGroups) else { return }
+        if let furtherNode { resizeMainSite(by: furtherNode) }
         switch randomness.below(12) {
         case 0..<4: moveShard()
         case 4, 5: splitShard()
@@ -98,10 +106,23 @@ final class SiteOperator: @unchecked Sendable {
         order(.zones(.switchSites(to: state.zoneRoles.standby, acceptsFewerReplicas: true)))
     }
 
+    private func resizeMainSite(by id: NodeID) {
+        if state.nodes[id] == nil {
+            leader?.change(.add(id, peerAddress: ScriptedCluster.address(id), staysLearner: false)) { _ in }
+        } else if counts[.hostAdded] == nil {
+            counts[.hostAdded] = 1
+            placed.start(id)
+        } else if state.nodes[id]?.incarnation != nil, randomness.chance(0.1) {
+            (counts[.hostRemoved], furtherNode) = (1, nil)
+            leader?.change(.remove(id)) { _ in }
+        }
+    }
+
     /// Takes the disk of a standby node; the host returns empty once group 0 has accepted its replacement.
     func replaceStandbyNode() {
         guard wiped == nil, let id = randomness.pick(state.standbyNodes), !state.hasVote(id) else { return }
         counts[.nodeReplaced, default: 0] += 1
+        hasWipedStandbyNode = true
         placed.wipe(id)
         wiped = (id, state.nodes[id]?.incarnation)
         placed.cluster.host(id).isWanted = false

@@ -15,6 +15,11 @@ struct SitePlan {
         case never, duringRecovery, afterRecovery
     }
 
+    /// The disks with which the lost main site runs for a while, before the operator stops it for good.
+    enum Relapse {
+        case olderImages, emptyDisks
+    }
+
     let mainNodes: [NodeID]
     let standbyNodes: [NodeID]
     let roundTrip: Duration
@@ -31,6 +36,11 @@ struct SitePlan {
     let oldNodesReturn: Return
     /// Whether the lost hosts finally join the recovered cluster as its standby.
     let rebuildsStandby: Bool
+    /// A host that the operator adds to the main site, and may remove again.
+    let furtherNode: NodeID?
+    let relapse: Relapse?
+    /// Whether the recovery keeps the standby's writes after the common cut.
+    let keepsLaterWrites: Bool
     let options: SimulationOptions
     private let shards: (count: Int, perGroup: Int)
     /// Whether the log is so short that an absence of a few seconds needs a snapshot.
@@ -60,8 +70,14 @@ struct SitePlan {
         options.faultPauseNanosecondsMax = [1, 3][choice.below(2)] * 1_000_000_000
         if choice.chance(0.1) { options.faults.insert(.diskFull) }
         options.usesLoops = given.usesLoops || choice.chance(0.15)
-        self.options = options
         outrunsLog = choice.chance(0.3) && hasShortLog
+        let staysLost = loss == .mainSite && oldNodesReturn == .never && !switchesSites
+        furtherNode = choice.chance(0.5) && staysLost ? NodeID(UInt64(mainCount + standbyCount + 1)) : nil
+        let relapse: Relapse? = [.olderImages, .emptyDisks, nil, nil][choice.below(4)]
+        self.relapse = staysLost && !isCutOff && furtherNode == nil ? relapse : nil
+        keepsLaterWrites = choice.chance(0.15)
+        if furtherNode != nil { options.spareNodes += 1 }
+        self.options = options
     }
 
     func configure(_ settings: inout NodeSettings) {

@@ -11,9 +11,12 @@ import KVSimulation
 ///
 /// 1. A standby joins and catches up, while clients and an operator work.
 /// 2. In some runs, faults strike both sites. When they end, the standby must catch up again.
-/// 3. The main site, or a majority of it, dies or is cut off. An operator recovers the cluster.
+/// 3. The main site, or a majority of it, dies or is cut off. It may run again with older or empty disks. An operator
+///    recovers the cluster.
 /// 4. The old nodes may return. The cluster must serve, come to rest, and hold what the preview promised.
 final class SiteRun {
+    static let clockOffsetMillisecondsMax = 20
+
     private let plan: SitePlan
     private let placed: ScriptedCluster
     private let randomness: SeededRandomness
@@ -32,7 +35,7 @@ final class SiteRun {
         randomness = placed.world.randomness.split()
         bank = SiteBank(placed.cluster)
         standby = StandbyWatch(placed, bank, standbyHosts: plan.standbyNodes)
-        (faults, admin) = (SiteFaults(placed), SiteOperator(placed))
+        (faults, admin) = (SiteFaults(placed), SiteOperator(placed, furtherNode: plan.furtherNode))
     }
 
     func run() throws -> SimulationTotals {
@@ -45,7 +48,9 @@ final class SiteRun {
             try begin()
             if plan.outrunsLog { try outrunLog() }
             if plan.hasStorm { try weatherStorm() }
+            let images = plan.relapse == .olderImages ? try takeImages() : [:]
             let lost = try loseSite()
+            if let relapse = plan.relapse { try run(lost, from: images, relapse) }
             let (members, promise) = try recover(from: lost)
             try resume(with: members)
             try audit(promise)
@@ -70,7 +75,9 @@ final class SiteRun {
 
     private func begin() throws {
         placed.watch.trace("\(plan)")
-        for host in cluster.hosts { host.clock.wallOffsetMilliseconds += UInt64(randomness.below(20)) }
+        for host in cluster.hosts {
+            host.clock.wallOffsetMilliseconds += UInt64(randomness.below(Self.clockOffsetMillisecondsMax))
+        }
         try addStandby(plan.standbyNodes)
         standby.begin()
         placed.separate(plan.standbyNodes, byRoundTrip: plan.roundTrip)
@@ -153,7 +160,42 @@ final class SiteRun {
         bank.pauseMaxMilliseconds *= 4
         try standby.awaitCatchingUp()
         bank.pauseMaxMilliseconds /= 4
+        admin.hasWipedStandbyNode = false
         count(.caughtUp)
+    }
+
+    /// Copies the main site's disks, and lets the standby get later entries of every group.
+    private func takeImages() throws -> [NodeID: SimulatedFileSystem] {
+        admin.isPaused = true
+        let images = Dictionary(uniqueKeysWithValues: plan.mainNodes.map { ($0, placed.disk(of: $0).copy()) })
+        let goal = bank.acknowledgedTransfers + 10
+        try placed.wait("the cluster takes transfers") { bank.acknowledgedTransfers >= goal }
+        try standby.awaitCatchingUp()
+        return images
+    }
+
+    /// Lets the lost main site run for a while with other disks; the standby must stay as it is.
+    private func run(_ lost: [NodeID], from images: [NodeID: SimulatedFileSystem], _ relapse: SitePlan.Relapse) throws {
+        guard !admin.hasWipedStandbyNode else { return }
+        standby.end()
+        placed.permitDataLoss()
+        bank.isPaused = true
+        try placed.startAgain(lost, from: images)
+        let (alarm, invariant): (NodeAlarm, SiteInvariant) =
+            relapse == .emptyDisks ? (.foundedAgain, .foundedAgain) : (.clusterDiverged, .conflict)
+        let isNamed = try placed.run(for: .seconds(20), inStepsOf: .milliseconds(50)) {
+            lost.allSatisfy { cluster.host($0).node?.standingAlarms.contains { $0.alarm == alarm } == true }
+        }
+        try invariant.require(isNamed, placed.watch.summary)
+        // The audit would find these keys in the recovered cluster.
+        for number in 0..<20 {
+            let isStored = (try? placed.put("ghost-\(number)", "", at: lost[0])) != nil
+            try invariant.require(!isStored || relapse == .olderImages, "node \(lost[0]) writes")
+        }
+        try pause(upTo: 1_500)
+        kill(lost)
+        bank.isPaused = false
+        count(relapse == .emptyDisks ? .emptyDisks : .olderImages)
     }
 
     private func loseSite() throws -> [NodeID] {
@@ -186,7 +228,8 @@ final class SiteRun {
     }
 
     private func chooseVictims() -> [NodeID] {
-        let main = state.nodes.keys.filter { !state.isStandby($0) }.sorted()
+        let main = Set(state.nodes.keys.filter { !state.isStandby($0) } + [plan.furtherNode].compactMap(\.self))
+            .sorted()
         guard plan.loss == .majority, let group = randomness.pick(state.groups.keys.sorted()) else { return main }
         let voters = state.voterNodes(of: group).filter(main.contains)
         let spared = voters.count > 2 ? randomness.pick(voters) : nil
@@ -205,6 +248,7 @@ final class SiteRun {
     private func recover(from lost: [NodeID]) throws -> ([NodeID], RecoveryOperator.Promise?) {
         let survivors = cluster.hosts.filter { $0.isWanted && !lost.contains($0.id) }.map(\.id)
         let recovery = RecoveryOperator(placed, standby, survivors: survivors) { [unowned self] in bringBack(lost) }
+        (recovery.isStandbyIntact, recovery.keepsLaterWrites) = (!admin.hasWipedStandbyNode, plan.keepsLaterWrites)
         let members = try recovery.run(lostNodesReturn: plan.oldNodesReturn == .duringRecovery)
         placed.watch.trace("nodes \(members) serve")
         totals.sites.merge(recovery.counts, uniquingKeysWith: +)
@@ -250,6 +294,7 @@ final class SiteRun {
         let others = cluster.hosts.map(\.id).filter { !members.contains($0) }
         kill(others)
         cluster.network.sever([])
+        count(.fromKeptTablet, if: newest.controllerState.arrivals.values.contains { $0.remains == .keptTablet })
         totals.addCounts(of: cluster, placed.watch.invariants)
         placed.watch.startAnew(from: newest)
         (bank.members, bank.pauseMaxMilliseconds) = (members, 60)

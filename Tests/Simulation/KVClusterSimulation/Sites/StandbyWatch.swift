@@ -64,6 +64,11 @@ final class StandbyWatch {
             ? ids : nil
     }
 
+    /// The newest point that these nodes report, if they include all nodes of the standby.
+    func reportedPoint(on ids: [NodeID]) -> UInt64? {
+        ids.compactMap(keeper).filter { $0.nodes.allSatisfy(ids.contains) }.compactMap(\.inspection?.point).max()
+    }
+
     /// Waits until the standby is consistent, and has every write that has been acknowledged by now.
     func awaitCatchingUp() throws {
         let start = placed.world.now

@@ -23,7 +23,7 @@ struct InconsistentStandbyTests {
         let preview = try cluster.previewRecovery(at: node)
         try #require(preview.stage == .preview && preview.standbyInconsistency != nil, "\(preview)")
         let error = #expect(throws: ServiceError.self) {
-            try cluster.callRecovery(at: node, accepting: preview.plan, needsConsistency: true)
+            try cluster.callRecovery(at: node, accepting: preview.plan, .init(needsConsistency: true))
         }
         #expect(
             error?.message.contains("acceptInconsistent") == true && !cluster.disk(of: node).exists("data/RECOVERY")

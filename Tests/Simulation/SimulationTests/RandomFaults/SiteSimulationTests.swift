@@ -25,9 +25,10 @@ struct SiteSimulationTests {
         }
     }
 
-    /// A lost group that the map calls empty; a snapshot that drops a moving shard; one that skips shard 0's decisions.
+    /// A replica that has left is ahead of its successor; a voter of group 0 is ahead of a consistent standby; replicas
+    /// that restart after their waits were given up.
     @Test(.thorough) func `the seeds that have shown real bugs pass`() throws {
-        _ = try Seeds.run([241, 494, 855], Self.options)
+        _ = try Seeds.run([746, 796, 825, 960, 1145], Self.options)
     }
 
     @Test(.thorough) func `a seed repeats its run exactly`() throws {

@@ -25,8 +25,11 @@ struct AbsentStandbyTests {
     private let main = [1, 2, 3].map { NodeID($0) }
     private let standby = [4, 5].map { NodeID($0) }
 
-    private func makeCluster(_ configure: (inout NodeSettings) -> Void = { _ in }) throws -> ScriptedCluster {
-        let placed = try ScriptedCluster(seed: 1, nodes: 3, expectsDiskErrors: true) { settings in
+    private func makeCluster(
+        seed: UInt64 = 1,
+        _ configure: (inout NodeSettings) -> Void = { _ in }
+    ) throws -> ScriptedCluster {
+        let placed = try ScriptedCluster(seed: seed, nodes: 3, expectsDiskErrors: true) { settings in
             if standby.contains(settings.node) { settings.zone = "far" }
             (settings.shardCount, settings.placement.divide) = (2, .never)
             settings.placement.repairAfterNanoseconds = 600_000_000_000
@@ -195,8 +198,10 @@ struct AbsentStandbyTests {
         try placed.checkReplicas()
     }
 
-    @Test func `a far standby stays two round trips behind 5,000 writes a second`() throws {
-        let placed = try makeCluster { settings in
+    @Test(arguments: UInt64(1)...3) func `a far standby stays about two round trips behind 5,000 writes a second`(
+        seed: UInt64
+    ) throws {
+        let placed = try makeCluster(seed: seed) { settings in
             settings.group.appendBytesMax = GroupSettings().appendBytesMax
             (settings.group.retainedLogBytes, settings.tablet.memtableBytes) = (8 << 20, 1 << 20)
         }
@@ -207,7 +212,7 @@ struct AbsentStandbyTests {
         let leader = try placed.leader(of: GroupID(1))
         let sink = CallbackSink { reply in if let error = reply.error { Issue.record(error) } }
         let (source, follower) = (replicas(on: [leader], in: placed)[0], replicas(on: standby, in: placed)[0])
-        var commits: [LogIndex] = []
+        var (commits, lagMax) = ([LogIndex](), 0)
         for millisecond in 0..<600 {
             var batch = RequestBatch()
             for tag in 0..<5 as Range<UInt64> {
@@ -216,8 +221,10 @@ struct AbsentStandbyTests {
             placed.send(batch, at: leader, to: sink)
             try placed.run(for: .milliseconds(1))
             commits.append(source.commitIndex)
-            if millisecond >= 170 { try #require(follower.lastIndex >= commits[millisecond - 170]) }
+            lagMax = max(lagMax, commits.count { $0 > follower.lastIndex })
         }
+        // Two round trips take 160 ms, and the random delays of disks and links add less than half a round trip.
+        #expect(lagMax < 200)
         // More entries were committed in a round trip than the window has messages.
         #expect(commits[599] - commits[519] > LogIndex(GroupSettings().appendsInFlightMax))
     }

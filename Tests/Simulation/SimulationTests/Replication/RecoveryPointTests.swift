@@ -1,6 +1,7 @@
 import KVAdminModel
 import KVBase
 import KVController
+import KVEnvironment
 import KVNode
 import KVNodeCore
 import KVOperations
@@ -74,8 +75,22 @@ struct RecoveryPointTests {
     private let main = [1, 2, 3].map { NodeID($0) }
 
     @Test(arguments: [false, true])
-    func `a round's writes wait for its decision, also across a restart without the main site`(isBuggy: Bool) throws {
+    func `a round's writes wait for its decision even without a common cut`(isBuggy: Bool) throws {
         let stage = try Stage(seed: 1, bugs: isBuggy ? [.finishesBeforeDecision] : [])
+        let (cluster, node) = (stage.cluster, stage.participant.node)
+        cluster.crash(stage.coordinator.node)
+        // A node without its record has no recovery point, and so ignores the horizon.
+        cluster.crash(node)
+        try cluster.disk(of: node).remove("data/standby")
+        cluster.start(node)
+        try cluster.run(for: .seconds(2))
+        try stage.transact()
+        try cluster.run(for: .milliseconds(300))
+        #expect(stage.participantWaits == !isBuggy)
+    }
+
+    @Test func `a round's writes wait for its decision, also across a restart without the main site`() throws {
+        let stage = try Stage(seed: 1)
         let cluster = stage.cluster
         try stage.transact()
         try stage.waitUntilCurrent()
@@ -83,8 +98,7 @@ struct RecoveryPointTests {
         cluster.deafen(stage.coordinator.node, to: stage.coordinator.group, for: .seconds(600))
         try stage.transact()
         try cluster.run(for: .milliseconds(300))
-        #expect(try (cluster.get(stage.participant.key, at: stage.participant.node, .stale) == whole) == !isBuggy)
-        guard !isBuggy else { return }
+        #expect(try cluster.get(stage.participant.key, at: stage.participant.node, .stale) == whole)
         #expect(try cluster.get(stage.participant.key, at: stage.participant.node) != whole)
 
         try cluster.run(for: .seconds(4))
@@ -164,6 +178,21 @@ struct RecoveryPointTests {
         try cluster.run(for: .seconds(3))
         #expect(stage.status()?.isConsistent == isBuggy)
         #expect(try (stage.settle().inconsistency == nil) == isBuggy)
+        cluster.deafen(stage.coordinator.node, to: stage.coordinator.group, for: .zero)
+        try stage.waitUntilCurrent()
+    }
+
+    @Test func `a log that reaches its bound ends the common cut, until the standby has caught up`() throws {
+        let stage = try Stage(seed: 7) { if $0.node > NodeID(3) { $0.group.snapshotLogBytesMax = 32 << 10 } }
+        let (cluster, node) = (stage.cluster, stage.participant.node)
+        cluster.deafen(stage.coordinator.node, to: stage.coordinator.group, for: .seconds(600))
+        try cluster.put(stage.coordinator.key, "missed", at: main[0])
+        try cluster.run(for: .seconds(1))
+        for _ in 0..<100 { try cluster.put(stage.participant.key, String(repeating: "x", count: 500), at: main[0]) }
+        #expect(stage.participantWaits)
+        try cluster.run(for: .seconds(4))
+        #expect(!stage.participantWaits && stage.status()?.isConsistent == false)
+        #expect(try cluster.node(node).control.standby.inspection?.inconsistency?.contains("log.retained_max") == true)
         cluster.deafen(stage.coordinator.node, to: stage.coordinator.group, for: .zero)
         try stage.waitUntilCurrent()
     }

@@ -1,5 +1,5 @@
 package import KVBase
-import KVRaft
+package import KVRaft
 
 /// Decides when the non-voting replicas of a standby node may change their state; see docs/design/recovery-point.md.
 ///
@@ -11,8 +11,18 @@ package protocol ApplyGate: AnyObject {
     func admits(_ entry: Entry, of group: GroupReplica) -> Bool
     /// Whether the group's replica has been refused for so long that other replicas should serve its reads.
     func holdsBack(_ group: GroupID) -> Bool
-    /// Calls `install` once a snapshot may replace the state of the group's replica.
-    func prepareForSnapshot(of group: GroupID, then install: @escaping @Sendable () -> Void)
+    /// Whether the replica may take a message; if not, the message is dropped.
+    func admits(_ message: Message, from node: NodeID, to group: GroupReplica) -> Bool
+    /// Whether the replica may delete a tablet that it has frozen; a replica that is refused asks again.
+    func mayRelease(_ tablet: HostedTablet, of group: GroupReplica) -> Bool
+    /// Whether a replica that has left its group may be deleted; if not, the caller asks again later.
+    func mayDelete(_ group: GroupReplica) -> Bool
+    /// Calls `completion` with whether the tablets of a snapshot may replace those of the replica.
+    func prepareToReplaceTablets(
+        of group: GroupReplica,
+        with tablets: [HostedTablet],
+        completion: @escaping @Sendable (Bool) -> Void
+    )
 }
 
 extension GroupReplica {
@@ -26,6 +36,12 @@ extension GroupReplica {
 
     /// The newest timestamp among the applied commands, in milliseconds since 1970.
     package var appliedTime: UInt64 { machine.loggedTime }
+
+    /// Whether the tablets hold a true prefix of the log, even if the replica cannot continue it.
+    package var hasSoundData: Bool { stopReason == nil && activeQuarantine?.isDataSound != false }
+
+    /// The gate, if it applies to this replica.
+    var gate: (any ApplyGate)? { host.applyGate.flatMap { isLearner ? $0 : nil } }
 
     @inline(__always)
     func passesGate(_ entry: Entry) -> Bool {

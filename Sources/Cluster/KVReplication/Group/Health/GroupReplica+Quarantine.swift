@@ -71,6 +71,7 @@ extension GroupReplica {
     package func quarantine(_ reason: String, isKept: Bool = false) {
         // If a second reason for the quarantine appears, cancel the planned retry of this replica's own tablets.
         activeQuarantine?.retryAt = nil
+        activeQuarantine?.isDataSound = false
         guard stopReason == nil, !isQuarantined else { return }
         guard core.configuration.replicas != [replica] else { return stop(reason) }
         activeQuarantine = Quarantine(reason: reason)
@@ -87,6 +88,13 @@ extension GroupReplica {
         for batch in reads.takeAll() { returnToRouter(batch) }
         observer?.groupQuarantined(self, reason: reason)
         askForTurn()
+    }
+
+    /// Asks for a snapshot because an arriving shard is not on this node; the replica's own tablets stay usable.
+    func quarantine(lacking shard: ShardID, _ reason: String) {
+        guard !isQuarantined else { return }
+        quarantine("shard \(shard) is not available on this node: \(reason)")
+        activeQuarantine?.isDataSound = true
     }
 
     /// Periodically asks for a snapshot; a leader transfers its leadership first.

@@ -5,6 +5,8 @@ struct Quarantine {
     let reason: String
     /// When the replica may try its own tablets again, in monotonic nanoseconds; nil if their data is not trusted.
     var retryAt: UInt64?
+    /// Whether the replica only lacks a shard that it should adopt.
+    var isDataSound = false
     private var ticks = 0
 
     init(reason: String) {

@@ -48,6 +48,20 @@ extension GroupReplica {
         return true
     }
 
+    /// As leader: proposes to drop the lock of a tablet that a newer copy has replaced; returns whether it is locked.
+    ///
+    /// The round's own steps go to the shard's owner, and a locked tablet cannot be frozen.
+    package func proposeUnlocking(outdated shard: ShardID) -> Bool {
+        guard let round = heldLocks.first(where: { $0.shard == shard })?.round,
+            let epoch = tablet(of: shard)?.presentEpoch
+        else { return false }
+        var entry = EntryBuilder()
+        let request = RoundCommand(round, .finish(nil)).batch(in: .ofCoordinator).bytes
+        _ = request.withUnsafeBytes { entry.append($0, shard: shard, epoch: epoch) }
+        proposeControl(entry.take())
+        return true
+    }
+
     /// As leader: raises a shard's revision counter, in case a recent recovery skipped the shard because it was moving.
     ///
     /// Call this directly after proposing the `ShardOrder` that makes the shard serve again, so that no write is logged

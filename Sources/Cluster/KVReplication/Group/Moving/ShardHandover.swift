@@ -31,7 +31,7 @@ struct ShardHandover {
     /// Records that the current entry has been applied, and returns whether it was a `ShardOrder`.
     mutating func entryApplied(at index: LogIndex) -> Bool {
         guard let shard = orderedShard.take() else { return false }
-        lastOrders[shard] = index
+        (lastOrders[shard], releaseWaitsSince[shard]) = (index, nil)
         return true
     }
 
@@ -47,7 +47,7 @@ struct ShardHandover {
 
     mutating func snapshotInstalled() {
         adoptionWaitsSince = 0
-        lastOrders = [:]
+        (lastOrders, releaseWaitsSince) = ([:], [:])
     }
 
     // MARK: Arriving shards
@@ -95,7 +95,7 @@ struct ShardHandover {
             case .awaited: now >= since + Self.releaseWaitNanosecondsMax
             case .underWay: false
             }
-        releaseWaitsSince[shard] = mayRelease ? nil : since
+        releaseWaitsSince[shard] = since
         return mayRelease
     }
 }

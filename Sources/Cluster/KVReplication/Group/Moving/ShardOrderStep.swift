@@ -27,6 +27,8 @@ package enum ShardSource: Sendable {
     case late
     /// The frozen tablet.
     case ready(HostedTablet)
+    /// No group has the shard, so a recovery has ordered it to be rebuilt.
+    case remains(ShardRemains)
     /// The data is no longer on this node and must come from the group's leader.
     case gone(String)
 }
@@ -72,24 +74,26 @@ struct ShardOrderStep {
         if case .awaited = source, group.host.applyGate != nil, group.isLearner { source = .late }
         switch source {
         case .late where group.handover.isAdoptionStalled(longerThan: Self.lateSourceNanosecondsMax, at: now):
-            group.quarantine(
-                "shard \(step.shard) is not available on this node: group \(former) has not caught up here"
-            )
+            group.quarantine(lacking: step.shard, "group \(former) has not caught up here")
         case .awaited, .late: group.block(forNanoseconds: Self.checkNanoseconds)
-        case .gone(let reason): group.quarantine("shard \(step.shard) is not available on this node: \(reason)")
+        case .gone(let reason): group.quarantine(lacking: step.shard, reason)
+        case .remains(let remains):
+            link(step.shard, step.epoch) { [group, entry, epoch = step.epoch] path, finish in
+                remains.write(
+                    into: path,
+                    for: group,
+                    adopt: { $0.adopted(at: entry, under: epoch) },
+                    completion: finish
+                )
+            }
         case .ready(let frozen):
-            var mark = frozen.tablet.mark
+            let mark = frozen.tablet.mark
             let agrees = mark.revision == revision && mark.chainedHash == chainedHash
             guard agrees || group.settings.plantedBugs.contains(.skipsMoveCheck) else {
                 let reason = "this node's copy of shard \(step.shard) in group \(former) differs from the majority's"
                 return group.quarantine(reason)
             }
-            mark.appliedIndex = entry.index
-            mark.appliedTerm = entry.term
-            mark.epoch = step.epoch
-            mark.loggedTime = max(mark.loggedTime, entry.time)
-            mark.flags.remove(.frozen)
-            link(frozen, as: step.shard, mark)
+            link(frozen, as: step.shard, mark.adopted(at: entry, under: step.epoch))
         }
     }
 
@@ -99,7 +103,11 @@ struct ShardOrderStep {
             held.presentEpoch == step.epoch, !held.isReleased
         else { return false }
         let newOwner = group.observer?.taking(step.shard, step.epoch, by: next) ?? .settled
-        if group.handover.mayRelease(step.shard, newOwner: newOwner, at: now) { return false }
+        if group.handover.mayRelease(step.shard, newOwner: newOwner, at: now),
+            group.gate?.mayRelease(held, of: group) != false
+        {
+            return false
+        }
         group.block(forNanoseconds: Self.checkNanoseconds)
         return true
     }
@@ -120,13 +128,26 @@ struct ShardOrderStep {
         return true
     }
 
-    /// Links a tablet's tables into a new tablet of this group, and pauses applying meanwhile.
+    private typealias Finish = @Sendable (Result<TabletMark, StorageError>) -> Void
+
+    /// Links a tablet's tables into a new tablet of this group.
     private func link(_ source: HostedTablet, as shard: ShardID, _ mark: TabletMark) {
-        let name = GroupManifestState.TabletName(shard: shard, epoch: mark.epoch, number: group.store.state.nextNumber)
+        link(shard, mark.epoch) { path, finish in
+            if group.settings.plantedBugs.contains(.moveLosesLastWrites) {
+                source.tablet.checkpoint(source.tablet.ticketOfTables, into: path, as: mark, finish)
+            } else {
+                source.tablet.checkpoint(into: path, as: mark, finish)
+            }
+        }
+    }
+
+    /// Has `write` create a new tablet of this group, and pauses applying meanwhile.
+    private func link(_ shard: ShardID, _ epoch: Epoch, write: (_ path: String, @escaping Finish) -> Void) {
+        let name = GroupManifestState.TabletName(shard: shard, epoch: epoch, number: group.store.state.nextNumber)
         let (path, openTablet, home) = (group.store.path(name.directory), group.openTablet, group.host.home)
         group.handover.beginLinking()
         group.block { resume in
-            let finish: @Sendable (Result<TabletMark, StorageError>) -> Void = { [weak group] made in
+            let finish: Finish = { [weak group] made in
                 // Tablets must be opened on a worker, and this closure runs on one.
                 let opened = made.flatMap { _ in
                     Result { HostedTablet(name: name, tablet: try openTablet(path)) }.mapError {
@@ -135,11 +156,7 @@ struct ShardOrderStep {
                 }
                 home.execute { [weak group] in if let group { Self.add(opened, to: group, resume) } }
             }
-            if group.settings.plantedBugs.contains(.moveLosesLastWrites) {
-                source.tablet.checkpoint(source.tablet.ticketOfTables, into: path, as: mark, finish)
-            } else {
-                source.tablet.checkpoint(into: path, as: mark, finish)
-            }
+            write(path, finish)
         }
     }
 
@@ -175,8 +192,21 @@ struct ShardOrderStep {
             group.handover.linkingSucceeded()
             let former = group.tablet(of: arrived.shard)
             shards.take(arrived)
+            // A kept tablet may be in the middle of a transaction.
+            if shards.hasLocks { group.noteLockChange() }
             if let former { group.retire([former]) }
             resume(nil)
         }
+    }
+}
+
+extension TabletMark {
+    /// The mark with which the group that logged `entry` continues a tablet.
+    fileprivate func adopted(at entry: Entry, under epoch: Epoch) -> TabletMark {
+        var mark = self
+        (mark.appliedIndex, mark.appliedTerm, mark.epoch) = (entry.index, entry.term, epoch)
+        mark.loggedTime = max(loggedTime, entry.time)
+        mark.flags.remove(.frozen)
+        return mark
     }
 }

@@ -44,8 +44,9 @@ struct SnapshotInstallation: Sendable {
             }
             if case .failure = outcome { group.remove(opened) }
             group.host.home.execute {
-                guard let gate = group.host.applyGate else { return commit(outcome) }
-                gate.prepareForSnapshot(of: group.id) { commit(outcome) }
+                guard case .success(let tablets) = outcome else { return abandon([]) }
+                guard let gate = group.host.applyGate else { return commit(tablets) }
+                gate.prepareToReplaceTablets(of: group, with: tablets) { $0 ? commit(tablets) : abandon(tablets) }
             }
         }
     }
@@ -65,15 +66,17 @@ struct SnapshotInstallation: Sendable {
         completion(false)
     }
 
-    private func commit(_ opened: Result<[HostedTablet], any Error>) {
-        guard group.stopReason == nil, case .success(let tablets) = opened,
+    private func abandon(_ tablets: [HostedTablet]) {
+        group.remove(tablets)
+        group.pipeline.endInstalling()
+        refuse()
+    }
+
+    private func commit(_ tablets: [HostedTablet]) {
+        guard group.stopReason == nil,
             let received = try? GroupMembership(decoding: manifest.membership),  // refused like any other damage
             logAllows
-        else {
-            if case .success(let tablets) = opened { group.remove(tablets) }
-            group.pipeline.endInstalling()
-            return refuse()
-        }
+        else { return abandon(tablets) }
         let keepsLog = keepsLog
         // A sender that runs an older release gives no logged time. This replica's own logged time is still valid then.
         let loggedTime = max(manifest.loggedTime, group.machine.loggedTime)

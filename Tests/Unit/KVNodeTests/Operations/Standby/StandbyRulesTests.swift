@@ -137,6 +137,50 @@ struct StandbyRulesTests {
         #expect(ledger.record.point?.milliseconds == 110)
     }
 
+    @Test func `the horizon is the logged time of the newest poll whose entries all groups store`() {
+        var (ledger, progress, stored) = (ledger, progress(9, 9, 5), notice(two, at: 5))
+        ledger.aim(at: point(200, 7), askedAt: 2, loggedTime: 150)
+        ledger.aim(at: point(300, 9), askedAt: 3, loggedTime: 250)
+        ledger.advance(progress)
+        #expect(ledger.record.horizon == 0)
+        stored.replicas[0].storedIndex = 8
+        progress.take(stored, from: five, roster)
+        ledger.advance(progress)
+        #expect(ledger.record.horizon == 150 && ledger.record.point?.milliseconds == 100)
+    }
+
+    @Test func `the point stands still while a shard has left one replica and has not reached another`() {
+        var (ledger, progress, shard) = (ledger, progress(9), ShardID(3))
+        var (source, target) = (notice(one, at: 20), notice(two, at: 9))
+        source.replicas[0].prefix.stages = [shard: ShardStage(Epoch(2), .changing)]
+        source.replicas[0].prefix.released = [shard]
+        progress.take(source, from: four, roster)
+        progress.take(target, from: five, roster)
+        ledger.aim(at: point(200, 9), askedAt: 2)
+        ledger.advance(progress)
+        #expect(progress.missingShard() == shard && ledger.record.point?.milliseconds == 100)
+        target.replicas[0].prefix.stages = [shard: ShardStage(Epoch(2), .settled)]
+        progress.take(target, from: five, roster)
+        ledger.advance(progress)
+        #expect(ledger.record.point?.milliseconds == 200)
+    }
+
+    @Test func `a poll does not count if a leader has committed less than the standby stores`() {
+        var sample = CommitSample(askedAt: 1, milliseconds: 1)
+        sample.storedIndexes = progress(5, 30).storedIndexes
+        _ = sample.add(replica(1, term: 4, lead: .init(commitIndex: 20, voters: [ReplicaID(1)])))
+        #expect(sample.regressedGroup(progress(5, 30)) == one)
+        #expect(sample.regressedGroup(progress(5)) == nil, "a recovery of the group has removed that replica")
+    }
+
+    @Test func `a notice for level 13 lacks only the newer fields`() throws {
+        var new = notice(one, at: 5)
+        (new.horizon, new.replicas[0].storedIndex, new.replicas[0].hasConflict) = (9, 8, true)
+        #expect(try ProgressNotice(decoding: new.encoded) == new)
+        #expect(try ProgressNotice(decoding: new.encodedForLevel13) == notice(one, at: 5))
+        #expect(new.encodedForLevel13 == [0, 1, 1, 11, 5, 0, 0, 0, 0, 0])
+    }
+
     @Test func `a doubt ends only with a poll that began after it`() {
         var ledger = ledger
         #expect(ledger.record.doubt == nil)
@@ -180,7 +224,11 @@ struct StandbyRulesTests {
         record.point = RecoveryPoint(milliseconds: 100, indexes: [one: 5])
         let cluster: [UInt8] = [1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0]
         let rest: [UInt8] = [3, 1, 4, 1, 1, 1, 11, 4, 0, 1, 1, 1, 11, 1, 97, 1, 100, 1, 1, 5]
-        #expect(Array(record.encoded.dropFirst(4)) == [1] + cluster + rest)
+        var old: [UInt8] = []
+        old.append(littleEndian: CRC32C.checksum([1] + cluster + rest))
+        #expect(try StandbyRecord(decoding: old + [1] + cluster + rest) == record)
+        (record.horizon, record.conflicts) = (7, [one: "b"])
+        #expect(Array(record.encoded.dropFirst(4)) == [2] + cluster + rest + [7, 1, 1, 1, 98])
         #expect(try StandbyRecord(decoding: record.encoded) == record)
         for position in record.encoded.indices {
             var bytes = record.encoded

@@ -1,0 +1,128 @@
+import KVAdminModel
+package import KVBase
+import KVEnvironment
+import KVNodeCore
+import KVReplication
+package import KVRequests
+import KVRouting
+import KVService
+package import KVTransport
+import Logging
+
+/// Stops a founder that has lost its data together with all other founders, once it meets a node of the real cluster.
+///
+/// The founders' configuration gives the same cluster id again, and none of them remembers the others' incarnations.
+/// Only a node that joined later does, such as a standby node. See docs/design/core.md, "Founded again".
+///
+/// SENDABLE: touched on the home scheduler only.
+package final class SecondFounding: @unchecked Sendable {
+    private static let markerName = "FOUNDED-AGAIN"
+    private static let acceptanceName = "FOUNDED-AGAIN-ACCEPTED"
+    /// How long this node keeps dialing a stranger, and asks no other one.
+    private static let inquiryNanoseconds: UInt64 = 5_000_000_000
+
+    private let core: NodeCore
+    private let parking: RequestParking
+    private var isAccepted = false
+    private var isAsking = false
+
+    init(_ core: NodeCore, _ parking: RequestParking) { (self.core, self.parking) = (core, parking) }
+
+    private var markerPath: String { core.settings.dataDirectory + "/" + Self.markerName }
+    private var acceptancePath: String { core.settings.dataDirectory + "/" + Self.acceptanceName }
+
+    /// Restored and recovered clusters do not get their ids from the configuration.
+    private var isPossible: Bool {
+        let own = core.identityStore.identity
+        return core.lifecycle.isFormed && !own.isJoined && own.cluster == own.logCluster && !isAccepted
+            && !core.lifecycle.isRetired
+    }
+
+    /// Resumes the stored state; call it before the first tick or message.
+    package func start() {
+        isAccepted = core.environment.fileSystem.exists(acceptancePath)
+        guard isPossible, core.environment.fileSystem.exists(markerPath) else { return }
+        stop("\(markerPath) names a node that knows this one with other data")
+    }
+
+    /// Dials a node that has this cluster's id but is not a member, because only the accepting side gives its verdict.
+    package func meet(_ hello: PeerHello) {
+        guard isPossible, !isAsking, hello.cluster == core.identity.cluster, !hello.isBlank,
+            core.cluster.members[hello.node] == nil, let transport = core.outbox.transport,
+            !transport.peers.contains(hello.node), let address = hello.addresses["peer"] ?? guessedAddress(of: hello)
+        else { return }
+        isAsking = true
+        transport.setPeer(hello.node, address: address)
+        _ = core.home.schedule(afterNanoseconds: Self.inquiryNanoseconds) { [weak self] in
+            guard let self else { return }
+            isAsking = false
+            let isKnown =
+                core.cluster.members[hello.node] != nil || core.peers.receivedIntroduction.members[hello.node] != nil
+            if !isKnown { core.outbox.transport?.removePeer(hello.node) }
+        }
+    }
+
+    /// A node that listens on all interfaces advertises no address, and usually has the same port as this one.
+    private func guessedAddress(of hello: PeerHello) -> String? {
+        guard !hello.source.isEmpty, let port = core.cluster.members[core.settings.node]?.split(separator: ":").last
+        else {
+            return nil
+        }
+        return (hello.source.contains(":") ? "[\(hello.source)]" : hello.source) + ":" + port
+    }
+
+    package func peerRefuses(_ node: NodeID, reason: String) {
+        let prefix = Admission.Refusal.lostDataPrefix(of: core.settings.node, core.identity.incarnation, knownTo: node)
+        guard isPossible, core.cluster.members[node] == nil, reason.hasPrefix(prefix) else { return }
+        let evidence = "node \(node) has this cluster's id, but knows node \(core.settings.node) with other data"
+        stop(evidence)
+        core.environment.errands.submit { [fileSystem = core.environment.fileSystem, markerPath, log = core.log] in
+            do { try fileSystem.replace(markerPath, with: Array((evidence + "\n").utf8)) } catch {
+                log.error("cannot record that the cluster was founded again", metadata: ["error": "\(error)"])
+            }
+        }
+    }
+
+    private func stop(_ evidence: String) {
+        let text =
+            "this node serves no requests, because hosts without their data have founded the cluster again: \(evidence)."
+            + " If their disks are only unmounted, stop these nodes, mount the disks and start them. If the data is lost,"
+            + " stop these nodes, and run 'kvctl cluster recover' at the others. If you want the new, empty cluster, run"
+            + " 'kvctl cluster resume'"
+        core.health.raise(.foundedAgain, text)
+        core.log.critical("\(text)")
+        follow(isStopped: true)
+        if let retirement = core.lifecycle.retirement { parking.failAll(.leader, with: retirement) }
+    }
+
+    /// A fenced replica of group 0 still lets the operator log in.
+    private func follow(isStopped: Bool) {
+        core.lifecycle.participation.isFoundedAgain = isStopped
+        for group in core.groups.sorted { group.setFenced(isStopped) }
+    }
+
+    /// Serves again, also after later meetings; the result says whether the node had stopped.
+    package func resume(completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void) {
+        core.home.perform { [self] in
+            guard core.lifecycle.participation.isFoundedAgain else { return completion(.success(false)) }
+            core.environment.errands.submit { [self, fileSystem = core.environment.fileSystem] in
+                do {
+                    try fileSystem.replace(acceptancePath, with: [])
+                    // The acceptance overrides the marker, so a failure to remove it does no harm.
+                    try? fileSystem.remove(markerPath)
+                } catch { return completion(.failure(ServiceError(.unavailable, "\(error); check the disk"))) }
+                core.home.execute { [self] in
+                    isAccepted = true
+                    core.health.clear(.foundedAgain)
+                    core.log.notice("serving the cluster that was founded again")
+                    follow(isStopped: false)
+                    completion(.success(true))
+                }
+            }
+        }
+    }
+
+    var handlers: [AdminHandler] {
+        [AdminHandler(\.recovery.resume) { _ in Resumption(changed: try await awaitResult(self.resume)) }]
+    }
+}

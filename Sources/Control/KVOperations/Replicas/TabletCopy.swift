@@ -1,0 +1,65 @@
+import KVBase
+import KVReplication
+import KVStorage
+
+/// Describes one copy of a shard, so that a recovery can find the newest copy of each slot.
+struct TabletCopy: Sendable, Hashable {
+    /// Orders the copies that share a slot.
+    ///
+    /// A frozen tablet precedes its adoption under the same epoch. Copies that agree in both are of one group's log.
+    struct Version: Sendable, Hashable, Comparable {
+        var epoch: Epoch
+        var isFrozen = false
+        var index: LogIndex = 0
+
+        static func < (one: Self, other: Self) -> Bool {
+            (one.epoch, one.isFrozen ? 0 : 1, one.index) < (other.epoch, other.isFrozen ? 0 : 1, other.index)
+        }
+    }
+
+    var shard: ShardID
+    var version: Version
+    /// Nil unless the shard was split.
+    var markedSlots: Range<Int>?
+
+    func slots(among ranges: ShardRanges) -> Range<Int> {
+        markedSlots ?? ShardRanges.initialSlots(of: shard, among: ranges.initialCount) ?? 0..<0
+    }
+
+    /// Whether the copy has all slots of a shard.
+    func covers(_ other: ShardID, among ranges: ShardRanges) -> Bool {
+        let wanted = ranges.slots(of: other)
+        return wanted.clamped(to: slots(among: ranges)) == wanted
+    }
+}
+
+extension TabletCopy {
+    init(_ hosted: HostedTablet) {
+        let mark = hosted.tablet.mark
+        let version = Version(epoch: hosted.presentEpoch, isFrozen: hosted.isFrozen, index: mark.appliedIndex)
+        self.init(shard: hosted.shard, version: version, markedSlots: mark.slots)
+    }
+}
+
+// The name of a kept tablet's folder. docs/formats/standby.md
+
+extension TabletCopy {
+    var name: String {
+        let slots = markedSlots ?? 0..<0
+        return
+            "\(shard)-\(version.epoch)-\(version.isFrozen ? 1 : 0)-\(version.index)-\(slots.lowerBound)-\(slots.count)"
+    }
+
+    init?(name: String) {
+        let numbers = name.split(separator: "-").compactMap { UInt64($0) }
+        guard numbers.count == 6, numbers[0] < ShardRanges.countMax, numbers[4] < Slot.count,
+            numbers[5] <= UInt64(Slot.count) - numbers[4]
+        else { return nil }
+        self.init(
+            shard: ShardID(UInt32(numbers[0])),
+            version: Version(epoch: Epoch(numbers[1]), isFrozen: numbers[2] == 1, index: numbers[3]),
+            markedSlots: numbers[5] == 0 ? nil : Int(numbers[4])..<Int(numbers[4] + numbers[5])
+        )
+        guard self.name == name else { return nil }
+    }
+}

@@ -1,0 +1,60 @@
+import KVBase
+import KVNodeCore
+import KVRaft
+import KVReplication
+
+/// Asks a leader whether its log has the last committed entry of a standby replica.
+///
+/// Raft compares only indexes and terms. A main site that returns from older disk images uses both again.
+struct HistoryCheck: Sendable, Equatable {
+    enum Verdict: UInt8, Sendable {
+        /// The node does not lead this replica, so it need not have the entry.
+        case notLeader = 0
+        case sameEntry = 1
+        /// The log reaches the entry, but no longer holds it.
+        case truncated = 2
+        case shorterLog = 3
+        case otherEntry = 4
+    }
+
+    /// The parts of an entry that tell it from another entry with the same index.
+    struct Fingerprint: Sendable, Equatable {
+        var term: Term
+        var time: UInt64
+        var checksum: UInt64
+    }
+
+    var group: GroupID
+    var replica: ReplicaID
+    /// The standby replica's term.
+    var term: Term
+    var index: LogIndex
+    /// Nil if the standby's log no longer holds the entry.
+    var fingerprint: Fingerprint?
+
+    /// Judges the local replica's log; `completion` runs on the home scheduler.
+    func answer(at core: NodeCore, completion: @escaping @Sendable (Verdict) -> Void) {
+        guard let leader = core.groups[group], leader.isLeader, leader.term >= term,
+            leader.configuration.contains(replica)
+        else { return completion(.notLeader) }
+        guard leader.lastIndex >= index else { return completion(.shorterLog) }
+        Fingerprint.read(at: index, of: group, core.host.log) { [fingerprint] own in
+            completion(own == nil || fingerprint == nil ? .truncated : own == fingerprint ? .sameEntry : .otherEntry)
+        }
+    }
+}
+
+extension HistoryCheck.Fingerprint {
+    static func read(
+        at index: LogIndex,
+        of group: GroupID,
+        _ log: NodeLog,
+        completion: @escaping @Sendable (Self?) -> Void
+    ) {
+        guard index >= max(1, log.firstIndex(group)), index <= log.lastIndex(group) else { return completion(nil) }
+        log.read(group, from: index, to: index + 1, bytesMax: 1) { result in
+            let entry = try? result.get().first
+            completion(entry.map { Self(term: $0.term, time: $0.time, checksum: UInt64($0.checksum)) })
+        }
+    }
+}

@@ -1,0 +1,90 @@
+import KVBase
+import KVEnvironment
+import KVNodeCore
+import KVRaft
+import KVReplication
+import Logging
+
+/// Lets a standby replica follow a leader only after a `HistoryCheck`, once for each connection.
+///
+/// SENDABLE: touched on the home scheduler only.
+final class LeaderTrust: @unchecked Sendable {
+    private enum Standing {
+        case asked(at: UInt64)
+        case trusted
+    }
+
+    /// A leader's messages repeat the question after this time, if it has had no favorable answer.
+    private static let repeatNanoseconds: UInt64 = 200_000_000
+
+    private let core: NodeCore
+    private let store: LedgerStore
+    private var standings: [NodeID: [GroupID: Standing]] = [:]
+    /// How often each node has disconnected; an answer counts only for the connection on which it was asked.
+    private var disconnections: [NodeID: Int] = [:]
+
+    init(_ core: NodeCore, _ store: LedgerStore) { (self.core, self.store) = (core, store) }
+
+    func peerDisconnected(_ node: NodeID) {
+        standings[node] = nil
+        disconnections[node, default: 0] += 1
+    }
+
+    /// Whether the replica may take a leader's messages from the node; asks the node if necessary.
+    func trusts(_ node: NodeID, toLead group: GroupReplica) -> Bool {
+        let (now, hasConflict) = (core.clock.monotonicNanoseconds, store.record.conflicts[group.id] != nil)
+        switch standings[node]?[group.id] {
+        case .trusted where !hasConflict: return true
+        case .asked(let at) where now < at + Self.repeatNanoseconds: return false
+        default: break
+        }
+        // An older release cannot answer, and an empty replica has nothing to lose.
+        guard core.cluster.connected[node]?.featureLevel ?? 0 >= FeatureLevel.commonCuts, group.commitIndex > 0 else {
+            if !hasConflict { standings[node, default: [:]][group.id] = .trusted }
+            return !hasConflict
+        }
+        standings[node, default: [:]][group.id] = .asked(at: now)
+        ask(node, about: group)
+        return false
+    }
+
+    private func ask(_ node: NodeID, about group: GroupReplica) {
+        let index = min(group.commitIndex, core.host.log.lastIndex(group.id))
+        let (question, connection) = (
+            HistoryCheck(group: group.id, replica: group.replica, term: group.term, index: index), disconnections[node]
+        )
+        HistoryCheck.Fingerprint.read(at: index, of: group.id, core.host.log) { [weak self] fingerprint in
+            var check = question
+            check.fingerprint = fingerprint
+            self?.core.calls.call(node, .standbyHistory, check.encoded) { [weak self] answer in
+                guard let self, disconnections[node] == connection,
+                    core.groups[question.group]?.replica == question.replica,
+                    let verdict = (try? answer.get().first).flatMap(HistoryCheck.Verdict.init)
+                else { return }
+                take(verdict, from: node, question)
+            }
+        }
+    }
+
+    private func take(_ verdict: HistoryCheck.Verdict, from node: NodeID, _ check: HistoryCheck) {
+        let known = store.record.conflicts[check.group]
+        switch verdict {
+        case .notLeader: return
+        // Only the entry itself refutes a conflict.
+        case .truncated where known != nil: return
+        case .sameEntry, .truncated:
+            standings[node, default: [:]][check.group] = .trusted
+            guard known != nil else { return }
+            core.log.notice("the leader has the standby's entries again", metadata: ["group": "\(check.group)"])
+            store.ledger.note(conflict: nil, of: check.group)
+        case .shorterLog, .otherEntry:
+            guard known == nil else { return }
+            let text =
+                "node \(node) leads group \(check.group), but \(verdict == .shorterLog ? "lacks" : "has another")"
+                + " entry \(check.index), which is committed on standby node \(core.settings.node)"
+            core.log.critical("the standby has stopped following the main site", metadata: ["reason": "\(text)"])
+            store.ledger.note(conflict: text, of: check.group)
+        }
+        store.save {}
+    }
+}

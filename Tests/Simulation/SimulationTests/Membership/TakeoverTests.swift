@@ -1,0 +1,180 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVEnvironment
+import KVNode
+import KVNodeCore
+import KVOperations
+import KVReplication
+import KVRequests
+import KVService
+import KVSimulation
+import Testing
+
+@testable import KVClusterSimulation
+
+/// The main site has the nodes 1 to 3, and the standby has the nodes 4 and 5, with one data group each.
+struct TakeoverTests {
+    private let main = [1, 2, 3].map { NodeID($0) }
+    private let standby = [4, 5].map { NodeID($0) }
+    private let cluster: ScriptedCluster
+
+    init() throws {
+        cluster = try ScriptedCluster.withStandby(seed: 1, groups: 2) {
+            $0.placement.repairAfterNanoseconds = 600_000_000_000
+            ($0.logSegmentBytes, $0.group.retainedLogBytes, $0.tablet.memtableBytes) = (4 << 10, 16 << 10, 2 << 10)
+        }
+        try cluster.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
+        try cluster.write(keys: 40)
+        try cluster.run(for: .seconds(4))
+    }
+
+    private func status(at id: NodeID) -> NodeStatus.Standby? { try? cluster.node(id).control.standby.status }
+
+    private func has(_ alarm: NodeAlarm, at id: NodeID) -> Bool {
+        (try? cluster.node(id).standingAlarms.contains { $0.alarm == alarm }) == true
+    }
+
+    private func group(on node: NodeID) throws -> GroupID {
+        try #require(cluster.state.dataGroups.first { cluster.state.replica(of: $0, on: node) != nil })
+    }
+
+    private func key(in group: GroupID) throws -> String {
+        let map = try #require(cluster.state.shardMap)
+        return try #require(
+            (0..<64).map { "{job-\($0)}" }.first { map.locate(Slot(key: Array($0.utf8))).group == group }
+        )
+    }
+
+    private func move(firstShardOf source: GroupID, to target: GroupID) throws {
+        let shard = try #require(cluster.state.shardMap?.shards(of: source).first)
+        try cluster.order { $0.place(.move(shard, to: target), isDryRun: false, completion: $1) }
+        try cluster.wait("the move settles") { cluster.state.moves.isEmpty && cluster.state.unsettledShards.isEmpty }
+    }
+
+    @discardableResult
+    private func takeOver(keepsLaterWrites: Bool = false) throws -> ClusterRecovery {
+        let point = standby.compactMap { status(at: $0)?.recoveryPointMs }.max()
+        cluster.lose(main)
+        cluster.slowTransfers(to: standby[1], nil)
+        let preview = try cluster.previewRecovery(at: standby[0])
+        try #require(preview.stage == .preview && preview.recoveryPointMs ?? 0 >= point ?? .max, "\(preview)")
+        #expect(try cluster.finishRecovery(preview, at: standby, keepsLaterWrites: keepsLaterWrites).stage == .serving)
+        return preview
+    }
+
+    @Test func `the standby takes over while the target of a move waits for its snapshot`() throws {
+        cluster.slowTransfers(to: standby[1], .seconds(600))
+        try move(firstShardOf: try group(on: standby[0]), to: try group(on: standby[1]))
+        try cluster.run(for: .seconds(20))
+        try takeOver()
+        try cluster.verify(keys: 40)
+    }
+
+    @Test func `a snapshot that lacks a moved shard does not cost the standby its only copy`() throws {
+        let (source, target) = (try group(on: standby[0]), try group(on: standby[1]))
+        let before = status(at: standby[0])?.recoveryPointMs
+        cluster.isolate(standby)
+        try move(firstShardOf: source, to: target)
+        let filler = try key(in: source)
+        let end = try #require(try cluster.node(standby[0]).hostedReplica(of: source)?.lastIndex)
+        for number in 0..<2_000 {
+            try cluster.put("\(filler)\(number % 10)", String(repeating: "x", count: 500), at: main[0])
+            try cluster.run(for: .milliseconds(20))
+            if try cluster.node(cluster.leader(of: source)).hostedReplica(of: source)?.firstIndex ?? 0 > end + 5 {
+                break
+            }
+        }
+        cluster.deafen(standby[1], to: target, for: .seconds(600))
+        cluster.heal()
+        try cluster.wait("a tablet is kept") {
+            (try? cluster.node(standby[0]).control.standby.keptTabletCount) ?? 0 > 0
+        }
+        try cluster.run(for: .seconds(3))
+        #expect(status(at: standby[0])?.recoveryPointMs ?? .max <= (before ?? 0) + 1_000)
+        cluster.restart(standby[0])
+        try cluster.run(for: .seconds(1))
+        try takeOver()
+        try cluster.verify(keys: 40)
+        try cluster.wait("the kept tablet is removed") {
+            (try? cluster.node(standby[0]).control.standby.keptTabletCount) == 0
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `a write is kept only with its predecessor in another group`(keepsLaterWrites: Bool) throws {
+        let (first, second) = (try key(in: try group(on: standby[1])), try key(in: try group(on: standby[0])))
+        cluster.crash(standby[1])
+        try cluster.put(first, "done", at: main[0])
+        try cluster.put(second, "deleted", at: main[0])
+        try cluster.run(for: .seconds(1))
+        cluster.lose(main)
+        cluster.start(standby[1])
+        try cluster.run(for: .seconds(1))
+        let preview = try takeOver(keepsLaterWrites: keepsLaterWrites)
+        #expect(preview.standbyInconsistency == nil && preview.groups.count { $0.laterIndex != nil } == 1)
+        #expect(try cluster.get(first, at: standby[0]) == nil)
+        #expect(try cluster.get(second, at: standby[0]) == (keepsLaterWrites ? "deleted" : nil))
+    }
+
+    @Test func `the slots of a lost standby node are named, and start empty only on request`() throws {
+        let (lost, kept) = (try key(in: try group(on: standby[1])), try key(in: try group(on: standby[0])))
+        for key in [lost, kept] { try cluster.put(key, "old", at: main[0]) }
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main + [standby[1]])
+        let preview = try cluster.previewRecovery(at: standby[0])
+        #expect(preview.stage == .blocked && !preview.lostSlots.isEmpty && preview.recoveryPointMs == nil)
+        #expect(try cluster.callRecovery(at: standby[0], accepting: preview.plan).stage == .blocked)
+        #expect(try cluster.finishRecovery(preview, at: [standby[0]]).stage == .serving)
+        #expect(try [lost, kept].map { try cluster.get($0, at: standby[0]) } == [nil, "old"])
+        try cluster.put(lost, "new", at: standby[0])
+        #expect(has(.fewVoters, at: standby[0]))
+    }
+
+    @Test(arguments: [false, true])
+    func `a main site from older images freezes the standby, which then takes over`(hasOutrunIt: Bool) throws {
+        let key = try key(in: try group(on: standby[0]))
+        cluster.lose(main)
+        let images = Dictionary(uniqueKeysWithValues: main.map { ($0, cluster.disk(of: $0).copy()) })
+        for id in main { cluster.start(id) }
+        try cluster.run(for: .seconds(3))
+        for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main)
+        let point = status(at: standby[1])?.recoveryPointMs
+        if hasOutrunIt { cluster.isolate(standby) }
+        try cluster.startAgain(main, from: images)
+        try cluster.run(for: .seconds(3))
+        for _ in 0..<10 { try cluster.put(key, "other", at: main[0]) }
+        cluster.heal()
+        try cluster.run(for: .seconds(5))
+        #expect((main + standby).allSatisfy { has(.clusterDiverged, at: $0) })
+        #expect(status(at: main[0])?.recoveryPointMs ?? .max <= (point ?? 0) + 1_000)
+        try takeOver()
+        #expect(try cluster.get(key, at: standby[0]) == "5")
+    }
+
+    @Test func `empty founders stop serving until the operator accepts their cluster`() throws {
+        cluster.lose(main)
+        try cluster.startAgain(main, from: [:])
+        try cluster.wait("they stop") { main.allSatisfy { has(.foundedAgain, at: $0) } }
+        try cluster.run(for: .seconds(1))
+        cluster.isolate(standby)
+        for id in main { cluster.restart(id) }
+        try cluster.run(for: .seconds(3))
+        #expect(throws: ServiceError.self) { try cluster.put("key", "value", at: main[0]) }
+        cluster.heal()
+        for id in main { #expect(try cluster.ask(id) { $0.control.secondFounding.resume(completion: $1) }.get()) }
+        cluster.restart(main[0])
+        try cluster.run(for: .seconds(5))
+        try cluster.put("key", "value", at: main[0])
+        #expect(!main.contains { has(.foundedAgain, at: $0) })
+    }
+
+    @Test func `a standby node that hears no leader is not ready`() throws {
+        cluster.deafen(standby[0], to: .controller, for: .seconds(5))
+        try cluster.run(for: .seconds(4))
+        #expect(try !cluster.node(standby[0]).isReady)
+        try cluster.wait("it is ready again") { (try? cluster.node(standby[0]).isReady) == true }
+    }
+}
