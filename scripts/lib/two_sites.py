@@ -72,19 +72,22 @@ class Distance:
 class Sites:
     """Three near nodes in three zones, which begin as the main site, and far nodes in one zone as their standby."""
 
-    def __init__(self, bed: Testbed, settings: Mapping[str, str], far_nodes: int) -> None:
+    def __init__(self, bed: Testbed, settings: Mapping[str, str], far_nodes: int, spare_nodes: int = 0) -> None:
         self.cluster = LocalCluster(bed.new_folder("kv"))
         self.cluster.define(len(NEAR_ZONES), "auto", {**TWELVE_GROUPS, **settings}, len(NEAR_ZONES))
         self.near: list[Node] = list(self.cluster.nodes)
         self.far: list[Node] = [self.cluster.add(settings={"node.zone": FAR_ZONE}) for _ in range(far_nodes)]
-        self.distance = Distance(bed, self.near, self.far)
+        self.spare: list[Node] = [self.cluster.add(settings={"node.zone": zone}) for zone in NEAR_ZONES[:spare_nodes]]
+        self.was_consistent = True
+        self.distance = Distance(bed, self.near + self.spare, self.far)
         bed.callback(self.kill, self.cluster.nodes)
         self.start(self.near)
         self.cluster.wait_ready(self.near, WAIT_SECONDS_MAX)
         # The standby joins while the first group is being divided, which saves time.
         if self.far:
             self.add_standby(self.far, [FAR_ZONE])
-        wait_until(self._is_divided, f"{GROUPS} groups", WAIT_SECONDS_MAX, POLL_SECONDS)
+        if not self.spare:
+            wait_until(self._is_divided, f"{GROUPS} groups", WAIT_SECONDS_MAX, POLL_SECONDS)
         self.await_point(self.far)
 
     def _is_divided(self) -> bool:
@@ -141,11 +144,18 @@ class Sites:
             raise ClusterError(f"{error}: {[standby_status(node) for node in standby]}") from None
         return now
 
-    def recover(self) -> float:
+    def grow(self) -> None:
+        """Adds the spare nodes to the main site, without waiting for their data."""
+        self.start(self.spare)
+        for node in self.spare:
+            self.kvctl("member", "add", node.id, f"127.0.0.1:{node.peer}")
+
+    def recover(self, *flags: str) -> float:
         """Lets the standby take over, and returns the time before which it claims to have every write."""
-        result = json.loads(self.kvctl("cluster", "recover", "--accept-data-loss", "-o", "json"))["data"]
+        result = json.loads(self.kvctl("cluster", "recover", "--accept-data-loss", *flags, "-o", "json"))["data"]
         if "recoveryPointMs" not in result:
             raise ClusterError(f"the recovery reported no recovery point: {result}")
+        self.was_consistent = not result.get("standbyInconsistency")
         return int(result["recoveryPointMs"]) / 1_000
 
 
