@@ -55,8 +55,9 @@ package struct SSTDump {
     package func summary(_ names: [String]) throws(ToolFailure) -> ToolExit {
         let targets = try paths.targets(names)
         let tables = targets.reduce(0) { $0 + $1.tables.count }
+        let judged = targets + [paths.missingValueFiles(of: targets)]
         let exit = conclude(
-            targets,
+            judged,
             "\(Self.count(tables, "table")) in \(Self.count(targets.count, "location")); data blocks were not read (use sstdump verify to check them)"
         )
         for target in targets {
@@ -77,7 +78,7 @@ package struct SSTDump {
                 ]
             }
         )
-        finish(targets)
+        finish(judged)
         return exit
     }
 

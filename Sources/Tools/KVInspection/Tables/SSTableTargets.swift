@@ -221,6 +221,14 @@ struct Paths {
         return SSTableTarget(directory: directory, manifest: manifest, tables: tables)
     }
 
+    /// The value files that the targets' manifests list, but that do not exist; this reads none of them.
+    func missingValueFiles(of targets: [SSTableTarget]) -> SSTableTarget {
+        let missing = targets.compactMap(\.manifest).flatMap { manifest in
+            manifest.valueFiles.filter { !fileSystem.exists($0.path) }.map { look($0.path, $0, isLive: true, manifest) }
+        }
+        return SSTableTarget(directory: nil, manifest: nil, tables: missing)
+    }
+
     private func table(_ path: String) -> SSTableTarget {
         let directory = parentDirectory(of: path)
         let manifest = ManifestInspection.read(fileSystem, directory)
