@@ -4,10 +4,10 @@ import KVClient
 struct ClusterResumeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "resume",
-        abstract: "Let the nodes serve a new cluster that they founded with the id of an older one.",
+        abstract: "Let the nodes serve again after their cluster was founded twice.",
         discussion: """
             Founders that start without their data stop serving when they meet a node that remembers it, and raise the \
-            alarm founded_again. Run this command only if you want the new, empty cluster. It asks every endpoint, \
+            alarm founded_again. Run this command only if these nodes have the data that you want. It asks every endpoint, \
             and deletes nothing.
             """
     )

@@ -55,7 +55,7 @@ package final class Lifecycle: @unchecked Sendable {
         if participation.isFoundedAgain {
             return ServiceError(
                 .unavailable,
-                "node \(settings.node) serves no requests, because it was started without its data: see 'kvctl alarm'"
+                "node \(settings.node) serves no requests, because its cluster was founded twice: see 'kvctl alarm'"
             )
         }
         if isCopy {

@@ -85,10 +85,10 @@ package final class SecondFounding: @unchecked Sendable {
 
     private func stop(_ evidence: String) {
         let text =
-            "this node serves no requests, because hosts without their data have founded the cluster again: \(evidence)."
-            + " If their disks are only unmounted, stop these nodes, mount the disks and start them. If the data is lost,"
-            + " stop these nodes, and run 'kvctl cluster recover' at the others. If you want the new, empty cluster, run"
-            + " 'kvctl cluster resume'"
+            "this node serves no requests, because the cluster was founded twice, as when hosts start without their data:"
+            + " \(evidence). If this host's disk is only unmounted, stop the node, mount the disk and start it. If its data"
+            + " is lost, stop it, and run 'kvctl cluster recover' at the other node. If this node has the data that you want,"
+            + " stop the other node, and run 'kvctl cluster resume'"
         core.health.raise(.foundedAgain, text)
         core.log.critical("\(text)")
         follow(isStopped: true)

@@ -218,7 +218,8 @@ package final class ClusterRecoverer: @unchecked Sendable {
                     return completion(.success(verdict.report.at(.waiting, text)))
                 }
                 let random = core.environment.randomness.next()
-                let sharedUntilMs = verdict.report.recoveryPointMs ?? core.host.clock.wallMilliseconds
+                let lastWriteMs = verdict.report.groups.map(\.lastTimeMs).filter { $0 > 0 }.max()
+                let sharedUntilMs = verdict.report.recoveryPointMs ?? lastWriteMs ?? core.host.clock.wallMilliseconds
                 let cluster = fenced.successor(
                     of: core.identity.cluster,
                     for: nodes,

@@ -68,7 +68,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     private var tracks: [GroupID: Track] = [:]
     /// The groups for which nothing waits; empty unless a doubt is durable.
     private var excused: Set<GroupID> = []
-    /// `progress.hasConflict` as of the last tick; every message asks for it.
+    /// Whether `progress` had a conflict at the last tick; every message asks for that.
     private var hasHeardOfConflict = false
 
     init(_ core: NodeCore, _ store: LedgerStore, _ kept: KeptTablets) {
@@ -153,6 +153,11 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     /// Whether the main site has lost committed entries, so that no group may follow it.
     var isFrozen: Bool { hasHeardOfConflict || !store.record.conflicts.isEmpty }
 
+    /// A frozen standby takes only a roster without the conflicting nodes, which the operator has then given up.
+    func mayFollow(_ roster: StandbyRoster) -> Bool {
+        !isFrozen || (store.record.conflicts.isEmpty && progress.conflictingNodes.isDisjoint(with: roster.nodes))
+    }
+
     // MARK: Discarding
 
     func mayRelease(_ tablet: HostedTablet, of group: GroupReplica) -> Bool {
@@ -160,6 +165,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     }
 
     func mayDelete(_ group: GroupReplica) -> Bool {
+        guard trust.isContinued(group) else { return false }
         let hasSuccessor = progress.index(of: group.id, besides: group.replica) >= group.heldIndex
         return kept.hasKept(onlyCopies(among: group.tablets, of: group, hasSuccessor: hasSuccessor))
     }
@@ -258,7 +264,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     func advance() {
         store.ledger.advance(progress, bugs: bugs)
         cut.advance()
-        hasHeardOfConflict = progress.hasConflict
+        hasHeardOfConflict = !progress.conflictingNodes.isEmpty
         guard store.record.doubt == nil else { return }
         excused = []
         if let askedAt = store.ledger.pointAskedAt { kept.remove(neededBefore: askedAt) }

@@ -66,11 +66,15 @@ struct CommitSample {
         indexes[.controller] == nil ? .controller : roster.groups.keys.filter { indexes[$0] == nil }.min()
     }
 
-    /// The lowest group whose leader has committed less than the standby had stored, and still stores.
+    /// The lowest group whose leader may have lost entries, so that its index says nothing about the standby.
     ///
-    /// Such a leader has lost entries, so its index says nothing about the standby.
-    func regressedGroup(_ progress: StandbyProgress) -> GroupID? {
-        indexes.filter { $1 < min(storedIndexes[$0] ?? 0, progress.storedIndex(of: $0)) }.keys.min()
+    /// Such a leader has committed less than the standby had stored, and still stores. If no replica of the group had
+    /// been heard, nobody can tell.
+    func regressedGroup(_ progress: StandbyProgress, _ roster: StandbyRoster) -> GroupID? {
+        indexes.filter { group, index in
+            guard let stored = storedIndexes[group] else { return roster.groups[group] != nil }
+            return index < min(stored, progress.storedIndex(of: group))
+        }.keys.min()
     }
 
     /// The point that the standby reaches by applying these indexes.

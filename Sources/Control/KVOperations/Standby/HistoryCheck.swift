@@ -1,4 +1,5 @@
 import KVBase
+import KVController
 import KVNodeCore
 import KVRaft
 import KVReplication
@@ -8,7 +9,7 @@ import KVReplication
 /// Raft compares only indexes and terms. A main site that returns from older disk images uses both again.
 struct HistoryCheck: Sendable, Equatable {
     enum Verdict: UInt8, Sendable {
-        /// The node does not lead this replica, so it need not have the entry.
+        /// The node does not lead the group, or a recovery has given up the replica's entries.
         case notLeader = 0
         case sameEntry = 1
         /// The log reaches the entry, but no longer holds it.
@@ -36,6 +37,7 @@ struct HistoryCheck: Sendable, Equatable {
     func answer(at core: NodeCore, completion: @escaping @Sendable (Verdict) -> Void) {
         guard let leader = core.groups[group], leader.isLeader, leader.term >= term,
             leader.configuration.contains(replica)
+                || (group != .controller && !core.controller.state.hasGivenUp(replica, of: group))
         else { return completion(.notLeader) }
         guard leader.lastIndex >= index else { return completion(.shorterLog) }
         Fingerprint.read(at: index, of: group, core.host.log) { [fingerprint] own in
@@ -57,4 +59,9 @@ extension HistoryCheck.Fingerprint {
             completion(entry.map { Self(term: $0.term, time: $0.time, checksum: UInt64($0.checksum)) })
         }
     }
+}
+
+extension ControllerState {
+    /// Whether a recovery of the group may have dropped entries that the replica has.
+    func hasGivenUp(_ replica: ReplicaID, of group: GroupID) -> Bool { replica.rawValue < recoveries[group] ?? 0 }
 }

@@ -1,4 +1,5 @@
 import KVBase
+import KVController
 import KVEnvironment
 import KVNodeCore
 import KVRaft
@@ -46,6 +47,17 @@ final class LeaderTrust: @unchecked Sendable {
         standings[node, default: [:]][group.id] = .asked(at: now)
         ask(node, about: group)
         return false
+    }
+
+    /// Whether the group's present log continues that of a replica that has left it; asks the leader if necessary.
+    ///
+    /// The main site may have lost entries and replaced the replica while this node was down.
+    func isContinued(_ group: GroupReplica) -> Bool {
+        let state = core.controller.state
+        guard state.groups[group.id] != nil, group.hasSoundData, !state.hasGivenUp(group.replica, of: group.id) else {
+            return true
+        }
+        return core.leaders.leader(of: group.id).map { trusts($0, toLead: group) } == true
     }
 
     private func ask(_ node: NodeID, about group: GroupReplica) {

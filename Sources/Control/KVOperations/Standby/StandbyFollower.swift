@@ -171,7 +171,7 @@ final class StandbyFollower: @unchecked Sendable {
     }
 
     private func take(_ answer: PollAnswer?, _ askedAt: UInt64) {
-        if let newer = answer?.roster, !gate.isFrozen { onRoster(newer) }
+        if let newer = answer?.roster, gate.mayFollow(newer) { onRoster(newer) }
         guard roster.nodes.contains(core.settings.node), var (sample, openCalls) = samples.removeValue(forKey: askedAt)
         else { return }
         let confirmed = sample.add(answer?.replicas ?? [])
@@ -181,7 +181,7 @@ final class StandbyFollower: @unchecked Sendable {
         // A frozen node must not delay the point, so the sample ends as soon as it is complete.
         if let missing = sample.missingGroup(of: roster) {
             if openCalls > 0 { samples[askedAt] = (sample, openCalls) } else { unconfirmed = missing }
-        } else if let regressed = sample.regressedGroup(gate.progress) {
+        } else if let regressed = sample.regressedGroup(gate.progress, roster) {
             unconfirmed = regressed
         } else if !gate.isFrozen {
             unconfirmed = nil

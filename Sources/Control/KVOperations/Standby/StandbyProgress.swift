@@ -133,8 +133,8 @@ struct StandbyProgress {
         indexes.allSatisfy { storedIndex(of: $0) >= $1 || isRemoved($0) }
     }
 
-    /// Whether some replica has committed entries that its leader lacks.
-    var hasConflict: Bool { groups.values.joined().contains(where: \.news.hasConflict) }
+    /// The nodes with a replica whose committed entries its leader lacks.
+    var conflictingNodes: Set<NodeID> { Set(groups.values.joined().filter(\.news.hasConflict).map(\.node)) }
 
     // MARK: Copies of shards
 

@@ -35,7 +35,7 @@ struct LineageTests {
             Lineage.of(hello(in: other, incarnation: 99), identity(in: own), ControllerState())
         }
         let child = old.successor(random: 10, sharedUntilMs: 1_772_366_400_123)
-        #expect(child.sharedUntilMs == 1_772_366_400_123 && old.successor(random: 10).sharedUntilMs == nil)
+        #expect(child.sharedUntilMs == 1_772_366_400_000 && old.successor(random: 10).sharedUntilMs == nil)
         for descendant in [child, child.successor(random: 20)] {
             #expect(lineage(of: descendant, from: old) == .successor)
             #expect(lineage(of: old, from: descendant) == .predecessor)

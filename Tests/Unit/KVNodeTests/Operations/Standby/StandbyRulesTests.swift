@@ -169,8 +169,10 @@ struct StandbyRulesTests {
         var sample = CommitSample(askedAt: 1, milliseconds: 1)
         sample.storedIndexes = progress(5, 30).storedIndexes
         _ = sample.add(replica(1, term: 4, lead: .init(commitIndex: 20, voters: [ReplicaID(1)])))
-        #expect(sample.regressedGroup(progress(5, 30)) == one)
-        #expect(sample.regressedGroup(progress(5)) == nil, "a recovery of the group has removed that replica")
+        #expect(sample.regressedGroup(progress(5, 30), roster) == one)
+        #expect(sample.regressedGroup(progress(5), roster) == nil, "a recovery of the group has removed that replica")
+        sample.storedIndexes = progress(5).storedIndexes
+        #expect(sample.regressedGroup(progress(5, 10), roster) == one, "no replica had been heard")
     }
 
     @Test func `a notice for level 13 lacks only the newer fields`() throws {
