@@ -3,6 +3,7 @@ import KVBase
 import KVController
 import KVEnvironment
 package import KVNodeCore
+import KVPlacement
 import KVReplication
 import KVRouting
 import Logging
@@ -172,9 +173,7 @@ package final class Alarms: @unchecked Sendable {
     /// Says that the groups cannot get their configured number of voters; only the leader of group 0 does.
     private var lackOfVoters: String? {
         let state = core.controller.state
-        guard core.groups[.controller]?.isLeader == true, let wanted = state.placement?.replicas,
-            case let count = state.joinedVoters.count, count < wanted
-        else { return nil }
+        guard core.groups[.controller]?.isLeader == true, let (count, wanted) = state.lackOfVoters else { return nil }
         let site = state.standbyNodes.isEmpty ? "the cluster" : "the main site"
         let remedy =
             state.standbyNodes.isEmpty ? "" : ", or let the standby vote with 'kvctl zone standby ZONE --cancel'"

@@ -70,9 +70,9 @@ extension PlacementRound {
     }
 
     private var lackOfVoters: String? {
-        guard case let count = state.joinedVoters.count, count < situation.replicas else { return nil }
+        guard let (count, wanted) = state.lackOfVoters else { return nil }
         return
-            "groups have \(count) of \(situation.replicas) voters, because only \(Words.count(count, "node")) can vote"
+            "groups have \(count) of \(wanted) voters, because only \(Words.count(count, "node")) can vote"
     }
 
     private func notes(on goal: PlacementGoal) -> String {
