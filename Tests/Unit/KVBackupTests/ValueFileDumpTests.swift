@@ -1,18 +1,29 @@
 import KVBase
-import KVInspection
+import KVShard
 import KVStorage
 import Testing
+
+@testable import KVInspection
 
 struct ValueFileDumpTests {
     @Test func `the summary names a missing value file`() throws {
         let saved = try SavedBackup(hasLog: false)
+        let (environment, pool) = (saved.environment, StepPool())
+        var options = TabletOptions(
+            fileSystem: environment.fileSystem,
+            directory: "/g/0-1-1",
+            workers: pool,
+            clock: environment.clock,
+            randomness: environment.randomness,
+            shared: SharedResources(blockCacheBytes: 1 << 20, tablesOpenMax: 64)
+        )
+        (options.values, options.shared.writesExtendedTables) = (TabletRows.values, true)
         var batch = WriteBatch()
-        let mark = TabletMark(appliedIndex: 1, epoch: Epoch(1))
-        let offline = try OfflineTablet(saved.environment, directory: "/g/0-1-1", mark: mark, creates: true)
-        offline.tablet.options.shared.writesExtendedTables = true
         batch.put([1] + "a".utf8, [0, 1] + [UInt8](repeating: 7, count: 8_192))
-        try offline.write(batch, mark: mark)
-        try offline.finish()
+        let tablet = try Tablet.create(options)
+        try tablet.write(batch, mark: TabletMark(appliedIndex: 1, epoch: Epoch(1)))
+        tablet.flush()
+        pool.runAll()
         let path = try #require(saved.disk.allFiles().first { $0.hasPrefix("/g/") && $0.hasSuffix(".blob") })
         func summary() throws -> String {
             var bytes: [UInt8] = []

@@ -11,6 +11,7 @@ enum PlacementScript {
         "zone list", "zone standby dr", "zone standby a,b", "zone prefer a --wait", "zone prefer",
         "zone switch dr --dry-run",
         "cluster recover", "cluster recover --dry-run -o json", "cluster recover --accept-data-loss --plan 0",
+        "cluster resume",
     ].map { ($0, "") }
 
     static var pages: [String: FakeNode.Page] {
@@ -24,6 +25,7 @@ enum PlacementScript {
             "POST /admin/v1/placement": FakeNode.Page(202, plan),
             "POST /admin/v1/groups/recovery": FakeNode.Page(202, recovery),
             "GET /admin/v1/recovery": FakeNode.Page(200, clusterRecovery),
+            "POST /admin/v1/recovery/resumption": FakeNode.Page(200, #"{"changed":true}"#),
             "GET /admin/v1/zones": FakeNode.Page(200, zones),
             "POST /admin/v1/zones/standby": FakeNode.Page(202, plan),
             "POST /admin/v1/zones/preference": FakeNode.Page(202, plan),

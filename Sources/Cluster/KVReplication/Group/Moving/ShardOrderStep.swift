@@ -193,7 +193,7 @@ struct ShardOrderStep {
             let former = group.tablet(of: arrived.shard)
             shards.take(arrived)
             // A kept tablet may be in the middle of a transaction.
-            if shards.hasLocks { group.noteLockChange() }
+            if shards.hasLocks, !group.settings.plantedBugs.contains(.freezesLockedShard) { group.noteLockChange() }
             if let former { group.retire([former]) }
             resume(nil)
         }
