@@ -141,7 +141,8 @@ enum CallTargets {
                 replica: id,
                 term: 3,
                 index: 7,
-                fingerprint: .init(term: 3, time: 9, checksum: 1)
+                entryTerm: 3,
+                fingerprint: .init(time: 9, checksum: 1)
             ).encoded,
         ]
     }

@@ -18,6 +18,10 @@ struct ClusterRebuild {
     private(set) var kept: [GroupID: (survivor: ReplicaSurvey, index: LogIndex)] = [:]
     /// The slots of which no copy is left, and that the plan would start empty; nil if there are none.
     private(set) var loss: (slots: [Range<Int>], refusal: String)?
+    /// The replicas with writes that the main site has lost, and whose groups continue from other replicas.
+    ///
+    /// Their tablets replace those of the successors, which have the main site's new history.
+    private(set) var rescued: [(group: GroupID, replica: LocatedReplica)] = []
     /// Why a group continues without a replica that survives.
     private var damage: ServiceError?
 
@@ -44,6 +48,7 @@ struct ClusterRebuild {
         describe(.controller, from: control, at: control.survey.end)
         let chosen = chooseSurvivors()
         let projection = ShardProjection(chosen)
+        if mayUseRemains { rescued = members.conflictingReplicas(besides: chosen) }
         for group in dataGroups {
             guard let survivor = chosen[group], let end = projection.ends[group] else {
                 refound(group)
@@ -202,13 +207,9 @@ struct ClusterRebuild {
         guard let map = draft.shardMap else { return }
         let epochMax = copies.reduce(Epoch(0)) { max($0, $1.1.version.epoch) }
         for shard in map.ranges.shards {
-            guard
-                let (node, copy) = copies.filter({ $1.covers(shard, among: map.ranges) }).max(by: {
-                    $0.1.version < $1.1.version
-                }),
-                missing.contains(shard)
-                    || projection.version(of: shard, among: map.ranges).map({ $0 < copy.version }) != false
-            else { continue }
+            guard let node = holderOfBetterCopy(of: shard, among: copies, map.ranges, projection, missing) else {
+                continue
+            }
             missing.removeAll { $0 == shard }
             let epoch = max(map.owner(of: shard).epoch, projection.epoch(of: shard), epochMax)
             rebuild(shard, of: map.owner(of: shard).group, from: .keptTablet, on: node, after: epoch)
@@ -227,6 +228,26 @@ struct ClusterRebuild {
             }
         }
         if let reason = state.refusal(of: .clusterRecovered(layout)) { throw Self.refusal(reason, state, []) }
+    }
+
+    /// The node with a copy that should replace the shard's tablet in the chosen replicas; nil if there is none.
+    private func holderOfBetterCopy(
+        of shard: ShardID,
+        among copies: [(node: NodeID, copy: TabletCopy)],
+        _ ranges: ShardRanges,
+        _ projection: ShardProjection,
+        _ missing: [ShardID]
+    ) -> NodeID? {
+        let covering = copies.filter { $0.copy.covers(shard, among: ranges) }
+        let conflicting = covering.first { node, copy in
+            rescued.contains { $0.replica.node == node && $0.replica.survey.tablets[copy.shard]?.isFrozen == false }
+        }
+        if let conflicting { return conflicting.node }
+        guard let newest = covering.max(by: { $0.copy.version < $1.copy.version }),
+            missing.contains(shard)
+                || projection.version(of: shard, among: ranges).map({ $0 < newest.copy.version }) != false
+        else { return nil }
+        return newest.node
     }
 
     /// Gives a shard to a group whose only voter is on `node`; the group is added if there is none.

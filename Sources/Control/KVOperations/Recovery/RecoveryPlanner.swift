@@ -201,7 +201,35 @@ struct RecoveryPlanner {
                 report.recoveryPointMs = standby.point?.milliseconds
             }
         }
+        if !rebuild.rescued.isEmpty {
+            isConsistent = false
+            showRescue(by: rebuild, in: &report)
+        }
         return Verdict(report: completed(report, isConsistent: isConsistent), action: .rebuild(rebuild))
+    }
+
+    /// Only the points that the conflicting replicas' nodes have stored precede the writes that the plan drops.
+    private func showRescue(by rebuild: ClusterRebuild, in report: inout ClusterRecovery) {
+        for (group, replica) in rebuild.rescued {
+            let point = standby?.ownPoints[replica.node].flatMap {
+                replica.survey.end.index >= $0.indexes[group] ?? 0 ? $0.milliseconds : nil
+            }
+            report.recoveryPointMs = report.recoveryPointMs.flatMap { known in point.map { min(known, $0) } }
+            report.standbyInconsistency = "group \(group) has two histories"
+            report.warnings.append(
+                "Node \(replica.node) has writes of group \(group) that the main site has lost. They are kept, and that"
+                    + " group's later writes are dropped. To keep the later writes instead, stop node \(replica.node)."
+            )
+            guard let line = report.groups.firstIndex(where: { $0.id == group.description }) else { continue }
+            let end = replica.survey.end
+            report.groups[line] = .init(
+                group,
+                survivor: replica.node,
+                lastIndex: end.index,
+                lastTimeMs: end.milliseconds,
+                losesNothing: false
+            )
+        }
     }
 
     private func showLaterWrites(of standby: SettledStandby, in report: inout ClusterRecovery) {

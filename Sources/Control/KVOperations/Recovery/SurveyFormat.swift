@@ -10,7 +10,9 @@ extension NodeSurvey {
     var encoded: [UInt8] {
         var bytes = [UInt8](fields: node, incarnation, record.encoded, connected, isBusy)
         bytes.append(table: replicas) { $1.write(to: &$0) }
-        if let copies { bytes.append(list: copies) { $0.append(fields: $1.name) } }
+        guard let copies else { return bytes }
+        bytes.append(list: copies) { $0.append(fields: $1.name) }
+        bytes.append(fields: conflicts)
         return bytes
     }
 
@@ -35,6 +37,7 @@ extension NodeSurvey {
                 }
                 survey.copies?.append(copy)
             }
+            survey.conflicts = try reader.readIDs()
             return survey
         }
     }

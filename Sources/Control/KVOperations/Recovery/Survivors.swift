@@ -21,6 +21,16 @@ struct Survivors {
         replicas(of: group).filter { group == .controller || !state.isGone($0.id, of: group) }
     }
 
+    /// The data replicas with writes that the main site has lost, unless their group's chosen replica has such writes.
+    func conflictingReplicas(besides chosen: [GroupID: LocatedReplica]) -> [(group: GroupID, replica: LocatedReplica)] {
+        Set(surveys.flatMap(\.conflicts)).subtracting([.controller]).ordered().compactMap { group in
+            let holders = nodes { $0.conflicts.contains(group) }
+            guard chosen[group].map({ holders.contains($0.node) }) != true else { return nil }
+            let intact = replicas(of: group).filter { holders.contains($0.node) && $0.survey.isIntact }
+            return intact.max { $0.survey.end < $1.survey.end }.map { (group, $0) }
+        }
+    }
+
     /// The intact replica with the newest log of group 0; only its node knows enough to plan a new cluster.
     var newestController: LocatedReplica? {
         replicas(of: .controller).filter(\.survey.isIntact).max { $0.survey.end < $1.survey.end }

@@ -18,9 +18,8 @@ struct HistoryCheck: Sendable, Equatable {
         case otherEntry = 4
     }
 
-    /// The parts of an entry that tell it from another entry with the same index.
+    /// The parts of an entry that tell it from another entry with the same index and term.
     struct Fingerprint: Sendable, Equatable {
-        var term: Term
         var time: UInt64
         var checksum: UInt64
     }
@@ -30,6 +29,8 @@ struct HistoryCheck: Sendable, Equatable {
     /// The standby replica's term.
     var term: Term
     var index: LogIndex
+    /// The entry's term, which a log knows for one entry longer than the rest; 0 if it is unknown.
+    var entryTerm: Term = 0
     /// Nil if the standby's log no longer holds the entry.
     var fingerprint: Fingerprint?
 
@@ -40,6 +41,9 @@ struct HistoryCheck: Sendable, Equatable {
                 || (group != .controller && !core.controller.state.hasGivenUp(replica, of: group))
         else { return completion(.notLeader) }
         guard leader.lastIndex >= index else { return completion(.shorterLog) }
+        if entryTerm > 0, let own = core.host.log.term(group, at: index), own != entryTerm {
+            return completion(.otherEntry)
+        }
         Fingerprint.read(at: index, of: group, core.host.log) { [fingerprint] own in
             completion(own == nil || fingerprint == nil ? .truncated : own == fingerprint ? .sameEntry : .otherEntry)
         }
@@ -56,7 +60,7 @@ extension HistoryCheck.Fingerprint {
         guard index >= max(1, log.firstIndex(group)), index <= log.lastIndex(group) else { return completion(nil) }
         log.read(group, from: index, to: index + 1, bytesMax: 1) { result in
             let entry = try? result.get().first
-            completion(entry.map { Self(term: $0.term, time: $0.time, checksum: UInt64($0.checksum)) })
+            completion(entry.map { Self(time: $0.time, checksum: UInt64($0.checksum)) })
         }
     }
 }

@@ -62,9 +62,14 @@ final class LeaderTrust: @unchecked Sendable {
 
     private func ask(_ node: NodeID, about group: GroupReplica) {
         let index = min(group.commitIndex, core.host.log.lastIndex(group.id))
-        let (question, connection) = (
-            HistoryCheck(group: group.id, replica: group.replica, term: group.term, index: index), disconnections[node]
+        let question = HistoryCheck(
+            group: group.id,
+            replica: group.replica,
+            term: group.term,
+            index: index,
+            entryTerm: core.host.log.term(group.id, at: index) ?? 0
         )
+        let connection = disconnections[node]
         HistoryCheck.Fingerprint.read(at: index, of: group.id, core.host.log) { [weak self] fingerprint in
             var check = question
             check.fingerprint = fingerprint

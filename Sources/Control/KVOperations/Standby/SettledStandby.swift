@@ -32,6 +32,9 @@ package struct SettledStandby: Sendable, Equatable {
     /// If the common cut holds entries back: the time of the newest entry of each group.
     package var laterTimes: [GroupID: UInt64] = [:]
 
+    /// The point that each node has stored.
+    var ownPoints: [NodeID: RecoveryPoint] = [:]
+
     package struct Point: Sendable, Equatable {
         package var milliseconds: UInt64
         package var clockNode: NodeID
@@ -125,6 +128,7 @@ struct Settling {
         var result = SettledStandby(silentNodes: silent.ordered(), isFinal: isFinal, isApplying: isApplying)
         result.groups = groups.compactMap { best[$0] }
         result.spares = replicas.filter { best[$0.group] != $0 || !groups.contains($0.group) }
+        result.ownPoints = answers.compactMapValues(\.point)
         result.missingGroups = groups.filter { best[$0] == nil }
         if answers.values.contains(where: \.awaitsHorizon) {
             for replica in result.groups where replica.commitIndex > replica.appliedIndex {

@@ -14,6 +14,8 @@ struct StandbyReport: Sendable, Equatable {
     var inconsistency = ""
     /// How a leader's log differs from the committed entries of a replica on this node; empty if none does.
     var conflict = ""
+    /// Whether the main site has replaced such a replica.
+    var isReplaced = false
 }
 
 /// A standby node's question for the terms and commit indexes of a node's replicas.
@@ -60,8 +62,14 @@ struct StandbyBoard {
         let silent = all.first { $0.value.report == nil || now >= $0.value.heardAt + Self.silenceNanoseconds }
         let silence = silent.map { "standby node \($0.key) does not answer" }
         let reports = all.compactMap { node, row in row.report.map { (node: node, report: $0, heardAt: row.heardAt) } }
-        // Each node's point holds for the whole standby, so the newest one counts.
-        let newest = reports.max { $0.report.point ?? 0 < $1.report.point ?? 0 }
+        // Each node's point holds for the whole standby, so the newest one counts. But while a node with a conflict was
+        // away, the others may have followed the main site past the writes that it had lost.
+        let conflicting = reports.filter {
+            !$0.report.conflict.isEmpty && ($0.report.point != nil || $0.report.isReplaced)
+        }
+        let newest =
+            conflicting.min { $0.report.point ?? 0 < $1.report.point ?? 0 }
+            ?? reports.max { $0.report.point ?? 0 < $1.report.point ?? 0 }
         if let newest, let point = newest.report.point {
             (status.recoveryPointMs, status.clockNode) = (point, newest.node.description)
             status.lagMs = newest.report.lag.addingClamped((now - newest.heardAt) / 1_000_000)

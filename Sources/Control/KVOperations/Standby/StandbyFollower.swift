@@ -183,11 +183,20 @@ final class StandbyFollower: @unchecked Sendable {
             if openCalls > 0 { samples[askedAt] = (sample, openCalls) } else { unconfirmed = missing }
         } else if let regressed = sample.regressedGroup(gate.progress, roster) {
             unconfirmed = regressed
-        } else if !gate.isFrozen {
+        } else if !gate.isFrozen, !hasUncheckedReplica {
             unconfirmed = nil
             store.ledger.aim(at: sample.point(for: roster), askedAt: askedAt, loggedTime: sample.loggedTime)
             gate.advance()
         }
+    }
+
+    /// Whether a local replica was replaced, and may have entries that its successor lacks.
+    private var hasUncheckedReplica: Bool {
+        core.groups.data.contains { isReplaced($0) && !gate.trust.isContinued($0) }
+    }
+
+    private func isReplaced(_ group: GroupReplica) -> Bool {
+        group.isLearner && !roster.counts(group.replica, of: group.id, on: core.settings.node)
     }
 
     // MARK: Reports
@@ -200,6 +209,7 @@ final class StandbyFollower: @unchecked Sendable {
         let absence = absent.map { "group \($0) has no standby replica with data yet" }
         report.inconsistency = silence ?? absence ?? damage ?? store.record.doubt ?? ""
         report.conflict = store.record.conflicts.min { $0.key < $1.key }?.value ?? ""
+        report.isReplaced = gate.conflictingGroups.contains { core.groups[$0].map(isReplaced) == true }
         if lag ?? .max > StandbyBoard.usualLagMillisecondsMax { report.hindrance = silence ?? absence ?? delay }
         return report
     }

@@ -100,7 +100,7 @@ extension ProgressNotice {
 }
 
 extension StandbyPoll {
-    var encoded: [UInt8] { encodedForLevel13 + [UInt8](fields: report.conflict) }
+    var encoded: [UInt8] { encodedForLevel13 + [UInt8](fields: report.conflict, report.isReplaced) }
 
     var encodedForLevel13: [UInt8] {
         var bytes = [UInt8](fields: rosterIndex)
@@ -118,7 +118,8 @@ extension StandbyPoll {
                     lag: reader.readVarint(),
                     hindrance: reader.readText(),
                     inconsistency: reader.readText(),
-                    conflict: reader.isAtEnd ? "" : reader.readText()
+                    conflict: reader.isAtEnd ? "" : reader.readText(),
+                    isReplaced: reader.isAtEnd ? false : reader.readFlag()
                 )
             )
         }
@@ -194,8 +195,8 @@ extension CutAnswer {
 
 extension HistoryCheck {
     var encoded: [UInt8] {
-        var bytes = [UInt8](fields: group, replica, term, index, fingerprint != nil)
-        if let fingerprint { bytes.append(fields: fingerprint.term, fingerprint.time, fingerprint.checksum) }
+        var bytes = [UInt8](fields: group, replica, term, index, entryTerm, fingerprint != nil)
+        if let fingerprint { bytes.append(fields: fingerprint.time, fingerprint.checksum) }
         return bytes
     }
 
@@ -206,8 +207,9 @@ extension HistoryCheck {
                 replica: reader.readID(),
                 term: reader.readVarint(),
                 index: reader.readVarint(),
+                entryTerm: reader.readVarint(),
                 fingerprint: reader.readFlag()
-                    ? Fingerprint(term: reader.readVarint(), time: reader.readVarint(), checksum: reader.readVarint())
+                    ? Fingerprint(time: reader.readVarint(), checksum: reader.readVarint())
                     : nil
             )
         }

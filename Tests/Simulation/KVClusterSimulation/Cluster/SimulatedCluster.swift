@@ -79,7 +79,7 @@ final class SimulatedCluster: @unchecked Sendable {
     /// How many times a node found a torn write at the end of its log when starting.
     private(set) var tornTails = 0
     private let randomness: SeededRandomness
-    private(set) var settings: [NodeID: NodeSettings]
+    var settings: [NodeID: NodeSettings]
 
     init(
         _ world: SimulatedWorld,

@@ -154,6 +154,36 @@ struct TakeoverTests {
         #expect(try cluster.get(key, at: standby[0]) == "5")
     }
 
+    @Test func `writes that the main site lost survive the replacement of their only replica`() throws {
+        let group = try group(on: standby[1])
+        let key = try key(in: group)
+        cluster.lose(main)
+        let images = Dictionary(uniqueKeysWithValues: main.map { ($0, cluster.disk(of: $0).copy()) })
+        for id in main { cluster.start(id) }
+        try cluster.run(for: .seconds(3))
+        for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main + [standby[1]])
+        let point = try #require(status(at: standby[0])?.recoveryPointMs)
+        for id in main { cluster.cluster.settings[id]?.placement.repairAfterNanoseconds = 5_000_000_000 }
+        try cluster.startAgain(main, from: images)
+        try cluster.run(for: .seconds(3))
+        for _ in 0..<10 { try cluster.put(key, "other", at: main[0]) }
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try cluster.run(for: .seconds(40))
+        try #require(status(at: standby[0])?.recoveryPointMs ?? 0 > point + 10_000, "\(cluster.watch.summary)")
+        cluster.start(standby[1])
+        try cluster.run(for: .seconds(5))
+        #expect((main + standby).allSatisfy { has(.clusterDiverged, at: $0) })
+        #expect((main + standby).allSatisfy { status(at: $0)?.recoveryPointMs ?? 0 <= point + 1_000 })
+        cluster.lose(main)
+        let preview = try cluster.previewRecovery(at: standby[0])
+        #expect(preview.recoveryPointMs ?? 0 <= point + 1_000 && preview.standbyInconsistency != nil)
+        #expect(try cluster.finishRecovery(preview, at: standby).stage == .serving)
+        #expect(try cluster.get(key, at: standby[0]) == "5")
+        try cluster.verify(keys: 40)
+    }
+
     @Test func `empty founders stop serving until the operator accepts their cluster`() throws {
         cluster.lose(main)
         try cluster.startAgain(main, from: [:])
