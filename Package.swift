@@ -602,8 +602,10 @@ let tree: [[Module]] = [
             "KVClusterSimulation",
             .library,
             [
-                "KVAdminModel", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVEtcd", "KVEtcdSnapshot",
-                "KVFakeService", "KVLinearizability", "KVNode", "KVNodeCore", "KVOperations", "KVRESP", "KVRaft",
+                "KVAdminModel", "KVArchive", "KVBackup", "KVBase", "KVCollections", "KVController", "KVEnvironment",
+                "KVEtcd", "KVEtcdSnapshot",
+                "KVFakeObjectStore", "KVFakeService", "KVLinearizability", "KVNode", "KVNodeCore", "KVObjectStore",
+                "KVOperations", "KVRESP", "KVRaft",
                 "KVRedisCommands", "KVReplication", "KVRequests", "KVRouting", "KVService", "KVShard", "KVSimulation",
                 "KVSockets", "KVStorage", "KVTelemetry", "KVTransport", "Logging", "NIOCore",
             ]

@@ -6,6 +6,7 @@ enum SiteCount: String, CaseIterable {
     case hostRemoved = "hosts removed from the main site"
     case olderImages = "main sites that returned from older disk images"
     case emptyDisks = "main sites that returned with empty disks"
+    case backedUp = "runs with scheduled backups"
     case absence = "long absences of a standby node"
     case logOutrun = "standby replicas that skipped entries by a snapshot"
     case diskFilled = "full disks in the standby"

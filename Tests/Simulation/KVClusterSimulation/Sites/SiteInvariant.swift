@@ -15,6 +15,7 @@ enum SiteInvariant: String {
     case writesBeforePoint = "every write from before the recovery point is kept"
     case preview = "nothing more is lost than the preview said"
     case whole = "a transaction is whole or absent"
+    case backups = "the backups stay restorable, and a new cluster leaves them alone"
     case invented = "only the clients' writes are stored, each once"
 
     func violation(_ details: String) -> SimulationViolation { SimulationViolation(rawValue, details) }

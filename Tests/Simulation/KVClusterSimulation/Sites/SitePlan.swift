@@ -41,6 +41,7 @@ struct SitePlan {
     let relapse: Relapse?
     /// Whether the recovery keeps the standby's writes after the common cut.
     let keepsLaterWrites: Bool
+    let takesBackups: Bool
     let options: SimulationOptions
     private let shards: (count: Int, perGroup: Int)
     /// Whether the log is so short that an absence of a few seconds needs a snapshot.
@@ -76,6 +77,7 @@ struct SitePlan {
         let relapse: Relapse? = [.olderImages, .emptyDisks, nil, nil][choice.below(4)]
         self.relapse = staysLost && !isCutOff && furtherNode == nil ? relapse : nil
         keepsLaterWrites = choice.chance(0.15)
+        takesBackups = choice.chance(0.15)
         if furtherNode != nil { options.spareNodes += 1 }
         self.options = options
     }

@@ -9,7 +9,7 @@ import KVSimulation
 
 /// One random run that loses a site; `SitePlan` derives its layout and its course from the seed.
 ///
-/// 1. A standby joins and catches up, while clients and an operator work.
+/// 1. A standby joins and catches up, while clients, an operator and perhaps the backups work.
 /// 2. In some runs, faults strike both sites. When they end, the standby must catch up again.
 /// 3. The main site, or a majority of it, dies or is cut off. It may run again with older or empty disks. An operator
 ///    recovers the cluster.
@@ -24,6 +24,7 @@ final class SiteRun {
     private let standby: StandbyWatch
     private let faults: SiteFaults
     private let admin: SiteOperator
+    private var backups: SiteBackups?
     private var totals = SimulationTotals()
 
     private var cluster: SimulatedCluster { placed.cluster }
@@ -54,6 +55,7 @@ final class SiteRun {
             let (members, promise) = try recover(from: lost)
             try resume(with: members)
             try audit(promise)
+            try backups?.audit(isNewCluster: promise?.preview.startsNewCluster == true, mayFork: !images.isEmpty)
         } catch let error as ServiceError {
             throw SimulationViolation("a healthy cluster serves requests", "\(error)\n\(placed.watch.summary)")
         }
@@ -78,6 +80,8 @@ final class SiteRun {
         for host in cluster.hosts {
             host.clock.wallOffsetMilliseconds += UInt64(randomness.below(Self.clockOffsetMillisecondsMax))
         }
+        if plan.takesBackups { backups = try SiteBackups(placed) }
+        count(.backedUp, if: plan.takesBackups)
         try addStandby(plan.standbyNodes)
         standby.begin()
         placed.separate(plan.standbyNodes, byRoundTrip: plan.roundTrip)
@@ -159,6 +163,7 @@ final class SiteRun {
         try disturb(hasFaults: true, switches: plan.switchesSites, mayReplace: true) {}
         bank.pauseMaxMilliseconds *= 4
         try standby.awaitCatchingUp()
+        try backups?.awaitCatchingUp()
         bank.pauseMaxMilliseconds /= 4
         admin.hasWipedStandbyNode = false
         count(.caughtUp)

@@ -1,15 +1,14 @@
 import KVAdminModel
+import KVArchive
 import KVBase
 import KVFakeObjectStore
 import KVNode
 import KVObjectStore
+import KVRequests
 import KVService
 import KVSimulation
 import Logging
 import Synchronization
-
-@testable import KVArchive
-@testable import KVClusterSimulation
 
 /// Runs the real `ArchiveService` in each process of a simulated cluster, with a destination that can fail.
 // SENDABLE: the simulator runs in one thread.
@@ -78,7 +77,7 @@ final class SimulatedArchive: @unchecked Sendable {
         throw SimulationViolation("liveness", "\(goal): \(try status())")
     }
 
-    private var service: ArchiveService? { placed.running.first.flatMap { services[$0] } }
+    private var service: ArchiveService? { placed.runningMembers.first.flatMap { services[$0.id] } }
 
     private func start(on host: SimulatedCluster.Host) {
         guard let node = host.node, let domain = host.domain, let cluster = node.clusterService else { return }
@@ -126,8 +125,10 @@ private final class SimulatedTasks: TaskExecutor {
     }
 
     func sleep(_ time: Duration) async throws {
-        try await answer { (completion: @escaping ArchiveHost.Completion<Void>) in
-            _ = scheduler.schedule(afterNanoseconds: UInt64(time / .nanoseconds(1))) { completion(.success(())) }
-        }
+        // Unlike a continuation, a stream also ends if the task is cancelled.
+        let (wakeups, alarm) = AsyncStream.makeStream(of: Void.self)
+        _ = scheduler.schedule(afterNanoseconds: UInt64(time / .nanoseconds(1))) { alarm.yield() }
+        for await _ in wakeups { return }
+        throw CancellationError()
     }
 }
