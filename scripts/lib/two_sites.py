@@ -72,8 +72,10 @@ class Distance:
 class Sites:
     """Three near nodes in three zones, which begin as the main site, and far nodes in one zone as their standby."""
 
-    def __init__(self, bed: Testbed, settings: Mapping[str, str], far_nodes: int, spare_nodes: int = 0) -> None:
+    def __init__(self, bed: Testbed, settings: Mapping[str, str], far_nodes: int, spare_nodes: int = 0,
+                 old_program: str | None = None) -> None:
         self.cluster = LocalCluster(bed.new_folder("kv"))
+        self.cluster.program = old_program
         self.cluster.define(len(NEAR_ZONES), "auto", {**TWELVE_GROUPS, **settings}, len(NEAR_ZONES))
         self.near: list[Node] = list(self.cluster.nodes)
         self.far: list[Node] = [self.cluster.add(settings={"node.zone": FAR_ZONE}) for _ in range(far_nodes)]
@@ -102,6 +104,15 @@ class Sites:
         for node in nodes:
             node.signal(signal.SIGKILL)
         self.cluster.wait_gone(nodes, WAIT_SECONDS_MAX)
+
+    def upgrade(self, nodes: Sequence[Node]) -> None:
+        """Restarts the nodes one by one with this build's program."""
+        self.cluster.program = None
+        for node in nodes:
+            node.signal(signal.SIGTERM)
+            self.cluster.wait_gone([node], WAIT_SECONDS_MAX)
+            node.launch()
+            self.cluster.wait_ready([node], WAIT_SECONDS_MAX)
 
     @contextlib.contextmanager
     def frozen(self, nodes: Sequence[Node]) -> Iterator[None]:

@@ -127,6 +127,15 @@ package final class NIOPeerTransport: PeerTransport, @unchecked Sendable {
         setPeer(node, address: parsed)
     }
 
+    package func greet(_ node: NodeID, address: String) {
+        loop.preconditionInEventLoop()
+        guard links[node] == nil, server != nil, unidentified.count < Self.unidentifiedMax / 2,
+            let parsed = PeerAddress(address)
+        else { return }
+        let connection = connect(makeLink(node, parsed), purpose: .stream)
+        unidentified[ObjectIdentifier(connection)] = connection
+    }
+
     package var peers: [NodeID] {
         loop.preconditionInEventLoop()
         return links.keys.ordered()
@@ -367,7 +376,7 @@ extension NIOPeerTransport: PeerConnectionOwner {
     }
 
     func peerRefuses(_ connection: PeerConnection, reason: String) {
-        if let node = connection.peer { receiver?.peerRefuses(node, reason: reason) }
+        if let node = connection.peer, links[node] != nil { receiver?.peerRefuses(node, reason: reason) }
     }
 
     func peerSaysDuplicate(_ connection: PeerConnection, reason: String) {
@@ -428,7 +437,7 @@ extension NIOPeerTransport: PeerConnectionOwner {
         guard let node, let link = links[node] else {
             // Do not log a connection that was closed without sending anything. Load balancers do this to check whether
             // the port is open.
-            guard connection.hasHeard || !closure.closedByPeer else { return }
+            guard connection.role == .accepting, connection.hasHeard || !closure.closedByPeer else { return }
             // A refused caller retries every second, so log the same reason only once a minute.
             guard lastRefusal.reason != closure.reason || .now() > lastRefusal.time + .minutes(1) else { return }
             lastRefusal = (closure.reason, .now())

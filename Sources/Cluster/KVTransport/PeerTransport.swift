@@ -16,6 +16,8 @@ package protocol PeerTransport: AnyObject, Sendable {
     func setPeer(_ node: NodeID, address: String)
     /// Closes all connections to a node and stops dialing it.
     func removePeer(_ node: NodeID)
+    /// Offers one handshake to a node that is not a peer; neither a failure nor a refusal is reported.
+    func greet(_ node: NodeID, address: String)
     /// The nodes to which the transport maintains connections.
     var peers: [NodeID] { get }
     func queuedBytes(to node: NodeID) -> Int
@@ -23,6 +25,8 @@ package protocol PeerTransport: AnyObject, Sendable {
 
 extension PeerTransport {
     package func queuedBytes(to node: NodeID) -> Int { 0 }
+
+    package func greet(_ node: NodeID, address: String) {}
 }
 
 /// Receives messages and connection events from a transport, always on the node's home scheduler.

@@ -86,7 +86,7 @@ extension Node: PeerReceiver {
         case .openAnswers:
             core.host.answers.receive(try AnswerNotice(decoding: payload), from: node)
             core.turnEnd.ask()
-        case .keptReplies: control.reconciliation.delayRemoval(of: node)
+        case .keptReplies: control.reconciliation.delayRemoval(of: node, notice: payload)
         case .userChange: try control.ruleChanges.order(payload, from: node, reply: reply)
         case .usersApplied: try control.ruleChanges.awaitIndex(payload, reply: reply)
         case .survivingReplica: reply(.success(try control.groupRecoverer.describeSurvivor(payload)))
@@ -112,6 +112,7 @@ extension Node: PeerReceiver {
     package func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?) {
         guard !control.recoveryParticipant.joins(clusterOf: hello) else { return }
         control.membership.peerIsInOtherCluster(hello, dialedAs: member)
+        control.secondFounding.peerIsInOtherCluster(hello)
     }
 
     package var hello: PeerHello { control.handshakes.hello }

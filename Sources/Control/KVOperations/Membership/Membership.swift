@@ -198,7 +198,7 @@ package final class Membership: @unchecked Sendable {
         core.lifecycle.participation.markSuperseded()
         let text =
             "this node serves no requests, because a recovery replaced its cluster: \(evidence). To continue with the recovered"
-            + " cluster, stop this node and move its data directory aside. If this host should become the standby, run 'kvctl zone standby ZONE'"
+            + " cluster, use 'kvctl host reset' if 'kvctl init' made this host's folder. Otherwise stop this node and move its data directory aside. If this host should become the standby, run 'kvctl zone standby ZONE'"
             + " in the recovered cluster first; otherwise it gets voters. Then run 'kvctl member add \(core.settings.node) HOST:PORT'"
             + " there, and start this host with --join and an empty directory. To continue with the"
             + " old cluster, stop the recovered one, then delete the file \(core.settings.supersededPath) on each old host and restart its node"

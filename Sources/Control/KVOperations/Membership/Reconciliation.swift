@@ -60,8 +60,12 @@ package final class Reconciliation: @unchecked Sendable {
         for peer in core.cluster.connected.keys.ordered() { core.calls.tell(peer, .keptReplies, []) }
     }
 
-    package func delayRemoval(of node: NodeID) {
-        removalDelays.noticeArrived(from: node, at: core.clock.monotonicNanoseconds)
+    package func delayRemoval(of node: NodeID, notice: [UInt8]) {
+        removalDelays.noticeArrived(
+            from: node,
+            at: core.clock.monotonicNanoseconds,
+            isLimited: notice != RemovalDelays.standbyNotice
+        )
     }
 
     /// Asks other leaders to transfer leadership to this node if they have lost contact with group 0.

@@ -1,9 +1,12 @@
 import KVBase
 
-/// Delays the removal of nodes that still keep replies, because a reply may hold the only copy of a removed value.
+/// Delays the removal of nodes that may hold the only copy of something: a removed value in a reply, or a standby's shard.
 ///
 /// A node must keep asking for the delay, so a failed node or an older release delays nothing.
 struct RemovalDelays {
+    /// The payload of a standby node's notice, which has no time limit.
+    static let standbyNotice: [UInt8] = [1]
+
     private static let intervalNanoseconds: UInt64 = 250_000_000
     /// How long one notice counts.
     private static let noticeNanoseconds: UInt64 = 3_000_000_000
@@ -20,9 +23,9 @@ struct RemovalDelays {
         return true
     }
 
-    mutating func noticeArrived(from node: NodeID, at now: UInt64) {
+    mutating func noticeArrived(from node: NodeID, at now: UInt64, isLimited: Bool) {
         notices = notices.filter { now < $0.value.last + Self.noticeNanoseconds }
-        let first = notices[node]?.first ?? now
+        let first = isLimited ? notices[node]?.first ?? now : now
         notices[node] = (first: first, last: now)
     }
 

@@ -1,5 +1,6 @@
 import KVAdminModel
 package import KVBase
+import KVController
 import KVEnvironment
 import KVNodeCore
 import KVReplication
@@ -74,7 +75,22 @@ package final class SecondFounding: @unchecked Sendable {
     package func peerRefuses(_ node: NodeID, reason: String) {
         let prefix = Admission.Refusal.lostDataPrefix(of: core.settings.node, core.identity.incarnation, knownTo: node)
         guard isPossible, core.cluster.members[node] == nil, reason.hasPrefix(prefix) else { return }
-        let evidence = "node \(node) has this cluster's id, but knows node \(core.settings.node) with other data"
+        stopDurably("node \(node) has this cluster's id, but knows node \(core.settings.node) with other data")
+    }
+
+    /// Stops if a node that this cluster has never had was recovered from a cluster with the same id.
+    package func peerIsInOtherCluster(_ hello: PeerHello) {
+        let state = core.controller.state
+        // A replica of group 0 that is behind may only have missed that node's joining.
+        guard isPossible, hello.cluster.descends(from: core.identity.cluster), !hello.isBlank, state.cluster != nil,
+            let control = core.groups[.controller], control.appliedIndex >= control.commitIndex,
+            core.leaders.leader(of: .controller) != nil, core.identityStore.identity.peers[hello.node] == nil,
+            state.nodes[hello.node] == nil, state.removed[hello.node] == nil
+        else { return }
+        stopDurably("\(hello.nodeAndAddress) runs in a cluster that was recovered from an earlier one with this id")
+    }
+
+    private func stopDurably(_ evidence: String) {
         stop(evidence)
         core.environment.errands.submit { [fileSystem = core.environment.fileSystem, markerPath, log = core.log] in
             do { try fileSystem.replace(markerPath, with: Array((evidence + "\n").utf8)) } catch {
@@ -87,7 +103,7 @@ package final class SecondFounding: @unchecked Sendable {
         let text =
             "this node serves no requests, because the cluster was founded twice, as when hosts start without their data:"
             + " \(evidence). If this host's disk is only unmounted, stop the node, mount the disk and start it. If its data"
-            + " is lost, stop it, and run 'kvctl cluster recover' at the other node. If this node has the data that you want,"
+            + " is lost, stop it, and continue with the other node, which may need 'kvctl cluster recover'. If this node has the data that you want,"
             + " stop the other node, and run 'kvctl cluster resume'"
         core.health.raise(.foundedAgain, text)
         core.log.critical("\(text)")

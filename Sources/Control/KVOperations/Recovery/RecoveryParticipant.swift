@@ -21,6 +21,7 @@ package final class RecoveryParticipant: @unchecked Sendable {
     private let core: NodeCore
     private let surveyor: Surveyor
     private let standby: StandbyKeeper
+    private let lostMembers: LostMembers
 
     private(set) var record: RecoveryRecord
     private var isWriting = false
@@ -32,6 +33,7 @@ package final class RecoveryParticipant: @unchecked Sendable {
         self.surveyor = surveyor
         self.standby = standby
         self.record = record
+        lostMembers = LostMembers(core)
     }
 
     /// Sets the closure that stops this node and opens it again; any thread may call this.
@@ -46,6 +48,7 @@ package final class RecoveryParticipant: @unchecked Sendable {
 
     /// Resumes the stored record; call it at the start, before the first tick or message.
     package func start() {
+        lostMembers.start()
         guard !record.isEmpty, record.isCommitted || !core.settings.plantedBugs.contains(.followsOldLeaderAgain) else {
             return
         }
@@ -124,7 +127,9 @@ package final class RecoveryParticipant: @unchecked Sendable {
         }
         isWriting = true
         let (fileSystem, path) = (core.environment.fileSystem, core.settings.recoveryPath)
+        let storeLostMembers = next.isCommitted ? next.plan.map(lostMembers.storing) : nil
         withRoom { () throws in
+            storeLostMembers?()
             if next.isEmpty {
                 try fileSystem.removeDurably(path)
             } else {

@@ -90,7 +90,15 @@ package final class StandbyKeeper: @unchecked Sendable {
         _ = core.home.schedule(afterNanoseconds: nanoseconds) { [weak self, weak follower] in
             guard let self, let follower, follower === self.follower, !core.lifecycle.isStopping else { return }
             follower.tick()
+            if kept.count > 0 || follower.gate.progress.missingShard() != nil { delayOwnRemoval() }
             scheduleTick(of: follower, after: StandbyFollower.tickNanoseconds)
+        }
+    }
+
+    /// This node may have the standby's only copy of a shard, and may not have learned yet that it is leaving.
+    private func delayOwnRemoval() {
+        for peer in core.cluster.connected.keys.ordered() where !store.record.roster.nodes.contains(peer) {
+            core.calls.tell(peer, .keptReplies, RemovalDelays.standbyNotice)
         }
     }
 

@@ -58,6 +58,8 @@ struct StandbyLedger {
         guard let loss = former.loss(in: roster) else { return }
         doubt("the replica of group \(loss.group) on node \(loss.node) has left the standby", at: now)
         if let point = record.point, !progress.groups(behind: point.indexes).isEmpty { record.point = nil }
+        // The only copy of a moved shard may have left with a node, among its kept tablets.
+        if !former.nodes.allSatisfy(roster.nodes.contains), progress.missingShard() != nil { record.point = nil }
     }
 
     /// Records a group's local standby replica, or that there is none.
