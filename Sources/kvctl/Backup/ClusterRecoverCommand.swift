@@ -57,7 +57,9 @@ struct ClusterRecoverCommand: AsyncParsableCommand {
             case .blocked where first.plan != nil:
                 guard acceptLostSlots else {
                     if printsTable { write(first.previewText()) }
-                    let remedy = "To continue without the keys of those shards, add --accept-lost-slots"
+                    let flags =
+                        "--accept-lost-slots" + (first.standbyInconsistency == nil ? "" : " --accept-inconsistent")
+                    let remedy = "To continue without the keys of those shards, add \(flags)"
                     throw conflict("cannot recover the cluster: \(first.detail). \(remedy)")
                 }
                 try check(first, isOrder: isOrder, run)

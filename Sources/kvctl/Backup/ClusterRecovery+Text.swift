@@ -15,7 +15,8 @@ extension ClusterRecovery {
     /// Names the lost nodes, and the zones without a survivor.
     private var lossText: String {
         guard !lostZones.isEmpty else { return nodesText(lostNodes) }
-        return "zone\(lostZones.count == 1 ? "" : "s") \(lostZones.joined(separator: ", ")) (\(nodesText(lostNodes)))"
+        return
+            "\(nodesText(lostNodes)), including all of zone\(lostZones.count == 1 ? "" : "s") \(lostZones.joined(separator: ", "))"
     }
 
     /// Whether the standby has entries after its common cut.
@@ -69,7 +70,19 @@ extension ClusterRecovery {
         if !lostNodes.isEmpty {
             text +=
                 "Point clients and kvctl at \(nodesText(survivors)), because a request can time out at the lost hosts.\n"
-            text += "A lost host can return without its data: see 'kvctl host reset', or use 'kvctl member add'.\n"
+            text +=
+                "To bring lost hosts back without their data, run 'kvctl host reset \(lostNodes.joined(separator: " "))'."
+            text += " Without a folder from 'kvctl init', use 'kvctl member add'.\n"
+        }
+        if startsNewCluster {
+            text +=
+                "Scheduled backups have stopped. Give 'kvctl snapshot schedule' a new destination, and all the options"
+            text += " that 'kvctl snapshot status' shows.\n"
+        }
+        if !lostSlots.isEmpty {
+            text +=
+                "The slots \(lostSlots.joined(separator: ", ")) are empty. To refill them from the old backups before"
+            text += " clients return, run 'kvctl undo OLD_DESTINATION --at end --other-cluster'.\n"
         }
         return text
     }
