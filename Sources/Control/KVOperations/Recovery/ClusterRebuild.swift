@@ -193,7 +193,7 @@ struct ClusterRebuild {
     private mutating func assignShards(_ projection: ShardProjection) throws(ServiceError) {
         let copies = mayUseRemains ? members.surveys.flatMap { own in (own.copies ?? []).map { (own.node, $0) } } : []
         let halves = projection.halves + copies.compactMap { _, copy in copy.markedSlots.map { (copy.shard, $0) } }
-        guard let cuts = MissedSplits(halves: halves).cuts(missingFrom: state) else {
+        guard let cuts = MissedSplits(halves: halves).cuts(missingFrom: state, maySubstitute: mayUseRemains) else {
             throw Self.refusal(
                 "the survivors have split shards in a way that their log of group 0 does not describe",
                 state,

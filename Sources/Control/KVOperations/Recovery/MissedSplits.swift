@@ -42,12 +42,27 @@ struct MissedSplits {
             ?? halves.first { $0.shard.rawValue == ranges.count }.flatMap { ranges.nextSplit(at: $0.slots.lowerBound) }
     }
 
-    /// The cuts that `state` lacks, oldest first; nil if one of them is unknown.
-    func cuts(missingFrom state: ControllerState) -> [Int]? {
+    /// A split that stands in for an unknown one, so that the later halves keep their numbers.
+    ///
+    /// No survivor has the unknown split's upper half, so any cut will do. The best one is the end of a narrowed tablet.
+    /// The next best is in the middle of a shard that no survivor has split.
+    private func substitute(after ranges: ShardRanges) -> ShardSplit? {
+        let later = halves.filter { $0.shard.rawValue > ranges.count }.map(\.slots.lowerBound)
+        let unsplit = ranges.shards.map(ranges.slots).filter { whole in
+            !halves.contains { $0.slots.overlaps(whole) && $0.slots.clamped(to: whole) != whole }
+        }
+        let middles = unsplit.ordered { $0.count > $1.count }.map { $0.lowerBound + $0.count / 2 }
+        let cuts = halves.map(\.slots.upperBound).ordered() + middles + (1..<Slot.count)
+        return cuts.first { !later.contains($0) && ranges.nextSplit(at: $0) != nil }.flatMap(ranges.nextSplit)
+    }
+
+    /// The cuts that `state` lacks, oldest first; nil if one of them is unknown, and may not be substituted.
+    func cuts(missingFrom state: ControllerState, maySubstitute: Bool) -> [Int]? {
         guard var ranges = state.shardMap?.ranges else { return nil }
         var cuts: [Int] = []
         while ranges.count < shardCountMin {
-            guard let next = split(after: ranges, planned: cuts.isEmpty ? state.plannedSplit : nil) else { return nil }
+            let known = split(after: ranges, planned: cuts.isEmpty ? state.plannedSplit : nil)
+            guard let next = known ?? (maySubstitute ? substitute(after: ranges) : nil) else { return nil }
             _ = ranges.split(at: next.cut)
             cuts.append(next.cut)
         }

@@ -201,11 +201,27 @@ struct RecoveryPlanner {
                 report.recoveryPointMs = standby.point?.milliseconds
             }
         }
+        if let (node, point) = outrunConflict {
+            (isConsistent, report.recoveryPointMs) = (false, report.recoveryPointMs.map { min($0, point) })
+            report.standbyInconsistency =
+                "other nodes have followed the main site after it lost writes that node \(node) has"
+        }
         if !rebuild.rescued.isEmpty {
             isConsistent = false
             showRescue(by: rebuild, in: &report)
         }
         return Verdict(report: completed(report, isConsistent: isConsistent), action: .rebuild(rebuild))
+    }
+
+    /// The oldest point of a node with a conflict, if the other nodes have gone on much further while it was away.
+    private var outrunConflict: (node: NodeID, point: UInt64)? {
+        let points = survivors.nodes { !$0.conflicts.isEmpty }.compactMap { node in
+            standby?.ownPoints[node].map { (node: node, point: $0.milliseconds) }
+        }
+        guard let oldest = points.min(by: { $0.point < $1.point }), let newest = standby?.point?.milliseconds,
+            newest > oldest.point + StandbyBoard.usualLagMillisecondsMax
+        else { return nil }
+        return oldest
     }
 
     /// Only the points that the conflicting replicas' nodes have stored precede the writes that the plan drops.

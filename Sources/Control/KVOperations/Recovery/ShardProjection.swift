@@ -103,6 +103,7 @@ struct ShardProjection {
                 let version = TabletCopy.Version(
                     epoch: tablet.epoch,
                     isFrozen: tablet.isFrozen,
+                    term: ends[group]?.term ?? 0,
                     index: ends[group]?.index ?? 0
                 )
                 return TabletCopy(shard: held, version: version, markedSlots: tablet.slots)

@@ -6,14 +6,18 @@ import KVStorage
 struct TabletCopy: Sendable, Hashable {
     /// Orders the copies that share a slot.
     ///
-    /// A frozen tablet precedes its adoption under the same epoch. Copies that agree in both are of one group's log.
+    /// A frozen tablet precedes its adoption under the same epoch. Copies that agree in both are of one group's log,
+    /// in which `kvctl group recover` may have used an index again under a higher term.
     struct Version: Sendable, Hashable, Comparable {
         var epoch: Epoch
         var isFrozen = false
+        var term: Term = 0
         var index: LogIndex = 0
 
         static func < (one: Self, other: Self) -> Bool {
-            (one.epoch, one.isFrozen ? 0 : 1, one.index) < (other.epoch, other.isFrozen ? 0 : 1, other.index)
+            (one.epoch, one.isFrozen ? 0 : 1, one.term, one.index) < (
+                other.epoch, other.isFrozen ? 0 : 1, other.term, other.index
+            )
         }
     }
 
@@ -36,7 +40,12 @@ struct TabletCopy: Sendable, Hashable {
 extension TabletCopy {
     init(_ hosted: HostedTablet) {
         let mark = hosted.tablet.mark
-        let version = Version(epoch: hosted.presentEpoch, isFrozen: hosted.isFrozen, index: mark.appliedIndex)
+        let version = Version(
+            epoch: hosted.presentEpoch,
+            isFrozen: hosted.isFrozen,
+            term: mark.appliedTerm,
+            index: mark.appliedIndex
+        )
         self.init(shard: hosted.shard, version: version, markedSlots: mark.slots)
     }
 }
@@ -47,17 +56,17 @@ extension TabletCopy {
     var name: String {
         let slots = markedSlots ?? 0..<0
         return
-            "\(shard)-\(version.epoch)-\(version.isFrozen ? 1 : 0)-\(version.index)-\(slots.lowerBound)-\(slots.count)"
+            "\(shard)-\(version.epoch)-\(version.isFrozen ? 1 : 0)-\(version.index)-\(slots.lowerBound)-\(slots.count)-\(version.term)"
     }
 
     init?(name: String) {
         let numbers = name.split(separator: "-").compactMap { UInt64($0) }
-        guard numbers.count == 6, numbers[0] < ShardRanges.countMax, numbers[4] < Slot.count,
+        guard numbers.count == 7, numbers[0] < ShardRanges.countMax, numbers[4] < Slot.count,
             numbers[5] <= UInt64(Slot.count) - numbers[4]
         else { return nil }
         self.init(
             shard: ShardID(UInt32(numbers[0])),
-            version: Version(epoch: Epoch(numbers[1]), isFrozen: numbers[2] == 1, index: numbers[3]),
+            version: Version(epoch: Epoch(numbers[1]), isFrozen: numbers[2] == 1, term: numbers[6], index: numbers[3]),
             markedSlots: numbers[5] == 0 ? nil : Int(numbers[4])..<Int(numbers[4] + numbers[5])
         )
         guard self.name == name else { return nil }

@@ -24,6 +24,8 @@ struct HistoryCheck: Sendable, Equatable {
         var checksum: UInt64
     }
 
+    private static let confirmationNanoseconds: UInt64 = 1_000_000_000
+
     var group: GroupID
     var replica: ReplicaID
     /// The standby replica's term.
@@ -36,10 +38,23 @@ struct HistoryCheck: Sendable, Equatable {
 
     /// Judges the local replica's log; `completion` runs on the home scheduler.
     func answer(at core: NodeCore, completion: @escaping @Sendable (Verdict) -> Void) {
-        guard let leader = core.groups[group], leader.isLeader, leader.term >= term,
+        guard let leader = core.groups[group], leader.isLeader,
             leader.configuration.contains(replica)
                 || (group != .controller && !core.controller.state.hasGivenUp(replica, of: group))
         else { return completion(.notLeader) }
+        guard leader.term < term else { return compare(with: leader, at: core, completion) }
+        // Either the leader is deposed, or its group has lost terms. Only in the second case does a majority confirm it.
+        ParallelBarriers.wait(for: [leader], nanoseconds: Self.confirmationNanoseconds, on: core.home) { passed, _ in
+            guard let confirmed = passed.first, confirmed.isLeader else { return completion(.notLeader) }
+            compare(with: confirmed, at: core, completion)
+        }
+    }
+
+    private func compare(
+        with leader: GroupReplica,
+        at core: NodeCore,
+        _ completion: @escaping @Sendable (Verdict) -> Void
+    ) {
         guard leader.lastIndex >= index else { return completion(.shorterLog) }
         if entryTerm > 0, let own = core.host.log.term(group, at: index), own != entryTerm {
             return completion(.otherEntry)

@@ -57,7 +57,9 @@ final class LeaderTrust: @unchecked Sendable {
         guard state.groups[group.id] != nil, group.hasSoundData, !state.hasGivenUp(group.replica, of: group.id) else {
             return true
         }
-        return core.leaders.leader(of: group.id).map { trusts($0, toLead: group) } == true
+        // The replica's own term must not filter the leaders' claims, because the main site may have lost terms.
+        let leader = core.leaders.remoteLeader(of: group.id, nil) ?? core.leaders.leader(of: group.id)
+        return leader.map { trusts($0, toLead: group) } == true
     }
 
     private func ask(_ node: NodeID, about group: GroupReplica) {

@@ -4,7 +4,6 @@ import KVController
 import KVEnvironment
 import KVNode
 import KVNodeCore
-import KVOperations
 import KVReplication
 import KVRequests
 import KVService
@@ -12,6 +11,7 @@ import KVSimulation
 import Testing
 
 @testable import KVClusterSimulation
+@testable import KVOperations
 
 /// The main site has the nodes 1 to 3, and the standby has the nodes 4 and 5, with one data group each.
 struct TakeoverTests {
@@ -52,6 +52,17 @@ struct TakeoverTests {
         try cluster.wait("the move settles") { cluster.state.moves.isEmpty && cluster.state.unsettledShards.isEmpty }
     }
 
+    /// Writes until a cut-off standby replica needs a snapshot.
+    private func outrunLog(of group: GroupID, on node: NodeID) throws {
+        let filler = try key(in: group)
+        let end = try #require(try cluster.node(node).hostedReplica(of: group)?.lastIndex)
+        for number in 0..<2_000 {
+            try cluster.put("\(filler)\(number % 10)", String(repeating: "x", count: 500), at: main[0])
+            try cluster.run(for: .milliseconds(20))
+            if try cluster.node(cluster.leader(of: group)).hostedReplica(of: group)?.firstIndex ?? 0 > end + 5 { break }
+        }
+    }
+
     @discardableResult
     private func takeOver(keepsLaterWrites: Bool = false) throws -> ClusterRecovery {
         let point = standby.compactMap { status(at: $0)?.recoveryPointMs }.max()
@@ -76,15 +87,7 @@ struct TakeoverTests {
         let before = status(at: standby[0])?.recoveryPointMs
         cluster.isolate(standby)
         try move(firstShardOf: source, to: target)
-        let filler = try key(in: source)
-        let end = try #require(try cluster.node(standby[0]).hostedReplica(of: source)?.lastIndex)
-        for number in 0..<2_000 {
-            try cluster.put("\(filler)\(number % 10)", String(repeating: "x", count: 500), at: main[0])
-            try cluster.run(for: .milliseconds(20))
-            if try cluster.node(cluster.leader(of: source)).hostedReplica(of: source)?.firstIndex ?? 0 > end + 5 {
-                break
-            }
-        }
+        try outrunLog(of: source, on: standby[0])
         cluster.deafen(standby[1], to: target, for: .seconds(600))
         cluster.heal()
         try cluster.wait("a tablet is kept") {
@@ -99,6 +102,43 @@ struct TakeoverTests {
         try cluster.wait("the kept tablet is removed") {
             (try? cluster.node(standby[0]).control.standby.keptTabletCount) == 0
         }
+    }
+
+    @Test(arguments: [2, 4])
+    func `the standby takes over although it has a later split, and lacks earlier ones`(lacked: Int) throws {
+        let (ahead, behind) = (try group(on: standby[0]), try group(on: standby[1]))
+        cluster.isolate(standby)
+        for group in Array(repeating: behind, count: lacked) + [ahead] {
+            try cluster.splitNow(try #require(cluster.state.shardMap?.shards(of: group).last))
+        }
+        try outrunLog(of: ahead, on: standby[0])
+        cluster.deafen(standby[1], to: behind, for: .seconds(600))
+        for id in standby { cluster.deafen(id, to: .controller, for: .seconds(600)) }
+        cluster.heal()
+        try cluster.wait("a tablet is kept") {
+            (try? cluster.node(standby[0]).control.standby.keptTabletCount) ?? 0 > 0
+        }
+        try cluster.run(for: .seconds(1))
+        for id in standby { cluster.deafen(id, to: .controller, for: .zero) }
+        try takeOver()
+        try cluster.verify(keys: 40)
+    }
+
+    @Test func `a standby node with the only copy of a shard is not removed`() throws {
+        let (source, target) = (try group(on: standby[0]), try group(on: standby[1]))
+        cluster.deafen(standby[1], to: target, for: .seconds(600))
+        try move(firstShardOf: source, to: target)
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try cluster.order { $0.change(.remove(standby[0]), completion: $1) }
+        try cluster.run(for: .seconds(30))
+        #expect(cluster.state.nodes[standby[0]]?.isLeaving == true)
+        cluster.deafen(standby[1], to: target, for: .zero)
+        try cluster.wait("the node leaves") { cluster.state.nodes[standby[0]] == nil }
+    }
+
+    @Test func `a copy from before the recovery of its group is older, whatever its index`() {
+        let abandoned = TabletCopy.Version(epoch: Epoch(1), term: 3, index: 300)
+        #expect(abandoned < TabletCopy.Version(epoch: Epoch(1), term: RecoveryTerms.first(after: 3), index: 44))
     }
 
     @Test(arguments: [false, true])
@@ -154,13 +194,18 @@ struct TakeoverTests {
         #expect(try cluster.get(key, at: standby[0]) == "5")
     }
 
-    @Test func `writes that the main site lost survive the replacement of their only replica`() throws {
+    @Test(arguments: [0, 4])
+    func `writes that the main site lost survive the replacement of their only replica`(lostTerms: Int) throws {
         let group = try group(on: standby[1])
         let key = try key(in: group)
         cluster.lose(main)
         let images = Dictionary(uniqueKeysWithValues: main.map { ($0, cluster.disk(of: $0).copy()) })
         for id in main { cluster.start(id) }
         try cluster.run(for: .seconds(3))
+        for _ in 0..<lostTerms {
+            try cluster.node(cluster.leader(of: group)).transferLeadership(of: group, to: nil) { _ in }
+            try cluster.run(for: .seconds(1))
+        }
         for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
         try cluster.run(for: .seconds(3))
         cluster.lose(main + [standby[1]])
@@ -182,6 +227,28 @@ struct TakeoverTests {
         #expect(try cluster.finishRecovery(preview, at: standby).stage == .serving)
         #expect(try cluster.get(key, at: standby[0]) == "5")
         try cluster.verify(keys: 40)
+    }
+
+    @Test func `a takeover claims no point that a node reached before it heard of lost writes`() throws {
+        let key = try key(in: try group(on: standby[1]))
+        cluster.lose(main)
+        let images = Dictionary(uniqueKeysWithValues: main.map { ($0, cluster.disk(of: $0).copy()) })
+        for id in main { cluster.start(id) }
+        try cluster.run(for: .seconds(3))
+        cluster.isolate([standby[0]])
+        for number in 1...20 { try cluster.put(key, "\(number)", at: main[0]) }
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main + [standby[1]])
+        let lostAt = try cluster.node(standby[0]).steadyClock.wallMilliseconds
+        try cluster.startAgain(main, from: images)
+        try cluster.run(for: .seconds(3))
+        try cluster.put(key, "other", at: main[0])
+        cluster.heal()
+        try cluster.run(for: .seconds(8))
+        cluster.start(standby[1])
+        try cluster.run(for: .seconds(5))
+        cluster.lose(main)
+        #expect(try cluster.previewRecovery(at: standby[0]).recoveryPointMs ?? 0 <= lostAt)
     }
 
     @Test func `empty founders stop serving until the operator accepts their cluster`() throws {
