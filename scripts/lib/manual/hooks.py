@@ -10,6 +10,7 @@ import logging
 import os
 import re
 import shutil
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -22,6 +23,7 @@ ROOT = Path(__file__).resolve().parents[3]
 # Pages outside docs, by their names in mkdocs.yml.
 OUTSIDE_PAGES = {"overview.md": "README.md", "contributing.md": "CONTRIBUTING.md"}
 LUNR = {"lunr.js": "/usr/share/javascript/lunr/lunr.js", "lunr-licence.txt": "/usr/share/doc/libjs-lunr/copyright"}
+TOPICS = Path(__file__).with_name("topics.toml")
 HEADING = re.compile(r"<h([1-6])>(.*?)</h\1>")
 # A row of the reference whose first cell names a setting, a metric or a Redis command.
 NAMED_ROW = re.compile(r"(?s)<tr>(\s*<td><code>([^<]+)</code></td>.*?)</tr>")
@@ -30,7 +32,7 @@ PAGES_OF_ROWS = {"reference/settings.md", "reference/metrics.md", "reference/red
 log = logging.getLogger("mkdocs.hooks")
 urls: dict[Path, str] = {}
 linked_sources: set[Path] = set()
-search_entries: list[dict[str, str]] = []
+search_entries: list[dict[str, Any]] = []
 
 
 def on_files(files: Any, config: Any) -> Any:
@@ -77,6 +79,7 @@ def on_page_content(_content: str, page: Any, **_: Any) -> str:
 
 def on_post_build(config: Any) -> None:
     site = Path(config.site_dir)
+    add_topics()
     # A script, because a page that is opened from a folder cannot fetch JSON.
     (site / "search-entries.js").write_text(f"const searchEntries = {json.dumps(search_entries, indent=0)};\n")
     # The site has no address for a sitemap to list, and lintian rejects the timestamp in the compressed one.
@@ -126,6 +129,17 @@ def entries(content: str, page: Any) -> Iterator[dict[str, str]]:
     for anchor, title, body in sections + re.findall(row, content):
         place = {"url": f"{page.url}#{anchor}", "part": part, "page": page.title}
         yield place | {"title": plain(title), "text": plain(separated(body))}
+
+
+def add_topics() -> None:
+    """Gives the search entries the other words that readers use for their topics."""
+    by_url = {entry["url"]: entry for entry in search_entries}
+    for page, sections in tomllib.loads(TOPICS.read_text()).items():
+        for anchor, topics in sections.items():
+            if entry := by_url.get(f"{page.removesuffix('.md')}.html#{anchor}"):
+                entry["topics"] = topics
+            else:
+                log.warning(f"{TOPICS.relative_to(ROOT)} names {page}#{anchor}, but there is no such heading")
 
 
 def separated(markup: str) -> str:
