@@ -77,6 +77,10 @@ final class SimulatedNetwork: @unchecked Sendable {
     var deafUntil: [NodeID: [GroupID: UInt64]] = [:]
     /// Whether to drop every append that carries entries; heartbeats and other messages still arrive.
     var losesEntries = false
+    /// Whether Raft messages travel as other messages do: in order, as over TCP, and without faults of their own.
+    ///
+    /// Otherwise each has its own latency, so messages that are sent together arrive in a random order.
+    var keepsRaftOrder = false
     /// Whether connected nodes compare their clocks.
     var comparesClocks = true
     /// Whether reconnecting waits until both nodes know that the old connection is lost; off for regression seeds.
@@ -309,7 +313,7 @@ final class SimulatedNetwork: @unchecked Sendable {
             lastPiece[to] = time
             return deliver(message, from, to, connection, at: time)
         }
-        guard case .raft(let group, let raft) = message else {
+        guard case .raft(let group, let raft) = message, !keepsRaftOrder else {
             connection.lastArrival = max(connection.lastArrival + 1, world.now + latency)
             deliver(message, from, to, connection, at: connection.lastArrival)
             return

@@ -198,13 +198,15 @@ struct AbsentStandbyTests {
         try placed.checkReplicas()
     }
 
-    @Test(arguments: UInt64(1)...3) func `a far standby stays about two round trips behind 5,000 writes a second`(
+    @Test(arguments: UInt64(1)...3) func `a far standby stays about one round trip behind 5,000 writes a second`(
         seed: UInt64
     ) throws {
         let placed = try makeCluster(seed: seed) { settings in
             settings.group.appendBytesMax = GroupSettings().appendBytesMax
             (settings.group.retainedLogBytes, settings.tablet.memtableBytes) = (8 << 20, 1 << 20)
         }
+        // Appends that overtake each other are refused and sent again, which a real connection never causes.
+        placed.cluster.network.keepsRaftOrder = true
         // Begin in the steady state, because a leader that still probes a new replica sends it one append at a time.
         try placed.write(keys: 1)
         try placed.run(for: .seconds(1))
@@ -223,8 +225,9 @@ struct AbsentStandbyTests {
             commits.append(source.commitIndex)
             lagMax = max(lagMax, commits.count { $0 > follower.lastIndex })
         }
-        // Two round trips take 160 ms, and the random delays of disks and links add less than half a round trip.
-        #expect(lagMax < 200)
+        // The window is full after 64 ms, and opens after a batch's 25 ms and a round trip. An entry thus waits
+        // 41 ms for the window, 25 ms for its own batch, and 40 ms on its way.
+        #expect(lagMax < 120)
         // More entries were committed in a round trip than the window has messages.
         #expect(commits[599] - commits[519] > LogIndex(GroupSettings().appendsInFlightMax))
     }
