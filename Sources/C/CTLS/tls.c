@@ -4,6 +4,7 @@
 #include <CNIOBoringSSL_err.h>
 #include <CNIOBoringSSL_pem.h>
 #include <CNIOBoringSSL_ssl.h>
+#include <CNIOBoringSSL_x509.h>
 #include <limits.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -265,19 +266,60 @@ kv_tls_bytes kv_tls_peer_certificate(const kv_tls *session) {
     return first ? (kv_tls_bytes){CRYPTO_BUFFER_data(first), CRYPTO_BUFFER_len(first)} : (kv_tls_bytes){NULL, 0};
 }
 
-size_t kv_tls_peer_common_name(const kv_tls *session, uint8_t *name, size_t room) {
-    X509 *certificate = SSL_get_peer_certificate(session->ssl);
-    if (!certificate) return 0;
-    const X509_NAME *subject = X509_get_subject_name(certificate);
-    int last = -1;
-    for (int next; (next = X509_NAME_get_index_by_NID(subject, NID_commonName, last)) >= 0;) last = next;
+// MARK: Certificates
+
+static X509 *parse(const uint8_t *bytes, size_t count) { return d2i_X509(NULL, &bytes, (long)count); }
+
+// Sessions share the thread's queue of errors, so it must be left empty.
+static void release(X509 *certificate) {
+    X509_free(certificate);
+    ERR_clear_error();
+}
+
+// Releases the certificate, which may be NULL.
+static size_t last_common_name(X509 *certificate, int names_max, uint8_t *name, size_t room) {
+    const X509_NAME *subject = certificate ? X509_get_subject_name(certificate) : NULL;
+    int last = -1, names = 0;
+    for (int next; subject && (next = X509_NAME_get_index_by_NID(subject, NID_commonName, last)) >= 0; names++) {
+        last = next;
+    }
     uint8_t *utf8 = NULL;
-    int length =
-        last < 0 ? 0 : ASN1_STRING_to_UTF8(&utf8, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, last)));
+    int length = names == 0 || names > names_max
+                     ? 0
+                     : ASN1_STRING_to_UTF8(&utf8, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, last)));
     size_t count = length > 0 && (size_t)length <= room ? (size_t)length : 0;
     if (count > 0) memcpy(name, utf8, count);
     OPENSSL_free(utf8);
-    X509_free(certificate);
-    ERR_clear_error();
+    release(certificate);
     return count;
+}
+
+size_t kv_tls_peer_common_name(const kv_tls *session, uint8_t *name, size_t room) {
+    return last_common_name(SSL_get_peer_certificate(session->ssl), INT_MAX, name, room);
+}
+
+size_t kv_tls_certificate_only_name(const uint8_t *certificate, size_t count, uint8_t *name, size_t room) {
+    return last_common_name(parse(certificate, count), 1, name, room);
+}
+
+kv_tls_usages kv_tls_certificate_usages(const uint8_t *certificate, size_t count) {
+    X509 *parsed = parse(certificate, count);
+    uint32_t usages = parsed ? X509_get_extended_key_usage(parsed) : UINT32_MAX;
+    release(parsed);
+    return (kv_tls_usages){usages & (XKU_SSL_SERVER | XKU_ANYEKU), usages & (XKU_SSL_CLIENT | XKU_ANYEKU)};
+}
+
+bool kv_tls_certificate_belongs(const uint8_t *certificate, size_t count, const uint8_t *authority,
+                                size_t authority_count) {
+    X509 *own = parse(certificate, count), *other = parse(authority, authority_count);
+    bool belongs = false;
+    if (own && other) {
+        const X509_NAME *issuer = X509_get_issuer_name(own);
+        belongs = ASN1_STRING_cmp(X509_get0_pubkey_bitstr(own), X509_get0_pubkey_bitstr(other)) == 0 ||
+                  (X509_NAME_cmp(issuer, X509_get_subject_name(own)) != 0 &&
+                   X509_NAME_cmp(issuer, X509_get_subject_name(other)) == 0);
+    }
+    release(own);
+    release(other);
+    return belongs;
 }

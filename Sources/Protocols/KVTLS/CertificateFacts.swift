@@ -17,8 +17,7 @@ struct CertificateFacts: Equatable {
 
     init(_ certificate: NIOSSLCertificate) {
         self.init(begins: Int64(certificate.notValidBefore), ends: Int64(certificate.notValidAfter))
-        // A certificate that was parsed can always be serialized.
-        missingUsages = (try? certificate.toDERBytes()).map(Self.missingUsages) ?? []
+        missingUsages = certificate.missingUsages
     }
 
     /// Why other nodes would refuse the certificate's dates or usages, or nil; `now` is in seconds since 1970.
@@ -31,32 +30,6 @@ struct CertificateFacts: Equatable {
         guard !missingUsages.isEmpty else { return nil }
         return "\(certificate) lacks \(missingUsages.joined(separator: " and ")) in its extendedKeyUsage: a node both "
             + "accepts and opens connections, so issue one for serverAuth and clientAuth"
-    }
-
-    // MARK: DER
-
-    /// The object ids of `extendedKeyUsage` (2.5.29.37) and of its purposes (RFC 5280, 4.2.1.12).
-    private static let extensionID: [UInt8] = [0x06, 0x03, 0x55, 0x1d, 0x25]
-    private static let anyUsage: [UInt8] = [0x06, 0x04, 0x55, 0x1d, 0x25, 0x00]
-    private static let usages: [(name: String, id: [UInt8])] = [
-        ("serverAuth", [0x06, 0x08, 0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x01]),
-        ("clientAuth", [0x06, 0x08, 0x2b, 0x06, 0x01, 0x05, 0x05, 0x07, 0x03, 0x02]),
-    ]
-
-    /// Returns the required purposes that a DER certificate lacks.
-    ///
-    /// A certificate without the `extendedKeyUsage` extension allows all purposes.
-    static func missingUsages(_ bytes: [UInt8]) -> [String] {
-        guard let offset = bytes.firstRange(of: extensionID)?.upperBound else { return [] }
-        var rest = bytes[offset...]
-        // Skips the optional `critical` flag.
-        if rest.starts(with: [0x01, 0x01]) { rest = rest.dropFirst(3) }
-        // The list of usages is wrapped in an octet string. It is normally under 128 bytes, so only one-byte lengths
-        // are parsed.
-        guard rest.count > 2, rest.first == 0x04, let length = rest.dropFirst().first, length < 128 else { return [] }
-        let list = rest.dropFirst(2).prefix(Int(length))
-        if list.firstRange(of: anyUsage) != nil { return [] }
-        return usages.filter { list.firstRange(of: $0.id) == nil }.map(\.name)
     }
 }
 

@@ -180,7 +180,7 @@ package final class TLSContexts: Sendable {
     /// The common name in a client's verified certificate; call this on the channel's event loop, after the handshake.
     package func certifiedName(_ channel: any Channel) -> String? {
         let handler = try? channel.pipeline.syncOperations.handler(type: SecuredChannel.self)
-        return handler?.peerCertificate.flatMap { CertificateSubject($0)?.commonName }
+        return handler?.peerCertificate?.onlyCommonName
     }
 
     private func secure(_ channel: any Channel, _ context: ContextHandle) throws {
@@ -288,7 +288,7 @@ package final class TLSContexts: Sendable {
         var expiries = [own, files.authority.flatMap { expiry(of: roots, $0) }]
         if let path = files.clientAuthority, let text = read.last {
             let clientRoots = try certificates(text, path)
-            if clientRoots.contains(where: { CertificateSubject($0)?.belongs(toAnyOf: roots) == true }) {
+            if clientRoots.contains(where: { $0.belongs(toAnyOf: roots) }) {
                 throw TLSError(
                     "etcd.client_ca: \(path) has a CA that tls.ca trusts too, so its clients could act as nodes; "
                         + "create a separate CA for clients"

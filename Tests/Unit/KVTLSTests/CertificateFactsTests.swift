@@ -5,29 +5,37 @@ import Testing
 @testable import KVTLS
 
 @Suite struct CertificateFactsTests {
-    /// Encodes an `extendedKeyUsage` extension: its object id, critical flag and purposes.
-    private func usages(_ purposes: [[UInt8]], isCritical: Bool = false) -> [UInt8] {
-        var list: [UInt8] = []
-        for purpose in purposes { list += [0x06, UInt8(purpose.count)] + purpose }
-        var bytes: [UInt8] = [1, 2, 3, 0x06, 0x03, 0x55, 0x1d, 0x25]
-        if isCritical { bytes += [0x01, 0x01, 0xff] }
-        bytes += [0x04, UInt8(list.count + 2), 0x30, UInt8(list.count)]
-        return bytes + list
+    /// Makes a self-signed certificate with openssl.
+    private func certificate(subject: String = "/CN=a", usages: String? = nil) async throws -> NIOSSLCertificate {
+        let files = try await Certificates(["n1"])
+        defer { files.remove() }
+        try await files.run(
+            URL(filePath: "/usr/bin/openssl"),
+            ["req", "-x509", "-utf8", "-key", files.path("n1.key"), "-subj", subject, "-out", files.path("own.pem")]
+                + (usages.map { ["-addext", "extendedKeyUsage=\($0)"] } ?? [])
+        )
+        return try NIOSSLCertificate.fromPEMFile(files.path("own.pem"))[0]
     }
-    private let server: [UInt8] = [0x2b, 6, 1, 5, 5, 7, 3, 1]
-    private let client: [UInt8] = [0x2b, 6, 1, 5, 5, 7, 3, 2]
 
-    @Test func `the purposes that a node needs are found, or missed`() {
-        for isCritical in [false, true] {
-            #expect(CertificateFacts.missingUsages(usages([server], isCritical: isCritical)) == ["clientAuth"])
-            #expect(CertificateFacts.missingUsages(usages([client], isCritical: isCritical)) == ["serverAuth"])
-            #expect(CertificateFacts.missingUsages(usages([server, client], isCritical: isCritical)) == [])
-        }
-        #expect(CertificateFacts.missingUsages(usages([[0x55, 0x1d, 0x25, 0]])) == [])
-        #expect(CertificateFacts.missingUsages([1, 2, 3]) == [])
-        // Truncated input must not trap.
-        let whole = usages([server, client])
-        for count in 0..<whole.count { _ = CertificateFacts.missingUsages(Array(whole.prefix(count))) }
+    @Test(
+        .enabled(if: Certificates.canBeMade, "openssl is not installed"),
+        arguments: [
+            (nil, []), ("serverAuth", ["clientAuth"]), ("critical,clientAuth", ["serverAuth"]),
+            ("serverAuth,clientAuth", []), ("anyExtendedKeyUsage", []),
+            // The list is longer than 127 bytes, so its length takes two bytes.
+            ((1...20).map { "1.3.6.1.4.1.99999.\($0)" }.joined(separator: ","), ["serverAuth", "clientAuth"]),
+        ] as [(String?, [String])]
+    )
+    func `the purposes that a node needs are found, or missed`(usages: String?, missing: [String]) async throws {
+        #expect(try await CertificateFacts(certificate(usages: usages)).missingUsages == missing)
+    }
+
+    @Test(
+        .enabled(if: Certificates.canBeMade, "openssl is not installed"),
+        arguments: [("/O=x/CN=zoë", "zoë"), ("/O=x", nil), ("/CN=root/CN=app", nil)] as [(String, String?)]
+    )
+    func `only a single common name names a client`(subject: String, name: String?) async throws {
+        #expect(try await certificate(subject: subject).onlyCommonName == name)
     }
 
     @Test func `an operator hears what is wrong with which certificate`() {

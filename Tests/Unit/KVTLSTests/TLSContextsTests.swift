@@ -153,7 +153,7 @@ struct TLSContextsTests {
         await #expect(throws: (any Error).self) { try await call(server, client(nodes, presenting: files)) }
         await #expect(throws: (any Error).self) { try await call(server, client(nodes)) }
         try await server.close()
-        #expect(try CertificateSubject(NIOSSLCertificate.fromPEMFile(clients.path("n2.pem"))[0])?.commonName == "n2")
+        #expect(try NIOSSLCertificate.fromPEMFile(clients.path("n2.pem"))[0].onlyCommonName == "n2")
     }
 
     @Test func `each cause of a client's failed handshake is logged once`() async throws {

@@ -81,3 +81,20 @@ kv_tls_bytes kv_tls_peer_certificate(const kv_tls *session);
 
 /// Writes the last common name of that certificate in UTF-8, and returns its length; 0 if it is missing or too long.
 size_t kv_tls_peer_common_name(const kv_tls *session, uint8_t *name, size_t room);
+
+// MARK: Certificates in DER. Each function treats a malformed certificate as an empty one.
+
+typedef struct {
+    bool as_server;
+    bool as_client;
+} kv_tls_usages;
+
+/// The purposes that the certificate's `extendedKeyUsage` allows. Without that extension, it allows all.
+kv_tls_usages kv_tls_certificate_usages(const uint8_t *certificate, size_t count);
+
+/// Like `kv_tls_peer_common_name`, but returns 0 unless the subject has exactly one common name.
+size_t kv_tls_certificate_only_name(const uint8_t *certificate, size_t count, uint8_t *name, size_t room);
+
+/// Whether the certificate has the authority's key, or names the authority as its issuer and is not self-issued.
+bool kv_tls_certificate_belongs(const uint8_t *certificate, size_t count, const uint8_t *authority,
+                                size_t authority_count);
