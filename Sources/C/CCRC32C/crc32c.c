@@ -6,6 +6,7 @@
 #define POLYNOMIAL 0x82f63b78u
 
 static uint32_t table[256];
+static int uses_hardware;
 
 static uint32_t table_update(uint32_t crc, const uint8_t *p, size_t n) {
     while (n--) crc = table[(crc ^ *p++) & 0xff] ^ (crc >> 8);
@@ -17,13 +18,24 @@ static uint32_t table_update(uint32_t crc, const uint8_t *p, size_t n) {
 #define HARDWARE __attribute__((target("sse4.2")))
 #define STEP_WORD(crc, word) ((uint32_t)_mm_crc32_u64((crc), (word)))
 #define STEP_BYTE(crc, byte) _mm_crc32_u8((crc), (byte))
-static int has_hardware(void) { return __builtin_cpu_supports("sse4.2"); }
-#elif defined(__aarch64__) && defined(__ARM_FEATURE_CRC32)
-#include <arm_acle.h>
-#define HARDWARE
-#define STEP_WORD(crc, word) __crc32cd((crc), (word))
-#define STEP_BYTE(crc, byte) __crc32cb((crc), (byte))
-static int has_hardware(void) { return 1; }
+static int has_hardware(void) {
+    // A constructor may run before the one that fills in the processor's features.
+    __builtin_cpu_init();
+    return __builtin_cpu_supports("sse4.2");
+}
+#elif defined(__aarch64__)
+// The instruction is optional in ARMv8.0, which compilers assume, so the kernel is asked for it.
+#include <sys/auxv.h>
+#ifdef __clang__
+#define HARDWARE __attribute__((target("crc")))
+#define STEP_WORD(crc, word) __builtin_arm_crc32cd((crc), (word))
+#define STEP_BYTE(crc, byte) __builtin_arm_crc32cb((crc), (byte))
+#else
+#define HARDWARE __attribute__((target("+crc")))
+#define STEP_WORD(crc, word) __builtin_aarch64_crc32cx((crc), (word))
+#define STEP_BYTE(crc, byte) __builtin_aarch64_crc32cb((crc), (byte))
+#endif
+static int has_hardware(void) { return (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0; }
 #endif
 
 #ifdef HARDWARE
@@ -103,12 +115,15 @@ __attribute__((constructor)) static void fill_tables(void) {
         table[i] = c;
     }
     fill_carries();
+    uses_hardware = has_hardware();
 }
+
+int kv_crc32c_uses_hardware(void) { return uses_hardware; }
 
 uint32_t kv_crc32c(uint32_t crc, const void *bytes, size_t length) {
     const uint8_t *p = bytes;
     crc = ~crc;
-    crc = has_hardware() ? hardware_update(crc, p, length) : table_update(crc, p, length);
+    crc = uses_hardware ? hardware_update(crc, p, length) : table_update(crc, p, length);
     return ~crc;
 }
 

@@ -56,7 +56,7 @@ import Testing
             where !rules.contains(name) {
                 missing.append("\(page.path): make \(name)")
             }
-            for path in text.matches(of: #/\bscripts/[a-z-]+/#).map({ String($0.output) }) {
+            for path in text.matches(of: #/\bscripts/[a-z0-9-]+/#).map({ String($0.output) }) {
                 let file = SourceTree.root.appending(path: path).path
                 if !FileManager.default.isExecutableFile(atPath: file) { missing.append("\(page.path): \(path)") }
             }
