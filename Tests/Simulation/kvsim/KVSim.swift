@@ -128,6 +128,9 @@ struct KVSim: ParsableCommand {
     @Option(
         help: "Plant a bug and expect to find it: \(PlantedBug.simulated.map(\.name).joined(separator: ", ")).",
         transform: { name in
+            guard PlantedBugs.areCompiledIn else {
+                throw ValidationError("a release build has no planted bugs; scripts/simulate --bug uses a debug build")
+            }
             guard let bug = PlantedBug(name: name) else { throw ValidationError("no such bug; --help lists them") }
             return bug
         }
