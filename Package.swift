@@ -362,7 +362,7 @@ let tree: [[Module]] = [
                 "CMalloc", "KVAccess", "KVAdminHTTP", "KVAdminModel", "KVArchive", "KVBase", "KVConfiguration",
                 "KVEnvironment", "KVEtcd", "KVEtcdServer", "KVGRPC", "KVHTTP", "KVJSON", "KVListening", "KVNode",
                 "KVNodeCore", "KVOperations", "KVPeer", "KVPosix", "KVRESP", "KVRedisCommands", "KVReplication",
-                "KVRequests", "KVRouting", "KVService", "KVTLS", "KVTelemetry", "KVTransport", "KVTrust",
+                "KVRequests", "KVRouting", "KVService", "KVSockets", "KVTLS", "KVTelemetry", "KVTransport", "KVTrust",
                 "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
                 "ServiceLifecycle", "UnixSignals",
             ]
@@ -740,7 +740,8 @@ func swiftSettings(of module: Module) -> [SwiftSetting] {
         .enableUpcomingFeature("ExistentialAny"), .enableUpcomingFeature("InternalImportsByDefault"),
     ]
     if isDependency { return settings }
-    settings.insert(.treatAllWarnings(as: .error), at: 0)
+    // Users build the release with the newest libraries, where a new deprecation must not stop them.
+    settings.insert(.treatAllWarnings(as: .error, .when(configuration: .debug)), at: 0)
     // scripts/lib/swift-build gives the reason.
     settings.append(.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)))
     if fuzzes { settings.append(.unsafeFlags(["-sanitize=fuzzer,address"])) }

@@ -491,6 +491,10 @@ threads:
   # Each group uses one of these threads. 0 means half the number of processors, but at least one.
   # Takes a number from 0 to 256. Environment: KVNODE_THREADS_GROUP_LOOPS.
   group_loops: 0
+  # Lets one system call serve many Redis and peer connections, if the kernel allows io_uring. Otherwise each
+  # connection takes a call of its own, which costs more processor time.
+  # Takes true or false. Environment: KVNODE_THREADS_IO_URING.
+  io_uring: true
 
 # Log messages, written to standard error.
 logging:

@@ -13,6 +13,7 @@ import KVPosix
 import KVRESP
 import KVRedisCommands
 import KVRequests
+import KVSockets
 import KVTelemetry
 import Logging
 import NIOCore
@@ -42,6 +43,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         numberOfThreads: configuration.loopCount,
         metricsDelegate: TurnBudget.Observer()
     )
+    let ringCount = try await prepareSockets(on: group, usesIOURing: configuration.threads.usesIOURing, log)
     let machine = Machine(configuration, home: group.next(), clock: clock)
     var settings = configuration.nodeSettings
     settings.process = UInt64.random(in: 1...(.max))
@@ -51,6 +53,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
         .plan(asking: join)
     let node = try Node.open(settings, environment: machine.environment, log: log)
     let metrics = MetricRegistry(countsRequests: configuration.metrics.countsRequests)
+    metrics.gauge(.ioUringLoops).set(Double(ringCount))
     let watch = HostWatch(configuration, node, workers: machine.environment.background, log: log)
     let memory = MemoryKeeper(configuration.memoryPlan, node, workers: machine.environment.errands)
     machine.home.scheduleRepeatedTask(initialDelay: .zero, delay: MemoryKeeper.interval) { _ in memory.look() }
@@ -150,6 +153,18 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     }
     log.info("stopped")
     if stopper.restarts { try HostProcess.runAgain() }
+}
+
+/// Returns how many event loops use io_uring.
+private func prepareSockets(on group: any EventLoopGroup, usesIOURing: Bool, _ log: Logger) async throws -> Int {
+    let ringCount = try await SocketLoops.prepare(group, usesIOURing: usesIOURing)
+    if ringCount > 0 {
+        log.info("sockets use io_uring", metadata: ["loops": "\(ringCount)"])
+    } else {
+        let reason = usesIOURing ? "the kernel lacks or forbids it" : "threads.io_uring is false"
+        log.info("sockets do not use io_uring", metadata: ["reason": "\(reason)"])
+    }
+    return ringCount
 }
 
 /// A listener with metrics and health only.

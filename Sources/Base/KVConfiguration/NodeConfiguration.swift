@@ -196,6 +196,8 @@ package struct NodeConfiguration: Sendable, Equatable {
         package var loops = 0
         /// The value of `threads.group_loops`; 0 lets the node choose.
         package var groupLoops = 0
+        /// The value of `threads.io_uring`.
+        package var usesIOURing = true
     }
     package struct Logging: Sendable, Equatable {
         package var level = LogLevel.info

@@ -476,6 +476,13 @@ enum Schema {
             "The number of threads on which groups apply writes, and serve the reads that threads.loops leaves to "
                 + "them. Each group uses one of these threads. 0 means half the number of processors, but at least one."
         ),
+        .flag(
+            "threads.io_uring",
+            \.threads.usesIOURing,
+            "true",
+            "Lets one system call serve many Redis and peer connections, if the kernel allows io_uring. "
+                + "Otherwise each connection takes a call of its own, which costs more processor time."
+        ),
         .choice(
             "logging.level",
             \.logging.level,

@@ -44,6 +44,8 @@ final class SocketSet: @unchecked Sendable {
     private var buffer = ByteBufferAllocator().buffer(capacity: readBytesMax)
     private var isClosed = false
 
+    var hasRing: Bool { ring != nil }
+
     /// The set of a loop, which is created on first use.
     static func of(_ loop: any EventLoop) -> EventLoopFuture<SocketSet> { of(loop) { RingHandle() } }
 
@@ -55,7 +57,7 @@ final class SocketSet: @unchecked Sendable {
                 let set = try SocketSet(on: loop, ring: makeRing())
                 let linked = try EpollLink.link(set).map { set }
                 ofThread.currentValue = linked
-                if set.ring != nil {
+                if set.hasRing {
                     SendBatch.current = SendBatch(connectionsMin: TransferArena.slotsMin, collect: set.collectSends)
                 }
                 return linked

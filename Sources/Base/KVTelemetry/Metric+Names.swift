@@ -230,4 +230,9 @@ extension Metric {
         labels: [.version],
         help: "The program's version as a label; always 1."
     )
+    package static let ioUringLoops = Metric(
+        "kv_io_uring_loops",
+        .gauge,
+        help: "Event loops that send and receive through io_uring. 0 if it is turned off, missing or forbidden."
+    )
 }

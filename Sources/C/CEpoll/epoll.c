@@ -7,8 +7,14 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
+
+// The C library wraps this call only from glibc 2.35 on. Its number is the same on x86-64 and arm64.
+#ifndef SYS_epoll_pwait2
+#define SYS_epoll_pwait2 441
+#endif
 
 int kv_epoll_create(void) { return epoll_create1(EPOLL_CLOEXEC); }
 
@@ -21,7 +27,7 @@ int kv_epoll_watch(int set, int descriptor, uint64_t tag, int is_new, int writin
 static int wait_for_events(int set, struct epoll_event *events, int count, const struct timespec *limit) {
     static _Thread_local int lacks_pwait2;
     if (!lacks_pwait2) {
-        int found = epoll_pwait2(set, events, count, limit, 0);
+        int found = (int)syscall(SYS_epoll_pwait2, (long)set, events, (long)count, limit, 0L, 0L);
         if (found >= 0 || (errno != ENOSYS && errno != EPERM)) return found;
         lacks_pwait2 = 1;
     }

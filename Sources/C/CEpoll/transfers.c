@@ -48,8 +48,21 @@ static void *map(struct kv_ring *ring, size_t size, off_t offset) {
     return mmap(0, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_POPULATE, ring->descriptor, offset);
 }
 
+// Seccomp does not see a ring's operations, so the ring itself refuses all but sending and receiving.
+static int restrict_and_enable(struct kv_ring *ring) {
+    struct io_uring_restriction allowed[] = {
+        {.opcode = IORING_RESTRICTION_SQE_OP, .sqe_op = IORING_OP_SEND},
+        {.opcode = IORING_RESTRICTION_SQE_OP, .sqe_op = IORING_OP_RECV},
+    };
+    long descriptor = ring->descriptor, count = sizeof allowed / sizeof *allowed;
+    return syscall(SYS_io_uring_register, descriptor, (long)IORING_REGISTER_RESTRICTIONS, allowed, count) == 0 &&
+           syscall(SYS_io_uring_register, descriptor, (long)IORING_REGISTER_ENABLE_RINGS, 0L, 0L) == 0;
+}
+
 struct kv_ring *kv_ring_create(void) {
-    struct io_uring_params layout = {.flags = IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_DEFER_TASKRUN};
+    struct io_uring_params layout = {
+        .flags = IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_DEFER_TASKRUN | IORING_SETUP_R_DISABLED,
+    };
     struct kv_ring *ring = calloc(1, sizeof *ring);
     if (!ring) return 0;
     ring->descriptor = (int)syscall(SYS_io_uring_setup, (long)KV_TRANSFERS_MAX, &layout);
@@ -63,7 +76,8 @@ struct kv_ring *kv_ring_create(void) {
     ring->queues = map(ring, ring->queues_size, IORING_OFF_SQ_RING);
     ring->requests = map(ring, REQUESTS_SIZE, IORING_OFF_SQES);
     // A seccomp filter may allow the setup and still forbid the use.
-    if (ring->queues == MAP_FAILED || ring->requests == MAP_FAILED || enter(ring, 0, 0) < 0) {
+    if (ring->queues == MAP_FAILED || ring->requests == MAP_FAILED || !restrict_and_enable(ring) ||
+        enter(ring, 0, 0) < 0) {
         kv_ring_destroy(ring);
         return 0;
     }

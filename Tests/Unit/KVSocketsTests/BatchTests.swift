@@ -30,6 +30,17 @@ extension Loopback {
         }
     }
 
+    @Test(arguments: [false, true])
+    func `prepared loops use io_uring only if it is wanted and allowed`(isWanted: Bool) async throws {
+        try await Loopback.run { loopback in
+            let ringCount = try await SocketLoops.prepare(loopback.loop, usesIOURing: isWanted)
+            #expect(ringCount == (isWanted && Self.rings.contains(true) ? 1 : 0))
+            let connection = try await loopback.connect(.plain)
+            connection.write("text")
+            try await loopback.until { connection.server.text == "text" }
+        }
+    }
+
     @Test(arguments: rings)
     func `output waits for the end of a batch only with io_uring`(hasRing: Bool) async throws {
         try await Loopback.run { loopback in

@@ -73,7 +73,7 @@ struct kv_transfer {
 
 struct kv_ring;
 
-/// A new io_uring for the calling thread, or null if the kernel lacks or forbids it.
+/// A new io_uring for the calling thread that can only send and receive, or null if the kernel lacks or forbids it.
 struct kv_ring *kv_ring_create(void);
 
 void kv_ring_destroy(struct kv_ring *ring);
