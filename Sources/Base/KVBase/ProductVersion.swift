@@ -1,4 +1,6 @@
 package enum ProductVersion {
     /// The version in the form major.minor.patch, as printed by `--version`.
-    package static let text = "1.0.0"
+    ///
+    /// scripts/dist reads this line for the packages and the Helm chart.
+    package static let text = "1.1.0"
 }

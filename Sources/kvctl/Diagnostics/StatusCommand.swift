@@ -98,8 +98,7 @@ struct StatusCommand: AsyncParsableCommand {
     private func show(_ answers: [NodeAnswer<NodeStatus>], _ verdict: ClusterVerdict) {
         let statuses = answers.compactMap(\.value)
         let clusters = Set(statuses.map(\.cluster)).ordered().joined(separator: ", ")
-        let versions = Set(statuses.map(\.softwareVersion)).ordered().joined(separator: ", ")
-        if !statuses.isEmpty { write("cluster \(clusters)   version \(versions)\n\n") }
+        if !statuses.isEmpty { write("cluster \(clusters)   version \(Self.versionsText(statuses))\n\n") }
         if replicas || Set(statuses.flatMap(\.groups).map(\.id)).count <= Self.listedGroupsMax {
             showReplicas(answers, statuses)
         } else {
@@ -114,6 +113,16 @@ struct StatusCommand: AsyncParsableCommand {
             let isReached = answers.contains { if case .failure(.httpStatus) = $0.result { true } else { false } }
             if statuses.isEmpty, !isReached { write("\n\(CtlFailure.connectRemedy)\n") }
         }
+    }
+
+    /// The version, or each version with its nodes if the nodes differ.
+    static func versionsText(_ statuses: [NodeStatus]) -> String {
+        let versions = Set(statuses.map(\.softwareVersion)).ordered()
+        guard versions.count > 1 else { return versions.joined() }
+        return versions.map { version in
+            let nodes = statuses.filter { $0.softwareVersion == version }.map(\.node)
+            return "\(version) on \(nodes.count == 1 ? "node" : "nodes") \(nodes.joined(separator: ", "))"
+        }.joined(separator: "; ")
     }
 
     private func showReplicas(_ answers: [NodeAnswer<NodeStatus>], _ statuses: [NodeStatus]) {

@@ -8,7 +8,7 @@ struct ZoneCommand: AsyncParsableCommand {
         abstract: "Show or change the roles of zones: a standby site, and preferred zones for leaders.",
         discussion: """
             A node's zone is its setting node.zone. The nodes of standby zones hold one replica of each group, which \
-            does not vote. The other zones are the main site. See docs/operations/placement.md.
+            does not vote. The other zones are the main site. See docs/operations/regions.md.
             """,
         subcommands: [ZoneList.self, ZoneStandby.self, ZonePrefer.self, ZoneSwitch.self],
         defaultSubcommand: ZoneList.self

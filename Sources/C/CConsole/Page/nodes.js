@@ -64,6 +64,7 @@ function nodeCard(node, ownID, now) {
         row("Processor", rates ? percent(rates.processor) : "–", rates?.processor ?? 0),
         row("Disk", diskShare === undefined ? "–" : `${percent(diskShare)} full`, diskShare),
         row("Memory", size(pulse.residentBytes)),
+        row("Version", pulse.version),
         lasting),
       h("p.foot", h(node.leads.length ? "span.leads" : "span", role), h("span", `up ${duration(pulse.uptimeMs)}`)),
     ]);
