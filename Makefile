@@ -7,7 +7,7 @@ TEST_PROGRAMS = $(PRODUCTS) kvcrash kvchaos kvquickstart kvwatchexamples
 .DEFAULT_GOAL := help
 # Builds would wait for each other's lock, and tests would disturb each other.
 .NOTPARALLEL:
-.PHONY: bench dist check-deploy docs reference help run run-single run-sharded test check build build-test-programs build-tests demo clean setup setup-run
+.PHONY: bench dist check-deploy check-release docs reference help run run-single run-sharded test check build build-test-programs build-tests demo clean setup setup-run
 
 help:
 	@echo 'make run            Build and run three nodes on this machine. Ctrl-C stops them; the data stays.'
@@ -25,6 +25,8 @@ help:
 	@echo 'make build          Build all five programs, optimized, in .build/release.'
 	@echo 'make build M=KVLog  Compile one module, in the debug build.'
 	@echo 'make dist           Build a tarball, a Debian package and a Helm chart, for machines without Swift.'
+	@echo 'make dist FROM=F    Build them with the library versions in F, the libraries.json of an earlier package.'
+	@echo 'make check-release  Build the packages, install them, and run the demo with their programs.'
 	@echo 'make check-deploy   Check the dashboards, alerts, manifests, tarball and the commands in the manual.'
 	@echo 'make clean          Remove the build folder. data/ stays.'
 
@@ -93,7 +95,10 @@ bench:
 	@exec scripts/bench $(ARGS)
 
 dist: setup
-	@exec scripts/dist
+	@exec scripts/dist $(if $(FROM),--from '$(FROM)')
+
+check-release: setup
+	@exec scripts/check-release
 
 # Each says visibly what it skips: Prometheus, kubernetes-validate, debootstrap are not needed to build.
 check-deploy: build

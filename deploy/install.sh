@@ -19,7 +19,8 @@ bin/kvnode --version > /dev/null
 echo "this system can run kv version $(bin/kvnode --version)"
 if [ "${1:-}" = --check ]; then exit 0; fi
 
-install -d "$prefix/bin" "$prefix/share"
+install -d "$prefix/bin" "$prefix/lib/kv" "$prefix/share"
+install -m 644 lib/kv/libcrypt.so.1 "$prefix/lib/kv/"
 # Replace the executable by renaming, so that running nodes keep using the old file.
 install -m 755 bin/kv "$prefix/bin/kv.new"
 mv -f "$prefix/bin/kv.new" "$prefix/bin/kv"

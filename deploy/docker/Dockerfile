@@ -6,7 +6,7 @@
 
 FROM swift:6.3-bookworm AS build
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends libzstd-dev libxxhash-dev libyaml-dev libcrypt-dev libssl-dev liblua5.1-0-dev lua-bitop-dev binutils ca-certificates \
+    && apt-get install -y --no-install-recommends libzstd-dev libxxhash-dev libyaml-dev libcrypt-dev libssl-dev liblua5.1-0-dev lua-bitop-dev binutils python3 ca-certificates \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .

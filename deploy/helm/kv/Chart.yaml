@@ -2,9 +2,11 @@ apiVersion: v2
 name: kv
 description: A distributed key-value store for Redis, HTTP and gRPC clients, with TLS and logins
 type: application
-# scripts/dist checks that both versions equal that of the programs.
-version: 1.0.0
-appVersion: "1.0.0"
+# scripts/dist fills in the programs' version and commit.
+version: 0.0.0
+appVersion: "0.0.0"
+annotations:
+  kv/commit: unknown
 # The first version that numbers pods from 1, and gives them their number as a label.
 kubeVersion: ">=1.28.0-0"
 keywords: [database, key-value, redis, raft]
