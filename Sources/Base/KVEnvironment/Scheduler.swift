@@ -18,10 +18,16 @@ package protocol Scheduler: AnyObject, Sendable {
     func schedule(afterNanoseconds nanoseconds: UInt64, _ job: @escaping @Sendable () -> Void) -> any ScheduledJob
     /// Whether the caller runs on this scheduler now.
     var isCurrent: Bool { get }
+    /// Whether the caller may use this scheduler's state: it runs on the scheduler, or no job can run meanwhile.
+    ///
+    /// Components assert this at their entry points.
+    var isCurrentOrIdle: Bool { get }
 }
 
 extension Scheduler {
     package func executeAhead(_ job: @escaping @Sendable () -> Void) { execute(job) }
+
+    package var isCurrentOrIdle: Bool { isCurrent }
 
     /// Traps unless the caller runs on this scheduler.
     package func preconditionIsCurrent(_ what: StaticString = "state") {

@@ -98,11 +98,13 @@ final class SocketSet: @unchecked Sendable {
 
     /// Changes the conditions of a socket that was added, which cannot fail.
     func watch(_ number: CInt, for conditions: SocketConditions) {
+        eventLoop.assertInEventLoop()
         kv_epoll_set(descriptor, number, conditions.rawValue, 0)
     }
 
     /// Closes a descriptor, whether or not it was added.
     func close(_ number: CInt) {
+        eventLoop.assertInEventLoop()
         kv_epoll_remove(descriptor, number)
         Glibc.close(number)
         if number < streams.count { streams[Int(number)] = nil }
@@ -113,6 +115,7 @@ final class SocketSet: @unchecked Sendable {
     ///
     /// A socket that has to wait stays ready, so the loop polls again without sleeping.
     func poll() {
+        eventLoop.assertInEventLoop()
         for event in UnsafeBufferPointer(start: events, count: Int(kv_epoll_poll(descriptor, events))) {
             if let stream = streams[Int(event.descriptor)] {
                 let kind = stream.noteReady(SocketConditions(rawValue: event.conditions))
@@ -134,6 +137,7 @@ final class SocketSet: @unchecked Sendable {
     }
 
     func closeAll() {
+        eventLoop.assertInEventLoop()
         isClosed = true
         Self.ofThread.currentValue = nil
         SendBatch.current = nil
@@ -154,6 +158,7 @@ final class SocketSet: @unchecked Sendable {
 
     /// Copies the output of a stream that was added, and returns its slot in `sends`.
     func sendLater(_ bytes: UnsafeRawBufferPointer, to number: CInt) -> Int {
+        eventLoop.assertInEventLoop()
         if sends.count == TransferArena.slotsMax { runSends() }
         let slot = sends.add(number, byteCount: bytes.count)
         sends.bytes(in: slot).copyMemory(from: bytes)

@@ -73,6 +73,7 @@ final class SocketStream: ByteStream {
     }
 
     func open(for owner: (any ByteStreamOwner)?) {
+        eventLoop.assertInEventLoop()
         precondition(stage != .closed, "a closed stream cannot be opened")
         (self.owner, readsPerTurn, isPeer) = (owner, owner?.readsPerTurn ?? 1, owner?.isPeer == true)
         do { try set.add(self, as: descriptor, for: watched) } catch {
@@ -119,6 +120,7 @@ final class SocketStream: ByteStream {
     // MARK: Input
 
     func setReading(_ isReading: Bool) {
+        eventLoop.assertInEventLoop()
         self.isReading = isReading
         // Most pauses end before more input arrives, so a pause changes the watch only when that happens.
         guard isReading else { return }
@@ -191,6 +193,7 @@ final class SocketStream: ByteStream {
     // MARK: Output
 
     func send(_ bytes: ByteBuffer) {
+        eventLoop.assertInEventLoop()
         guard stage == .open, bytes.readableBytes > 0 else { return }
         leaveSendBatch()
         // A stream with an owner is open, so the set can find it if the socket refuses some of the bytes.
@@ -275,6 +278,7 @@ final class SocketStream: ByteStream {
     }
 
     func close() {
+        eventLoop.assertInEventLoop()
         leaveSendBatch()
         guard exchange(&stage, with: .closed) != .closed else { return }
         (queue, heldInput) = (OutputQueue(), nil)

@@ -9,6 +9,7 @@ package import KVShard
 
 extension Node: GroupObserver {
     package func groupChanged(_ group: GroupReplica) {
+        assert(core.home.isCurrentOrIdle)
         core.log.info(
             "role",
             metadata: [
@@ -23,10 +24,12 @@ extension Node: GroupObserver {
     }
 
     package func configurationChanged(_ group: GroupReplica) {
+        assert(core.home.isCurrentOrIdle)
         if group.isLeader { control.reconciliation.pursueMembershipSoon() }
     }
 
     package func groupStopped(_ group: GroupReplica, reason: String) {
+        assert(core.home.isCurrentOrIdle)
         core.leaders.announceLeaders()
         requests.waitServer.dismissMisplacedWaiters()
         // Raise no alarm if this node stopped the group deliberately.
@@ -37,23 +40,28 @@ extension Node: GroupObserver {
     }
 
     package func groupLostLog(_ group: GroupReplica, reason: String) {
+        assert(core.home.isCurrentOrIdle)
         for other in core.groups.noteLogLoss(foundBy: group.id, reason: reason) { other.loseLog(reason) }
     }
 
     package func groupQuarantined(_ group: GroupReplica, reason: String) {
+        assert(core.home.isCurrentOrIdle)
         guard !core.lifecycle.isStopping, !core.lifecycle.isRemoved else { return }
         core.log.error("replica quarantined", metadata: ["group": "\(group.id)", "reason": "\(reason)"])
     }
 
     package func groupRebuilt(_ group: GroupReplica) {
+        assert(core.home.isCurrentOrIdle)
         core.log.notice("replica rebuilt", metadata: ["group": "\(group.id)", "index": "\(group.appliedIndex)"])
     }
 
     package func groupResumed(_ group: GroupReplica) {
+        assert(core.home.isCurrentOrIdle)
         core.log.notice("replica resumes with its own data", metadata: ["group": "\(group.id)"])
     }
 
     package func groupStepsAway(_ group: GroupReplica, to node: NodeID) {
+        assert(core.home.isCurrentOrIdle)
         control.reports.noteStepAway()
         core.log.warning(
             "transferring leadership: this node has a full, slow or failing disk, a wrong clock, or an unhealthy replica",
@@ -62,11 +70,13 @@ extension Node: GroupObserver {
     }
 
     package func snapshotNeeded(_ group: GroupReplica, _ request: SnapshotRequest) {
+        assert(core.home.isCurrentOrIdle)
         guard core.snapshots.send(group, request) else { return }
         core.log.info("sending a snapshot", metadata: ["group": "\(group.id)", "replica": "\(request.replica)"])
     }
 
     package func installSnapshot(_ group: GroupReplica, _ offer: SnapshotOffer) {
+        assert(core.home.isCurrentOrIdle)
         core.log.info("installing a snapshot", metadata: ["group": "\(group.id)", "index": "\(offer.index)"])
         core.snapshots.install(group, offer)
     }
@@ -78,6 +88,7 @@ extension Node: GroupObserver {
     package var shardLocator: ShardLocator? { core.cluster.shardLocator }
 
     package func shardWasSplit(in group: GroupReplica) {
+        assert(core.home.isCurrentOrIdle)
         core.groups.mayHaveMovingShards = true
         placementsChanged()
     }
@@ -89,6 +100,7 @@ extension Node: GroupObserver {
     }
 
     package func coordinate(_ request: RoutedRequest, origin: Origin) {
+        assert(core.home.isCurrentOrIdle)
         requests.coordinator.add(request, origin: origin)
     }
 
@@ -103,6 +115,7 @@ extension Node: GroupObserver {
     }
 
     package func entryApplied(_ group: GroupReplica, _ entry: Entry) {
+        assert(core.home.isCurrentOrIdle)
         onApply?(group.id, AppliedEntry(entry), entry.payload)
     }
 
@@ -123,6 +136,7 @@ extension Node: GroupObserver {
 
     /// Called with an entry's key events after its writes have been answered; each shard's events are in order.
     package func keysChanged(_ group: GroupReplica, _ events: KeyEvents) {
+        assert(core.home.isCurrentOrIdle)
         core.messages.report(events)
         requests.waitServer.wakeWaiters(after: events)
     }
@@ -132,15 +146,18 @@ extension Node: GroupObserver {
     package func spannedSlots(_ group: GroupReplica, count: Int) { requests.router.spannedSlots(group, count: count) }
 
     package func reroute(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        assert(core.home.isCurrentOrIdle)
         requests.router.reroute(bytes, item: item, origin: origin)
     }
 
     package func passToLeader(_ request: RoutedRequest, origin: Origin) {
+        assert(core.home.isCurrentOrIdle)
         requests.router.route(request.bytes, item: request.item, origin: origin, isRetry: true)
         core.turnEnd.ask()
     }
 
     package func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        assert(core.home.isCurrentOrIdle)
         requests.router.shardMoves(bytes, item: item, origin: origin)
     }
 
@@ -153,6 +170,7 @@ extension Node: GroupObserver {
     }
 
     package func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer, isAlone: Bool) {
+        assert(core.home.isCurrentOrIdle)
         requests.waitServer.collectionWriteQueued(bytes, isAlone: isAlone)
     }
 

@@ -25,6 +25,7 @@ extension Node: KeyValueService {
     }
 
     package func submit(_ turn: TurnBatch, from loop: any ConnectionLoop) {
+        assert(core.home.isCurrentOrIdle)
         requests.turnRouter.submit(turn, from: loop)
     }
 
@@ -59,6 +60,7 @@ extension Node: KeyValueService {
     package func withdraw(_ client: UInt64) { requests.waits.withdraw(client) }
 
     package func dismiss(_ claim: ClaimStamp, because error: ServiceError) {
+        assert(core.home.isCurrentOrIdle)
         requests.waits.dismiss(claim, because: error)
     }
 

@@ -7,6 +7,7 @@ package import KVTransport
 
 extension Node: PeerReceiver {
     package func peerConnected(_ hello: PeerHello) {
+        assert(core.home.isCurrentOrIdle)
         core.peers.noteConnected(hello)
         core.cluster.shareLayout()
         control.clockKeeper.compareClocks()
@@ -20,6 +21,7 @@ extension Node: PeerReceiver {
     }
 
     package func peerDisconnected(_ node: NodeID, closedByPeer: Bool) {
+        assert(core.home.isCurrentOrIdle)
         guard core.peers.noteDisconnected(node) else { return }
         control.clockKeeper.forgetClock(of: node)
         core.log.info("peer disconnected", metadata: ["peer": "\(node)", "closedByPeer": "\(closedByPeer)"])
@@ -41,6 +43,7 @@ extension Node: PeerReceiver {
     }
 
     package func receive(_ messages: [PeerMessage], from node: NodeID) {
+        assert(core.home.isCurrentOrIdle)
         for message in messages {
             switch message {
             case .raft(let group, let message):
@@ -102,14 +105,17 @@ extension Node: PeerReceiver {
     }
 
     package func peerSaysDuplicate(_ node: NodeID, reason: String) {
+        assert(core.home.isCurrentOrIdle)
         control.membership.peerSaysDuplicate(node, reason: reason)
     }
 
     package func peerSaysRemoved(_ node: NodeID, reason: String) {
+        assert(core.home.isCurrentOrIdle)
         control.membership.peerSaysRemoved(node, reason: reason)
     }
 
     package func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?) {
+        assert(core.home.isCurrentOrIdle)
         guard !control.recoveryParticipant.joins(clusterOf: hello) else { return }
         control.membership.peerIsInOtherCluster(hello, dialedAs: member)
         control.secondFounding.peerIsInOtherCluster(hello)
@@ -123,6 +129,7 @@ extension Node: PeerReceiver {
     }
 
     package func peerRefuses(_ node: NodeID, reason: String) {
+        assert(core.home.isCurrentOrIdle)
         control.handshakes.peerRefuses(node, reason: reason)
         control.secondFounding.peerRefuses(node, reason: reason)
     }
@@ -134,6 +141,7 @@ extension Node: PeerReceiver {
     package var clockReading: ClockReading { control.clockKeeper.clockReading }
 
     package func peerClock(_ node: NodeID, shows reading: ClockReading, roundTripNanoseconds: UInt64) {
+        assert(core.home.isCurrentOrIdle)
         control.clockKeeper.peerClock(node, shows: reading, roundTripNanoseconds: roundTripNanoseconds)
     }
 }

@@ -84,6 +84,7 @@ extension Node {
     ///
     /// Call it once, on the home scheduler.
     package func start(_ transport: any PeerTransport) {
+        assert(core.home.isCurrentOrIdle)
         core.outbox.attach(transport)
         core.turnEnd.onEnd { [weak self] in self?.endTurn() }
         requests.messageLinks.onDue = { [weak self] in self?.core.turnEnd.ask() }

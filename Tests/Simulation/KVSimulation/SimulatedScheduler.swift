@@ -53,6 +53,9 @@ package final class SimulatedScheduler: Scheduler, @unchecked Sendable {
 
     package var isCurrent: Bool { world.current === self }
 
+    /// A test runs between jobs, and may then use any scheduler's state.
+    package var isCurrentOrIdle: Bool { world.current == nil || isCurrent }
+
     private func timerFired(_ timer: SimulatedTimer) {
         guard !timer.isCancelled else { return }
         guard domain.admits(again: { [self] in timerFired(timer) }) else { return }

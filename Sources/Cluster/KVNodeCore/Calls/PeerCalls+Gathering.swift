@@ -18,6 +18,7 @@ extension PeerCalls {
         patienceNanoseconds: UInt64? = nil,
         completion: @escaping @Sendable (PeerAnswers) -> Void
     ) {
+        assert(home.isCurrentOrIdle)
         guard !nodes.isEmpty else { return completion([]) }
         let gathering = Gathering(completion)
         gathering.timer = patienceNanoseconds.map { home.schedule(afterNanoseconds: $0) { gathering.end() } }

@@ -79,6 +79,7 @@ package final class PeerCalls: @unchecked Sendable {
     ///
     /// Call it on the home scheduler.
     package func tell(_ node: NodeID, _ topic: PeerTopic, _ payload: [UInt8]) {
+        assert(home.isCurrentOrIdle)
         guard payload.count <= Self.callBytesMax else { return assertionFailure("a notice of \(payload.count) bytes") }
         send(PeerCall(.notice, id: 0, topic: topic.rawValue, payload: payload), to: node)
     }
@@ -108,6 +109,7 @@ package final class PeerCalls: @unchecked Sendable {
 
     /// Fails the calls to a node whose connection was lost.
     package func failCalls(to node: NodeID) {
+        assert(home.isCurrentOrIdle)
         unsentWaits.forget(node)
         let error = ServiceError(.unavailable, "the connection to node \(node) was lost; try again")
         for id in openCalls.ids(to: node) { endCall(id, to: node, .failure(error)) }
@@ -201,11 +203,13 @@ package final class PeerCalls: @unchecked Sendable {
 
     /// Saves a message that the transport refused, if it belongs to a blocked client; `resendWaits` retries it.
     package func noteUnsent(_ call: PeerCall, to node: NodeID) {
+        assert(home.isCurrentOrIdle)
         if UnsentWaits.concerns(call), canCall(node) { unsentWaits.append(call, for: node) }
     }
 
     /// Retries sending blocked clients' messages that did not fit into a peer's send queue.
     package func resendWaits() {
+        assert(home.isCurrentOrIdle)
         guard !unsentWaits.isEmpty else { return }
         for node in unsentWaits.nodes {
             while let call = unsentWaits.first(for: node), outbox.sendNow(.call(call), to: node) {

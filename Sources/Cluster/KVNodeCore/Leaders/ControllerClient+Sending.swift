@@ -32,6 +32,7 @@ extension ControllerClient {
         attempt prepare: @escaping @Sendable () throws -> Attempt,
         failed: @escaping @Sendable (ServiceError) -> Void
     ) {
+        assert(calls.home.isCurrentOrIdle)
         if let retirement = lifecycle.retirement { return failed(retirement) }
         let deadline = deadline ?? clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
         let attempt: Attempt

@@ -40,6 +40,7 @@ package final class ControllerClient: @unchecked Sendable {
     ///
     /// - Throws: if the replica is not the leader, or has not applied all earlier commands.
     package func controllerForOrders(silent: Set<NodeID> = []) throws(ServiceError) -> GroupReplica {
+        assert(calls.home.isCurrentOrIdle)
         if let retirement = lifecycle.retirement { throw retirement }
         if let loss = controllerLoss(silent: silent) { throw loss }
         guard let group = groups[.controller], group.isLeader else {
@@ -63,6 +64,7 @@ package final class ControllerClient: @unchecked Sendable {
     /// The placement driver and the groups' leaders propose commands at any time. Without this wait, their commands
     /// would make an operator's request fail.
     package func whenControllerIsIdle(_ completion: @escaping @Sendable () -> Void) {
+        assert(calls.home.isCurrentOrIdle)
         guard cluster.isPlaced else { return completion() }
         lifecycle.wait(until: clock.monotonicNanoseconds + 1_000_000_000) { [self] in
             groups[.controller].map { !$0.isLeader || $0.appliedIndex == $0.lastIndex } ?? true
@@ -77,6 +79,7 @@ package final class ControllerClient: @unchecked Sendable {
         _ group: GroupReplica,
         _ completion: @escaping @Sendable (ServiceError?) -> Void
     ) {
+        assert(calls.home.isCurrentOrIdle)
         let deadline = clock.monotonicNanoseconds + settings.group.requestTimeoutNanoseconds
         group.proposeControl(
             command.encoded,
@@ -88,12 +91,14 @@ package final class ControllerClient: @unchecked Sendable {
     ///
     /// - Throws: if a member is not known to support `feature`.
     package func raiseFeatureLevel(to level: UInt8, for feature: String, in group: GroupReplica) throws(ServiceError) {
+        assert(calls.home.isCurrentOrIdle)
         guard controller.state.featureLevel < level else { return }
         group.proposeControl(try cluster.rise(to: UInt32(level), for: feature).encoded)
     }
 
     /// Why group 0 cannot accept changes now, as far as this node knows.
     package func controllerLoss(silent: Set<NodeID>) -> ServiceError? {
+        assert(calls.home.isCurrentOrIdle)
         let (voters, leader) = (cluster.voterNodes, cluster.controllerLeader)
         let leads = groups[.controller]?.isLeader == true
         let reachable = voters.filter { cluster.isReachable($0) && !(leads && silent.contains($0)) }
@@ -112,6 +117,7 @@ package final class ControllerClient: @unchecked Sendable {
     /// The message can be lost, so repeat the call until group 0's state reflects it. The command must be harmless if
     /// it arrives late or twice.
     package func tellController(_ fact: ControllerCommand) {
+        assert(calls.home.isCurrentOrIdle)
         guard let leader = cluster.controllerLeader else { return }
         let bytes = fact.encoded
         if sentFacts.admits(bytes, now: clock.monotonicNanoseconds) { calls.tell(leader, .fact, bytes) }
@@ -121,6 +127,7 @@ package final class ControllerClient: @unchecked Sendable {
     ///
     /// - Throws: if the bytes are not a command.
     package func proposeFact(_ bytes: [UInt8]) throws {
+        assert(calls.home.isCurrentOrIdle)
         let fact = try bytes.withUnsafeBytes { try ControllerCommand($0) }
         guard let group = groups[.controller], group.isLeader, !group.isTransferring else { return }
         var trial = controller.state

@@ -36,6 +36,7 @@ package final class LeaderDirectory: @unchecked Sendable {
 
     /// The node that leads a group, as far as this node knows; it may be unreachable, or deposed by now.
     package func leader(of id: GroupID) -> NodeID? {
+        assert(calls.home.isCurrentOrIdle)
         let group = groups[id]
         return group?.isLeader == true ? settings.node : remoteLeader(of: id, group)
     }
@@ -43,6 +44,7 @@ package final class LeaderDirectory: @unchecked Sendable {
     /// Looks up a group's leader; the caller must already know that this node is not the leader.
     @inline(__always)
     package func remoteLeader(of id: GroupID, _ group: GroupReplica?) -> NodeID? {
+        assert(calls.home.isCurrentOrIdle)
         guard !leaderTable.isEmpty else { return group?.leaderNode }
         return leaderTable.leader(of: id, known: group?.leaderNode, term: group?.term ?? 0)
     }
@@ -57,6 +59,7 @@ package final class LeaderDirectory: @unchecked Sendable {
     /// The first attempt goes to the nearest replica. Retries go to the leader or, if there is none, to each replica in
     /// turn. The main site asks the standby only if no other replica is connected.
     package func staleSource(of id: GroupID, isRetry: Bool) -> NodeID? {
+        assert(calls.home.isCurrentOrIdle)
         guard isRetry else { return cluster.holders.others(of: id).first(where: cluster.isConnected) }
         let connected = cluster.holders.others(of: id).filter(cluster.isConnected)
         let candidates = connected.contains(where: cluster.mayDepend) ? connected.filter(cluster.mayDepend) : connected
@@ -66,6 +69,7 @@ package final class LeaderDirectory: @unchecked Sendable {
 
     /// Tells all peers which groups this node leads, if that has changed or `isRepeat` is set.
     package func announceLeaders(isRepeat: Bool = false) {
+        assert(calls.home.isCurrentOrIdle)
         var claims = LeaderClaims()
         if cluster.isScattered {
             for group in groups.sorted where group.isLeader { claims.terms[group.id] = group.term }
@@ -78,6 +82,7 @@ package final class LeaderDirectory: @unchecked Sendable {
 
     /// Tells a newly connected peer which groups this node leads.
     package func announceLeaders(to node: NodeID) {
+        assert(calls.home.isCurrentOrIdle)
         if cluster.isScattered { calls.tell(node, .leaders, announcedClaims.encoded) }
     }
 
@@ -95,6 +100,7 @@ package final class LeaderDirectory: @unchecked Sendable {
     package var noLeaderError: ServiceError { noLeaderError(of: .controller) }
 
     package func noLeaderError(of group: GroupID) -> ServiceError {
+        assert(calls.home.isCurrentOrIdle)
         let placed = cluster.isScattered ? controller.state.voterNodes(of: group) : []
         let (voters, name) = placed.isEmpty ? (cluster.voterNodes, "members") : (placed, "voters of group \(group)")
         let disk = groups[.controller]?.diskProblem.map { "; \($0)" } ?? ""
@@ -107,6 +113,7 @@ package final class LeaderDirectory: @unchecked Sendable {
 
     /// The error for a request whose time ran out while it waited to be routed again; it has had no effect.
     package func unservedError(of group: GroupID) -> ServiceError {
+        assert(calls.home.isCurrentOrIdle)
         guard let leader = reachableLeader(of: group) else { return noLeaderError(of: group) }
         let text = "no leader served the request in time, although node \(leader) now leads group \(group)"
         return ServiceError(.noLeader, "\(text); try again, and see the alarms in 'kvctl status'")

@@ -61,6 +61,7 @@ package final class LeaderSession: @unchecked Sendable {
         question: () -> Question?,
         answered: @escaping CallCompletion
     ) {
+        assert(home.isCurrentOrIdle)
         guard let leader = leaders.reachableLeader(of: group) else {
             return fail(with: noLeaderError(of: group), orRetry: retry)
         }
@@ -73,12 +74,14 @@ package final class LeaderSession: @unchecked Sendable {
 
     /// Records that a leader has answered; if `keepsState` is set, `tellLeaders` will still notify that leader.
     package func noteServed(by group: GroupID, keepsState: Bool) {
+        assert(home.isCurrentOrIdle)
         if keepsState { asked[group]?.isOpen = false } else { asked[group] = nil }
         failingSince = nil
     }
 
     /// Schedules a retry after the called node has answered that it is not the leader for these keys.
     package func noteRefused(by group: GroupID, retry: @escaping Retry) {
+        assert(home.isCurrentOrIdle)
         asked[group] = nil
         let text = "no leader of group \(group) took the command in time; try again"
         fail(with: ServiceError(.moving, text), orRetry: retry)
@@ -86,6 +89,7 @@ package final class LeaderSession: @unchecked Sendable {
 
     /// Sends a notice to each leader that has an open call or keeps state for the command.
     package func tellLeaders(_ topic: PeerTopic, payload: (GroupID) -> [UInt8]) {
+        assert(home.isCurrentOrIdle)
         for (group, call) in asked.ordered(by: { $0.key < $1.key }) { calls.tell(call.leader, topic, payload(group)) }
     }
 
@@ -94,6 +98,7 @@ package final class LeaderSession: @unchecked Sendable {
 
     /// Runs a job after the retry interval, unless another step has begun by then.
     package func later(_ job: @escaping @Sendable () -> Void) {
+        assert(home.isCurrentOrIdle)
         _ = home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self, step] in
             if step == self.step { job() }
         }

@@ -77,6 +77,7 @@ package final class Lifecycle: @unchecked Sendable {
         _ condition: @escaping @Sendable () -> Bool,
         then completion: @escaping @Sendable () -> Void
     ) {
+        assert(home.isCurrentOrIdle)
         turnEnd.ask()
         guard !condition(), clock.monotonicNanoseconds < deadline, !isStopping else { return completion() }
         _ = home.schedule(afterNanoseconds: Self.pollNanoseconds) { [weak self] in

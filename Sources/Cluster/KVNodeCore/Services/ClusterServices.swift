@@ -67,6 +67,7 @@ package final class ClusterServices: ClusterService, @unchecked Sendable {
         patienceNanoseconds patience: UInt64,
         completion: @escaping @Sendable (Answers) -> Void
     ) {
+        assert(core.home.isCurrentOrIdle)
         let silent = core.cluster.silentStandbyNodes
         let nodes = core.cluster.membersAndSelf.filter { !silent.contains($0) }
         call(service, on: nodes, question, patience: patience, completion)
@@ -87,6 +88,7 @@ package final class ClusterServices: ClusterService, @unchecked Sendable {
 
     /// Passes a question to its service, on the home scheduler.
     package func receive(_ payload: [UInt8], from sender: NodeID, reply: @escaping Completion) throws {
+        assert(core.home.isCurrentOrIdle)
         let (service, question) = try ByteReader.decode(payload) { reader throws(DecodingError) in
             (try reader.readText(), Array(try reader.readLengthPrefixed()))
         }

@@ -24,6 +24,7 @@ package final class RecordKeeper: @unchecked Sendable {
     // MARK: Observers
 
     func observe(_ name: String, _ notify: @escaping @Sendable ([UInt8]) -> Void) {
+        assert(core.home.isCurrentOrIdle)
         let record = core.controller.state.records[name]
         observers.append(Observer(name: name, seen: record, notify: notify))
         notify(record.bytes)
@@ -31,6 +32,7 @@ package final class RecordKeeper: @unchecked Sendable {
 
     /// Notifies the observers whose records have changed.
     package func publish() {
+        assert(core.home.isCurrentOrIdle)
         for index in observers.indices {
             let record = core.controller.state.records[observers[index].name]
             guard record != observers[index].seen else { continue }
@@ -46,6 +48,7 @@ package final class RecordKeeper: @unchecked Sendable {
         _ edit: @escaping @Sendable ([UInt8]) throws -> [UInt8],
         _ completion: @escaping @Sendable (ServiceError?) -> Void
     ) {
+        assert(core.home.isCurrentOrIdle)
         core.controllerClient.sendToLeader(.record, .harmless) { [self] in
             let old = core.controller.state.records[name]
             let bytes = try edit(old.bytes)
@@ -70,6 +73,7 @@ package final class RecordKeeper: @unchecked Sendable {
     // MARK: At the leader of group 0
 
     package func obey(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
+        assert(core.home.isCurrentOrIdle)
         let order = try payload.withUnsafeBytes { try ControllerCommand($0) }
         guard case .recordSet(let name, let bytes, let base) = order else {
             throw ServiceError(.badRequest, "the call does not change a record")

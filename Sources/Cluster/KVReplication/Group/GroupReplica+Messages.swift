@@ -16,6 +16,7 @@ extension GroupReplica {
     }
 
     package func receive(_ message: Message, from node: NodeID) {
+        assert(host.home.isCurrentOrIdle)
         guard message.to == replica, message.from.rawValue >= peerReplicaMin, !core.isFenced else { return }
         guard stopReason == nil else {
             let isFromLeader = message.payload.kind == .heartbeat || message.payload.kind == .append
@@ -80,6 +81,7 @@ extension GroupReplica {
     /// If the peer was the leader, each follower campaigns after a short random delay instead of waiting for the
     /// election timeout.
     package func leaderConnectionClosed(_ node: NodeID) {
+        assert(host.home.isCurrentOrIdle)
         guard stopReason == nil, let peer = membership.replica(on: node) else { return }
         catchUp()
         guard core.leaderConnectionClosed(peer) else { return }
@@ -97,6 +99,7 @@ extension GroupReplica {
 
     /// Reports a lost connection, so that the leader probes the node before sending it more entries.
     package func peerUnreachable(_ node: NodeID) {
+        assert(host.home.isCurrentOrIdle)
         guard stopReason == nil, let peer = membership.replica(on: node) else { return }
         catchUp()
         core.reportUnreachable(peer)

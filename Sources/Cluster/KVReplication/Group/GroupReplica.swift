@@ -128,6 +128,7 @@ package final class GroupReplica: @unchecked Sendable {
 
     /// Advances time by `count` ticks of `tickNanoseconds` each; `host.pace` determines `count`.
     package func tick(_ count: Int) {
+        assert(host.home.isCurrentOrIdle)
         guard stopReason == nil else { return }
         noteRest(count)
         if settings.leases { core.now = host.clock.monotonicNanoseconds }
@@ -187,6 +188,7 @@ package final class GroupReplica: @unchecked Sendable {
     /// Called at the end of each turn for which the replica is listed. `apply` follows once the turn's log writes and
     /// messages are on their way.
     package func endTurn() {
+        assert(host.home.isCurrentOrIdle)
         guard stopReason == nil else { return }
         if core.role == .leader, !mayBeReplaced {
             leaderTerm?.advanceWrites(in: self)
@@ -208,6 +210,7 @@ package final class GroupReplica: @unchecked Sendable {
 
     /// Permanently stops the group on this node, for example because its data or its log is damaged.
     package func stop(_ reason: String) {
+        assert(host.home.isCurrentOrIdle)
         guard stopReason == nil else { return }
         wakeGroup()
         stopReason = reason

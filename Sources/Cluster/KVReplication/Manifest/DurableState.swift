@@ -41,6 +41,7 @@ package final class DurableState<State: Sendable>: @unchecked Sendable {
 
     /// Changes the state; `completion` runs on the home scheduler once the change is durable or has failed.
     package func change(_ body: (inout State) -> Void, completion: @escaping Completion) {
+        assert(home.isCurrentOrIdle)
         body(&state)
         waiting.append(completion)
         writeNext()
@@ -49,6 +50,7 @@ package final class DurableState<State: Sendable>: @unchecked Sendable {
     /// Waits until all changes so far are written, runs `work` on a worker, and then calls `completion` on the home
     /// scheduler.
     func finish(_ work: @escaping @Sendable () -> Void, completion: @escaping @Sendable () -> Void) {
+        assert(home.isCurrentOrIdle)
         last = (work, completion)
         writeNext()
     }

@@ -32,6 +32,7 @@ final class IncomingSnapshots: @unchecked Sendable {
     }
 
     func host(_ group: GroupReplica) {
+        assert(host.home.isCurrentOrIdle)
         groups[group.id] = group
         // A read error is ignored here, and surfaces when a snapshot arrives.
         if let bytes = try? tables(of: group).bytes(), bytes > 0 { leave(bytes, of: group) }
@@ -40,6 +41,7 @@ final class IncomingSnapshots: @unchecked Sendable {
     func forget(_ id: GroupID) { (groups[id], receivers[id], leftTables[id]) = (nil, nil, nil) }
 
     func receive(_ chunk: SnapshotChunk, from node: NodeID, chunkBytes: Int) {
+        assert(host.home.isCurrentOrIdle)
         guard let group = groups[chunk.group] else { return }
         let now = host.clock.monotonicNanoseconds
         if let known = receivers[chunk.group], known.transfer == chunk.transfer, known.sender == node {
@@ -128,6 +130,7 @@ final class IncomingSnapshots: @unchecked Sendable {
 
     /// Installs a received snapshot at the core's request.
     func install(_ group: GroupReplica, _ offer: SnapshotOffer) {
+        assert(host.home.isCurrentOrIdle)
         guard let receiver = receivers[group.id], receiver.isComplete, let manifest = receiver.manifest,
             manifest.index == offer.index, manifest.term == offer.term
         else {
@@ -154,6 +157,7 @@ final class IncomingSnapshots: @unchecked Sendable {
 
     /// Ends the transfers whose senders are silent.
     func tick(now: UInt64) {
+        assert(host.home.isCurrentOrIdle)
         // Fully received snapshots time out too, because the sender may abandon a snapshot without notice.
         for (group, receiver) in receivers where now > receiver.lastHeard + TransferLimits.patienceNanoseconds {
             receivers[group] = nil

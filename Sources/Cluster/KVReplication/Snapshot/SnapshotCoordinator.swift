@@ -81,12 +81,14 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     /// Registers a replica with the coordinator, so that the replica can receive snapshots.
     package func host(_ group: GroupReplica) {
+        assert(host.home.isCurrentOrIdle)
         groups[group.id] = group
         incoming.host(group)
     }
 
     /// Ends all transfers of a group whose replica on this node is being deleted.
     package func forget(_ id: GroupID) {
+        assert(host.home.isCurrentOrIdle)
         // Forget the replica first, so that it is not told about the transfers that end.
         groups[id] = nil
         for target in outgoing.keys.ordered() where target.group == id { end(target, succeeded: false) }
@@ -109,6 +111,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     /// Starts sending a snapshot to a follower, unless a transfer is in progress; returns whether it started.
     package func send(_ group: GroupReplica, _ request: SnapshotRequest) -> Bool {
+        assert(host.home.isCurrentOrIdle)
         guard let node = group.node(of: request.replica) else { return false }
         let target = Target(group: group.id, node: node)
         let now = host.clock.monotonicNanoseconds
@@ -174,6 +177,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     /// Adopts a new chunk size, rate for the standby and limit on retained log; they also apply to running transfers.
     package func follow(_ changed: GroupSettings) {
+        assert(host.home.isCurrentOrIdle)
         changedSettings = changed
         for sender in outgoing.values { sender.chunkBytes = changed.snapshotChunkBytes }
     }
@@ -359,6 +363,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     /// Handles a receiver's progress report.
     package func receive(_ progress: SnapshotProgress, from node: NodeID) {
+        assert(host.home.isCurrentOrIdle)
         let target = Target(group: progress.group, node: node)
         guard let sender = outgoing[target], sender.transfer == progress.transfer else { return }
         sender.wasAnswered = true
@@ -401,6 +406,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     // MARK: Receiving
 
     package func receive(_ chunk: SnapshotChunk, from node: NodeID) {
+        assert(host.home.isCurrentOrIdle)
         receivedBytes += UInt64(chunk.bytes.count)
         guard let group = groups[chunk.group] else { return }
         incoming.receive(chunk, from: node, chunkBytes: settings(of: group).snapshotChunkBytes)
@@ -448,6 +454,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     /// Aborts stalled transfers, and resumes those that waited for room in the transport.
     package func tick(now: UInt64) {
+        assert(host.home.isCurrentOrIdle)
         for target in outgoing.keys.ordered() {
             guard let sender = outgoing[target] else { continue }
             let isLeader = groups[target.group]?.isLeader == true
@@ -487,6 +494,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     ///
     /// Nil if there is no receiver, or if the log already exceeds `snapshotLogBytesMax`.
     package func retainFrom(_ group: GroupID) -> LogIndex? {
+        assert(host.home.isCurrentOrIdle)
         let sending = outgoing.filter { $0.key.group == group && $0.value.retainsLog }.values.map {
             $0.manifest.index + 1
         }

@@ -98,6 +98,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     func succeed(_ old: SnapshotReceiver) { state.previous = (old.folder, old.state.held) }
 
     func receive(_ chunk: SnapshotChunk, now: UInt64) {
+        assert(home.isCurrentOrIdle)
         guard !isRefused else { return }
         lastHeard = now
         // The sender missed the final acknowledgement, so repeat it.

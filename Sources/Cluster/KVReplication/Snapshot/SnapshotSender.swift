@@ -131,6 +131,7 @@ final class SnapshotSender: @unchecked Sendable {
 
     /// Sends the manifest.
     func begin() {
+        assert(home.isCurrentOrIdle)
         let isAll = manifest.files.isEmpty
         var first = chunk(
             SnapshotManifest.fileName,
@@ -149,6 +150,7 @@ final class SnapshotSender: @unchecked Sendable {
     ///
     /// If the acknowledgement is for the manifest, `held` lists the files that the receiver already has.
     func progressed(chunks: UInt64, held: [UInt32], now: UInt64) {
+        assert(home.isCurrentOrIdle)
         guard !isOver, chunks <= sentCount, !isDelivered else { return }
         // If the acknowledged count falls back to zero, the receiver has restarted and forgotten this transfer.
         if chunks == 0, acknowledged > 0 { return rewind(to: 0, now: now) }
@@ -165,6 +167,7 @@ final class SnapshotSender: @unchecked Sendable {
 
     /// Retries a chunk that the transport refused, and reads the next one if the window has room.
     func sendMore() {
+        assert(home.isCurrentOrIdle)
         guard !isOver else { return }
         if let chunk = unsent {
             unsent = nil
@@ -180,6 +183,7 @@ final class SnapshotSender: @unchecked Sendable {
 
     /// Resends chunks whose acknowledgement is overdue, then continues sending.
     func tick(now: UInt64) {
+        assert(home.isCurrentOrIdle)
         guard !isOver else { return }
         let quietSince = max(lastHeard, lastRewound)
         if !isDelivered, sentCount > acknowledged, now > quietSince + Self.resendNanoseconds {
@@ -191,6 +195,7 @@ final class SnapshotSender: @unchecked Sendable {
 
     /// Restarts the transfer from the beginning, because the receiver has lost it.
     func beginAgain(now: UInt64) {
+        assert(home.isCurrentOrIdle)
         guard !isOver else { return }
         isDelivered = false
         wasToldAgain = false
@@ -218,6 +223,7 @@ final class SnapshotSender: @unchecked Sendable {
     }
 
     func end() {
+        assert(home.isCurrentOrIdle)
         isOver = true
     }
 

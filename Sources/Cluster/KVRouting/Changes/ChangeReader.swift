@@ -38,6 +38,7 @@ package final class ChangeReader: @unchecked Sendable {
     }
 
     package func readChanges(_ read: ChangeRead, _ reply: @escaping ChangesReply) {
+        assert(core.home.isCurrentOrIdle)
         if let retirement = core.lifecycle.retirement { return reply(.failure(retirement)) }
         let known = read.shards.filter { $0.rawValue < core.cluster.shardMap.shardCount }
         let owners = Set(known.map { core.cluster.shardMap.owner(of: $0).group }).ordered().compactMap {
@@ -59,6 +60,7 @@ package final class ChangeReader: @unchecked Sendable {
     }
 
     package func historyChanged(_ group: GroupReplica) {
+        assert(core.home.isCurrentOrIdle)
         guard !heldReads.isEmpty else { return }
         for id in heldReads.filter({ $0.value.group == group.id }).keys.ordered() { resumeHeldRead(id) }
     }
@@ -103,6 +105,7 @@ package final class ChangeReader: @unchecked Sendable {
     ///
     /// Reports nil if group 0 does not answer.
     func readShardCountMax(_ completion: @escaping @Sendable (Int?) -> Void) {
+        assert(core.home.isCurrentOrIdle)
         guard let control = core.groups[.controller] else { return completion(nil) }
         ParallelBarriers.wait(for: [control], nanoseconds: core.settings.leaderWaitNanoseconds, on: core.home) {
             [self] passed, _ in
@@ -167,6 +170,7 @@ package final class ChangeReader: @unchecked Sendable {
     ///
     /// Another replica may reach the leader even if this node does not.
     func chooseSource(of group: GroupID) -> NodeID? {
+        assert(core.home.isCurrentOrIdle)
         let own = core.groups[group].map(core.cluster.mayRead) == true ? [core.settings.node] : []
         let leader = core.leaders.reachableLeader(of: group).map { [$0] } ?? []
         let others =
@@ -177,12 +181,14 @@ package final class ChangeReader: @unchecked Sendable {
     }
 
     func noteSource(_ source: NodeID, of group: GroupID, hasFailed: Bool) {
+        assert(core.home.isCurrentOrIdle)
         changeSources.note(source, of: group, hasFailed: hasFailed, now: core.clock.monotonicNanoseconds)
     }
 
     func resumeHeldReads() { for id in heldReads.keys.ordered() { resumeHeldRead(id) } }
 
     func makeID() -> UInt64 {
+        assert(core.home.isCurrentOrIdle)
         lastID += 1
         return lastID
     }

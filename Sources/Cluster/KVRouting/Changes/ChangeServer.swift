@@ -67,6 +67,7 @@ package final class ChangeServer: @unchecked Sendable {
 
     /// The shards that may contain matching keys, in ascending order.
     func shards(matching filter: ChangeFilter) -> [ShardID] {
+        assert(core.home.isCurrentOrIdle)
         guard filter.prefixes.isEmpty, !filter.keys.isEmpty else { return changeFeed.ranges.shards }
         return Set(filter.keys.map { changeFeed.ranges.shard(of: Slot(key: $0)) }).ordered()
     }
@@ -75,6 +76,7 @@ package final class ChangeServer: @unchecked Sendable {
     ///
     /// Called when the node stops or the change stream is turned off.
     package func endWatches(with error: ServiceError) {
+        assert(core.home.isCurrentOrIdle)
         for query in changeFeed.sortedQueries { query.fail(ChangeFailure(error)) }
         stopFollowing()
         changeReader.resumeHeldReads()
@@ -88,6 +90,7 @@ package final class ChangeServer: @unchecked Sendable {
     ///
     /// A query that is reading updates itself when its read ends.
     func followSplits() {
+        assert(core.home.isCurrentOrIdle)
         guard changeFeed.ranges.count != core.cluster.shardMap.shardCount else { return }
         let (before, ranges) = (changeFeed.ranges, core.cluster.shardMap.ranges)
         changeFeed.ranges = ranges
@@ -105,6 +108,7 @@ package final class ChangeServer: @unchecked Sendable {
 
     /// Starts polling each group that is not being polled yet, or stops all polling if there were no recent queries.
     func followChanges() {
+        assert(core.home.isCurrentOrIdle)
         followSplits()
         let now = core.clock.monotonicNanoseconds
         if changeFeed.queries.values.contains(where: \.mayWait) { changeFeed.wantedAt = now }

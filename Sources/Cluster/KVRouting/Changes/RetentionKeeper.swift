@@ -48,12 +48,14 @@ package final class RetentionKeeper: @unchecked Sendable {
 
     /// Picks up the change stream's retention setting at startup and whenever group 0's state changes.
     package func noteRetention() {
+        assert(core.home.isCurrentOrIdle)
         isKeepingChanges.store(core.controller.state.retention.isOn, ordering: .relaxed)
         core.host.reportsHistory = core.controller.state.retention.generation > 0
     }
 
     /// Applies the retention setting to the groups that this node leads, and trims their histories if `trims` is set.
     package func pursueRetention(trims: Bool, in visited: [GroupReplica]? = nil) {
+        assert(core.home.isCurrentOrIdle)
         let generation = core.controller.state.retention.generation
         guard generation > 0 else { return }
         let policy = HistoryPolicy(

@@ -44,6 +44,7 @@ final class KeyspaceKeeper: @unchecked Sendable {
     }
 
     func tick(_ keepers: KeyspaceKeepers) {
+        assert(link.home.isCurrentOrIdle)
         guard let state else { return load() }
         startTimers()
         hold.note(compacted: state.compacted, at: link.now)
@@ -68,6 +69,7 @@ final class KeyspaceKeeper: @unchecked Sendable {
     func hurry(below revision: Int64) { hold.hurry(below: revision) }
 
     func secondsLeft(of id: Int64, renewal: Int64) -> Int64? {
+        assert(link.home.isCurrentOrIdle)
         guard loadedState != nil else { return nil }
         startTimers()
         return timers.secondsLeft(of: id, renewal: renewal, at: now)

@@ -49,6 +49,7 @@ package final class KeyspaceKeepers: @unchecked Sendable {
 
     /// Finds new keyspaces in the `visited` replicas, and ticks the keepers of all known keyspaces.
     package func tick(visiting visited: [GroupReplica]) {
+        assert(router.core.home.isCurrentOrIdle)
         guard router.core.cluster.featureLevel >= FeatureLevel.etcd, router.core.lifecycle.retirement == nil else {
             return wakeWaiters()
         }
@@ -86,6 +87,7 @@ package final class KeyspaceKeepers: @unchecked Sendable {
         _ link: KeyspaceLink,
         completion: @escaping @Sendable (Int64?) -> Void
     ) {
+        assert(router.core.home.isCurrentOrIdle)
         guard link.hasNewerServices(node) else { return completion(compacted) }
         ask(Self.releaseService, on: node, link, [compacted]) { completion(try? $0.get()) }
     }
@@ -108,6 +110,7 @@ package final class KeyspaceKeepers: @unchecked Sendable {
     }
 
     package func wakeWaiters() {
+        assert(router.core.home.isCurrentOrIdle)
         for waiter in exchange(&waiters, with: []) {
             let applied = waiter.link.appliedRevision
             if applied > waiter.revision || waiter.link.now >= waiter.until {

@@ -82,6 +82,7 @@ package final class MessageLinks: @unchecked Sendable {
     }
 
     func disconnect(_ node: NodeID) {
+        assert(home.isCurrentOrIdle)
         guard let link = links.removeValue(forKey: node) else { return }
         let published = hub.statistics.published
         let wasComplete = hub.detach(link.outlet)
@@ -94,12 +95,14 @@ package final class MessageLinks: @unchecked Sendable {
 
     /// Picks a relay round-robin.
     func nextRelay(among nodes: [NodeID]) -> NodeID? {
+        assert(home.isCurrentOrIdle)
         searchCount += 1
         return nodes.isEmpty ? nil : nodes[searchCount % nodes.count]
     }
 
     /// Sends an empty batch over each relayed link that is idle.
     func checkRelayedLinks(_ send: Send) {
+        assert(home.isCurrentOrIdle)
         guard links.values.contains(where: { $0.relay != nil }) else { return }
         flush(send)
         for (node, link) in links.ordered(by: { $0.key < $1.key })
@@ -115,6 +118,7 @@ package final class MessageLinks: @unchecked Sendable {
 
     /// Sends pending batches on each link, up to the link's limit on unanswered batches and bytes.
     func flush(_ send: Send) {
+        assert(home.isCurrentOrIdle)
         guard isDue else { return }
         isDue = false
         for (node, link) in links.ordered(by: { $0.key < $1.key }) {
@@ -153,12 +157,14 @@ package final class MessageLinks: @unchecked Sendable {
     }
 
     package func receive(_ payload: [UInt8], from node: NodeID, reply: @escaping CallCompletion) {
+        assert(home.isCurrentOrIdle)
         guard let link = links[node], link.relay == nil else { return keepEarly(payload, from: node, reply) }
         receive(payload, over: link, reply)
     }
 
     /// Receives a relayed batch; an empty payload is a probe of the route.
     func receive(_ payload: [UInt8], from node: NodeID, through relay: NodeID, reply: CallCompletion) {
+        assert(home.isCurrentOrIdle)
         guard links[node] == nil || self.relay(to: node) != nil else {
             return reply(.failure(ServiceError(.conflict, "node \(node) is connected directly; use that connection")))
         }

@@ -23,6 +23,7 @@ package final class MessageRelay: @unchecked Sendable {
 
     /// Opens or closes the link to a peer whose connection has changed.
     package func updateMessageLink(to node: NodeID) {
+        assert(core.home.isCurrentOrIdle)
         let understands = { (hello: PeerHello) in hello.featureLevel >= FeatureLevel.applications }
         if core.cluster.connected[node].map(understands) == true {
             messageLinks.connect(node)
@@ -34,6 +35,7 @@ package final class MessageRelay: @unchecked Sendable {
 
     /// Keeps the main site's publishers and subscribers from waiting for the standby; call it when the sites change.
     package func followSites() {
+        assert(core.home.isCurrentOrIdle)
         messageLinks.unawaited = core.cluster.sites.standby.filter { !core.cluster.mayDepend(on: $0) }
     }
 
@@ -41,6 +43,7 @@ package final class MessageRelay: @unchecked Sendable {
 
     /// Invalidates the caches of tracking clients, because key events can be lost during a change of leader.
     package func noteLeadersForTracking(of groups: [GroupID]) {
+        assert(core.home.isCurrentOrIdle)
         if groups.contains(where: { $0 != .controller }) { core.messages.invalidateAll() }
     }
 
@@ -56,6 +59,7 @@ package final class MessageRelay: @unchecked Sendable {
     ///
     /// A relayed link opens only after the member has answered a probe, so dead members get no link.
     package func maintain() {
+        assert(core.home.isCurrentOrIdle)
         messageLinks.checkRelayedLinks(send)
         guard core.settings.relaysMessages, core.messages.statistics.subscriptions.values.contains(where: { $0 > 0 })
         else { return }
@@ -81,6 +85,7 @@ package final class MessageRelay: @unchecked Sendable {
 
     /// Relays a batch, or delivers it if this node is its target.
     package func receive(_ payload: [UInt8], from sender: NodeID, reply: @escaping CallCompletion) throws {
+        assert(core.home.isCurrentOrIdle)
         let (origin, target, start) = try payload.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
             return (NodeID(try reader.readVarint()), NodeID(try reader.readVarint()), reader.offset)

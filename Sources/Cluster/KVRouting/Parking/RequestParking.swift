@@ -24,6 +24,7 @@ package final class RequestParking: @unchecked Sendable {
         for cause: ParkedRequests.Cause,
         until: UInt64
     ) -> Bool {
+        assert(core.home.isCurrentOrIdle)
         let shard = core.cluster.shardMap.shard(of: item.slot)
         let group = core.cluster.shardMap.owner(of: shard).group
         // Requests that belong together share one deadline. Otherwise some could expire, and a new leader would receive
@@ -46,6 +47,7 @@ package final class RequestParking: @unchecked Sendable {
     /// If a leader returns a request, the request may be queued behind newer ones. This happens often when placement is
     /// on, so in that mode the requests are sorted by arrival time.
     func takeInOrder(_ cause: ParkedRequests.Cause) -> [WaitingRequests.Request] {
+        assert(core.home.isCurrentOrIdle)
         var requests = Array(parked.takeAll(cause))
         guard core.cluster.routesByPlacement else { return requests }
         requests.sort { $0.origin.arrival < $1.origin.arrival }
@@ -61,6 +63,7 @@ package final class RequestParking: @unchecked Sendable {
 
     /// Fails the requests that have waited too long for a leader or for earlier writes.
     func expireParked(at now: UInt64) {
+        assert(core.home.isCurrentOrIdle)
         var errors: [GroupID: ServiceError] = [:]
         while let request = parked.takeExpired(at: now) {
             let group = core.cluster.shardMap.locate(request.item.slot).group
@@ -72,6 +75,7 @@ package final class RequestParking: @unchecked Sendable {
 
     /// Parks a request until a leader is known; an optional sequence is declined instead.
     func wait(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        assert(core.home.isCurrentOrIdle)
         guard !Request.isOptional(bytes, item.operation) else { return origin.complete(.declined) }
         let until = min(origin.deadline, core.clock.monotonicNanoseconds + core.settings.leaderWaitNanoseconds)
         guard park(bytes, item: item, origin: origin, for: .leader, until: until) else {
@@ -87,6 +91,7 @@ package final class RequestParking: @unchecked Sendable {
 
     /// Parks a write until the same client's earlier writes have been answered or sent back by a former leader.
     func follow(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        assert(core.home.isCurrentOrIdle)
         guard park(bytes, item: item, origin: origin, for: .earlierWrites, until: origin.deadline) else {
             origin.fail(
                 ServiceError(
@@ -100,6 +105,7 @@ package final class RequestParking: @unchecked Sendable {
 
     /// Parks a request until its shard is served again.
     func hold(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, until: UInt64? = nil) {
+        assert(core.home.isCurrentOrIdle)
         let shard = core.cluster.shardMap.shard(of: item.slot)
         let limit =
             core.cluster.routesByPlacement
@@ -120,6 +126,7 @@ package final class RequestParking: @unchecked Sendable {
     func awaitsLeader(of group: GroupID) -> Bool { parked.awaitsLeader(of: group) }
 
     package func failAll(_ cause: ParkedRequests.Cause, with error: ServiceError) {
+        assert(core.home.isCurrentOrIdle)
         for request in parked.takeAll(cause) { request.origin.fail(error) }
     }
 }

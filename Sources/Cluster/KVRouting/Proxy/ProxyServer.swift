@@ -29,6 +29,7 @@ package final class ProxyServer: @unchecked Sendable {
     }
 
     package func serve(_ requests: ProxiedRequests, from node: NodeID) {
+        assert(core.home.isCurrentOrIdle)
         // A pending request can outlive the node, so its proxy retains this server. That forms a cycle through
         // `repliesReady`, which `sendReadyReplies` breaks.
         let proxy = IncomingProxy(
@@ -70,18 +71,21 @@ package final class ProxyServer: @unchecked Sendable {
     }
 
     package func serve(longRequest payload: [UInt8], from node: NodeID, reply: @escaping CallCompletion) throws {
+        assert(core.home.isCurrentOrIdle)
         // A long request names no connection, so it could overtake a delayed write of its own.
         try LongForwarding(router).serve(payload, from: node, isBehind: writes.holdsWrites(of: node), reply: reply)
     }
 
     /// Closes the answers that have been released, and starts the fetches and writes that have waited for room.
     package func advanceAnswers() {
+        assert(core.home.isCurrentOrIdle)
         if !core.host.answers.isIdle { router.remoteAnswers.advance() }
         guard !writes.isEmpty else { return }
         for (batch, proxy) in writes.takeAdmitted() { serve(batch, for: proxy) }
     }
 
     package func peerDisconnected(_ node: NodeID) {
+        assert(core.home.isCurrentOrIdle)
         writes.forget(node)
         core.host.answers.peerDisconnected(node)
     }
@@ -117,6 +121,7 @@ package final class ProxyServer: @unchecked Sendable {
 
     /// Puts the replies of this turn into the outbox.
     package func sendReadyReplies() {
+        assert(core.home.isCurrentOrIdle)
         let ready = repliesReady
         repliesReady.removeAll(keepingCapacity: true)
         for proxy in ready { proxy.sendReplies() }

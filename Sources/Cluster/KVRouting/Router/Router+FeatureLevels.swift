@@ -24,6 +24,7 @@ extension Router {
     }
 
     package func requestLargeWrites() throws(ServiceError) -> Bool {
+        assert(core.home.isCurrentOrIdle)
         guard !core.cluster.hasLargeWrites else { return true }
         let level = FeatureLevel.largeWrites
         core.controllerClient.tellController(
@@ -33,6 +34,7 @@ extension Router {
     }
 
     package func requestLongStrings(toHold bytes: Int) {
+        assert(core.home.isCurrentOrIdle)
         let level = FeatureLevel.longStrings
         guard core.cluster.featureLevel < level, bytes <= core.settings.limits.strings.lengthMax,
             let rise = try? core.cluster.rise(to: UInt32(level), for: Self.features(ofLevel: level))
@@ -69,6 +71,7 @@ extension Router {
     ///
     /// Batches that have waited too long fail.
     package func retryGate() {
+        assert(core.home.isCurrentOrIdle)
         guard !gate.isEmpty else { return }
         let now = core.clock.monotonicNanoseconds
         func raising(for batch: borrowing RequestBatch) -> Result<ControllerCommand, ServiceError> {

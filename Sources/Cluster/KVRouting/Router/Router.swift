@@ -157,6 +157,7 @@ package final class Router: @unchecked Sendable {
     /// Routes one request; the caller must then call `turnEnd.ask()`.
     package func route(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, isRetry: Bool = false)
     {
+        assert(core.home.isCurrentOrIdle)
         let (request, owner) = core.cluster.slots.address(bytes, item)
         route(request, to: owner, core.groups[owner], origin: origin, isRetry: isRetry)
     }
@@ -262,6 +263,7 @@ package final class Router: @unchecked Sendable {
 
     /// Ends the parked and forwarded requests whose time is up.
     package func expireRequests(at now: UInt64) {
+        assert(core.home.isCurrentOrIdle)
         parking.expireParked(at: now)
         parts.expire(at: now)
         for id in proxies.expired(at: now) { failProxied(id, because: "the leader did not answer in time") }
@@ -270,6 +272,7 @@ package final class Router: @unchecked Sendable {
 
     /// Fails the requests that are parked or wait for a feature level.
     package func failWaiting(with error: ServiceError) {
+        assert(core.home.isCurrentOrIdle)
         for cause in ParkedRequests.Cause.allCases { parking.failAll(cause, with: error) }
         for (batch, sink, _) in exchange(&gate.waiting, with: []) {
             for item in batch.items { sink.complete(item.tag, .failed(error)) }
@@ -277,6 +280,7 @@ package final class Router: @unchecked Sendable {
     }
 
     package func spannedSlots(_ group: GroupReplica, count: Int) {
+        assert(core.home.isCurrentOrIdle)
         if count > 0 { multiSlotRequests[group.id, default: 0] += UInt64(count) }
     }
 
@@ -286,6 +290,7 @@ package final class Router: @unchecked Sendable {
     ///
     /// They queue behind any writes that the former leader sent back.
     package func releaseFollowing() {
+        assert(core.home.isCurrentOrIdle)
         guard proxies.takeCaughtUp(), parking.parkedCount(.earlierWrites) > 0 else { return }
         for request in parking.takeInOrder(.earlierWrites) {
             request.bytes.withUnsafeBytes { route($0, item: request.item, origin: request.origin) }
@@ -295,6 +300,7 @@ package final class Router: @unchecked Sendable {
 
     /// Retries the requests that wait for a leader.
     package func retryWaiting() {
+        assert(core.home.isCurrentOrIdle)
         guard parking.parkedCount(.leader) > 0 else { return }
         let now = core.clock.monotonicNanoseconds
         for (bytes, item, origin, until) in parking.takeInOrder(.leader) {
@@ -333,6 +339,7 @@ package final class Router: @unchecked Sendable {
 
     /// Retries the requests that wait for a shard.
     package func retryHeld() {
+        assert(core.home.isCurrentOrIdle)
         guard parking.parkedCount(.shard) > 0 else { return }
         let now = core.clock.monotonicNanoseconds
         for request in parking.takeInOrder(.shard) {
@@ -356,6 +363,7 @@ package final class Router: @unchecked Sendable {
     }
 
     package func reroute(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        assert(core.home.isCurrentOrIdle)
         if let retirement = core.lifecycle.retirement {
             origin.fail(retirement)
         } else {
@@ -364,6 +372,7 @@ package final class Router: @unchecked Sendable {
     }
 
     package func shardMoves(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
+        assert(core.home.isCurrentOrIdle)
         if let retirement = core.lifecycle.retirement { return origin.fail(retirement) }
         core.groups.mayHaveMovingShards = true
         parking.hold(bytes, item: item, origin: origin)
@@ -373,6 +382,7 @@ package final class Router: @unchecked Sendable {
 
     /// Puts the requests that were forwarded in this turn into the outbox.
     package func sendForwarded() {
+        assert(core.home.isCurrentOrIdle)
         let filled = proxies.takeFilled(core.leaders.leader(of:)) {
             core.cluster.connected[$0]?.featureLevel ?? 0 >= FeatureLevel.orderedWrites
         }
@@ -382,12 +392,14 @@ package final class Router: @unchecked Sendable {
     /// Holds back a client's new writes until the group has answered or sent back every write already forwarded for
     /// that client.
     package func expectRefusals(from group: GroupID) {
+        assert(core.home.isCurrentOrIdle)
         sendForwarded()
         proxies.expectRefusals(from: group)
     }
 
     /// Delivers a leader's replies to the waiting clients.
     package func receive(_ replies: ProxiedReplies, from node: NodeID) {
+        assert(core.home.isCurrentOrIdle)
         guard !replies.payload.isEmpty else {
             return proxies.noteSignOfLife(replies.id, until: newDeadline)
         }
@@ -497,6 +509,7 @@ package final class Router: @unchecked Sendable {
     ///
     /// Reads are retried. Writes fail with an unknown outcome, because they may have been applied.
     package func failProxies(to node: NodeID) {
+        assert(core.home.isCurrentOrIdle)
         for id in proxies.sent(to: node) { failProxied(id, because: "the connection to node \(node) was lost") }
         releaseFollowing()
         retryWaiting()
@@ -544,6 +557,7 @@ package final class Router: @unchecked Sendable {
     ///
     /// Retrying is safe, because none of the requests was delivered.
     package func takeBack(_ requests: ProxiedRequests) {
+        assert(core.home.isCurrentOrIdle)
         guard let batch = proxies.remove(requests.id), !failPositions(batch) else { return }
         batch.requests.bytes.withUnsafeBytes { bytes in
             for (item, origin) in zip(batch.requests.items, batch.origins) {
@@ -570,6 +584,7 @@ package final class Router: @unchecked Sendable {
 
     /// Records leader changes, so that new writes cannot overtake writes still pending at the former leaders.
     package func noteNewLeaders(of changed: [GroupID]) {
+        assert(core.home.isCurrentOrIdle)
         if core.cluster.routesByPlacement { sendForwarded() }
         for group in changed { proxies.leaderChanged(of: group, to: core.leaders.leader(of: group)) }
     }

@@ -47,6 +47,7 @@ package final class ScanCursors: @unchecked Sendable {
 
     /// Asks another node for the position of a cursor; the reply's tag is that node's id.
     package func ask(_ target: NodeID, forCursor cursor: UInt64, sink: any ReplySink) {
+        assert(core.home.isCurrentOrIdle)
         var batch = RequestBatch()
         ScanPositions.bytes(of: cursor).withUnsafeBytes { batch.get($0, tag: 0) }
         guard let item = batch.items.first else { return }
@@ -64,6 +65,7 @@ package final class ScanCursors: @unchecked Sendable {
 
     /// Answers another node's cursor lookups and roll calls.
     func serveScanPositions(_ batch: borrowing RequestBatch, to proxy: IncomingProxy) {
+        assert(core.home.isCurrentOrIdle)
         let items = batch.items
         batch.bytes.withUnsafeBytes { bytes in
             for item in items {

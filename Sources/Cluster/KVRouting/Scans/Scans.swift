@@ -82,6 +82,7 @@ package final class Scans: @unchecked Sendable {
         in slots: SlotSet?,
         completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     ) {
+        assert(core.home.isCurrentOrIdle)
         query(nil, censusPrefix: [], mayEstimate: true, .stale, in: slots) { completion($0.map(\.census)) }
     }
 
@@ -170,6 +171,7 @@ package final class Scans: @unchecked Sendable {
 
     /// Runs a query, skipping the shards that this node cannot serve now.
     package func readAvailableShards(_ query: ShardQuery, _ completion: @escaping FindingsCompletion) {
+        assert(core.home.isCurrentOrIdle)
         read(query, pinAvailableShards, completion)
     }
 
@@ -177,6 +179,7 @@ package final class Scans: @unchecked Sendable {
 
     /// Ends the queries whose workers wait for the disk, so that they are repeated at other nodes.
     package func releaseHungQueries() {
+        assert(core.home.isCurrentOrIdle)
         guard core.host.disk.failure == .readsHang,
             let error = core.groups.data.first(where: \.defersReads)?.diskError(.unavailable)
         else { return }
@@ -186,6 +189,7 @@ package final class Scans: @unchecked Sendable {
 
     /// Runs a job that needs no disk on a worker, or immediately if the disk may be blocking all workers.
     func compute(_ job: @escaping @Sendable () -> Void) {
+        assert(core.home.isCurrentOrIdle)
         if core.host.disk.failure == .readsHang { job() } else { core.environment.scanners.submit(job) }
     }
 

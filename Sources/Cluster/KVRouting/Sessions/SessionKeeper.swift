@@ -30,6 +30,7 @@ package final class SessionKeeper: @unchecked Sendable {
     package func timeUntilDue(at now: UInt64) -> UInt64 { max(now, core.groups.sessionActivity.firstDue) - now }
 
     package func tick(now: UInt64) {
+        assert(core.home.isCurrentOrIdle)
         let activity = core.groups.sessionActivity
         let limit =
             activity.firstDue > now ? 0 : max(1, Self.requestsMax / core.cluster.allShards.count) - inFlightCount

@@ -52,6 +52,7 @@ package final class Coordinator: @unchecked Sendable {
     package var isIdle: Bool { if case .idle = phase { waitingCount == 0 && calls.isIdle } else { false } }
 
     package func isRunning(_ id: RoundID) -> Bool {
+        assert(core.home.isCurrentOrIdle)
         guard case .running(let round) = phase else { return false }
         return round.id == id && !core.settings.plantedBugs.contains(.abortsWhileDeciding)
     }
@@ -79,6 +80,7 @@ package final class Coordinator: @unchecked Sendable {
     ///
     /// Returns false if a member is too old for transactions across groups.
     package func passOn(_ request: RoutedRequest, origin: Origin) -> Bool {
+        assert(core.home.isCurrentOrIdle)
         guard core.cluster.hasCoordinator else { return false }
         var batch = RequestBatch()
         batch.coordinate(request.bytes, like: request.item, tag: origin.tag)
@@ -172,6 +174,7 @@ package final class Coordinator: @unchecked Sendable {
     }
 
     package func tick(now: UInt64) {
+        assert(core.home.isCurrentOrIdle)
         if lastRound != nil, !isLeading { lastRound = nil }
         guard !isIdle else { return }
         calls.review()
@@ -212,6 +215,7 @@ package final class Coordinator: @unchecked Sendable {
 
     /// Starts the next round if jobs wait; called at the end of each turn, so that the turn's jobs share the round.
     package func advance() {
+        assert(core.home.isCurrentOrIdle)
         guard queue.count > 0 else { return }
         guard isLeading else { return giveBack() }
         guard case .idle = phase else { return }

@@ -48,6 +48,7 @@ package final class RoundCalls: @unchecked Sendable {
         repeatingUntil deadline: UInt64?,
         _ completion: @escaping (Answer) -> Void
     ) -> UInt64 {
+        assert(core.home.isCurrentOrIdle)
         let slot = Slot(rawValue: UInt16(core.cluster.shardMap.slots(of: shard).lowerBound))
         lastID += 1
         open[lastID] = Call(batch: command.batch(in: slot), shard: shard, deadline: deadline, completion: completion)
@@ -61,6 +62,7 @@ package final class RoundCalls: @unchecked Sendable {
     ///
     /// The former leader may never answer.
     func review() {
+        assert(core.home.isCurrentOrIdle)
         let now = core.clock.monotonicNanoseconds
         for id in open.keys.ordered() {
             guard let call = open[id], let deadline = call.deadline else { continue }
@@ -74,6 +76,7 @@ package final class RoundCalls: @unchecked Sendable {
 
     /// Ends all calls, because the node is closing.
     package func abandonAll() {
+        assert(core.home.isCurrentOrIdle)
         let error = ServiceError(.unknownOutcome, "the coordinator has stopped; the write may or may not take effect")
         while let id = open.keys.min() { end(id, .failure(error)) }
     }

@@ -74,6 +74,7 @@ final class TransactionRound: @unchecked Sendable {
     /// The timeout doubles, up to three times, for each round that the first job has already lost in this way. A round
     /// that transfers much data starts with a longer timeout.
     func review(patienceNanoseconds: UInt64, now: UInt64) {
+        assert(host.home.isCurrentOrIdle)
         if host.disk.failure == .readsHang, claimQueuedPass() { return end(.givenUp(silent: [])) }
         guard !open.isEmpty, let first = jobs.first else { return }
         let isLarge =
@@ -112,6 +113,7 @@ final class TransactionRound: @unchecked Sendable {
     // MARK: Passes
 
     func begin() {
+        assert(host.home.isCurrentOrIdle)
         guard let job = jobs.first, job.hasManyKeys else { return fetch() }
         onWorker { [work, keys = job.keys] in
             work.want(keys)

@@ -24,6 +24,7 @@ package final class ContactWatch: @unchecked Sendable {
     package var isCutOff: Bool { core.messages.isCutOff }
 
     package func followContact(_ now: UInt64) {
+        assert(core.home.isCurrentOrIdle)
         guard !core.lifecycle.isStopping else { return }
         func isLeaderless(_ group: GroupID) -> Bool {
             core.lifecycle.isRetired || core.leaders.reachableLeader(of: group) == nil

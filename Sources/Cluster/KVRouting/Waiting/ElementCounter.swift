@@ -63,6 +63,7 @@ final class ElementCounter: @unchecked Sendable {
 
     /// Calls `completion` on the home scheduler, with one count for each source.
     func count(_ sources: [BlockingRequest.Source], completion: @escaping Completion) {
+        assert(router.core.home.isCurrentOrIdle)
         // All sources of a command have the same kind of probe.
         guard sources.count >= Self.keysMin, let command = CollectionCommand(ofProbe: sources[0].probe),
             command == .llen || command == .zcard || command == .xready
@@ -83,6 +84,7 @@ final class ElementCounter: @unchecked Sendable {
 
     /// Routes probes as ordinary reads, and calls `completion` on the home scheduler.
     func read(_ probes: [[UInt8]], _ consistency: Consistency, completion: @escaping Completion) {
+        assert(router.core.home.isCurrentOrIdle)
         read(probes, consistency, notesIdleStreams: false, completion: completion)
     }
 

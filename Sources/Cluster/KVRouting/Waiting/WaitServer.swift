@@ -39,6 +39,7 @@ package final class WaitServer: @unchecked Sendable {
     }
 
     package func takeWait(_ order: WaitOrder, from node: NodeID, reply: @escaping CallCompletion) {
+        assert(core.home.isCurrentOrIdle)
         guard leadsKeys(of: order), !waitQueues.isOutdated(order) else {
             return reply(.success(WaitAnswer.elsewhere.encoded))
         }
@@ -52,6 +53,7 @@ package final class WaitServer: @unchecked Sendable {
     }
 
     package func withdrawWait(_ payload: [UInt8]) throws(DecodingError) {
+        assert(core.home.isCurrentOrIdle)
         let (group, claim) = try ByteReader.decode(payload) { reader throws(DecodingError) in
             (GroupID(try reader.readVarint(as: UInt32.self)), try ClaimStamp(&reader))
         }
@@ -61,6 +63,7 @@ package final class WaitServer: @unchecked Sendable {
     }
 
     package func wakeWaiters(after events: KeyEvents) {
+        assert(core.home.isCurrentOrIdle)
         guard !waitQueues.isEmpty else { return }
         changeWaits { queues in
             events.visit { event, key in
@@ -71,6 +74,7 @@ package final class WaitServer: @unchecked Sendable {
 
     /// Queues the waiting clients' pops directly after a push, so that the push and the pops are replicated together.
     package func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer, isAlone: Bool) {
+        assert(core.home.isCurrentOrIdle)
         guard let request = try? Request(bytes, from: .logged), case .collection(let write) = request.body,
             write.command == .lpush || write.command == .rpush || write.command == .zadd
         else { return }
@@ -81,6 +85,7 @@ package final class WaitServer: @unchecked Sendable {
 
     /// Notes that this node has begun or ceased to lead a group.
     package func waitersFollow(_ group: GroupReplica) {
+        assert(core.home.isCurrentOrIdle)
         if group.isLeader, group.id != .controller {
             gatheredAt = core.clock.monotonicNanoseconds + Self.gatheringNanoseconds
         }
@@ -91,6 +96,7 @@ package final class WaitServer: @unchecked Sendable {
     package func dismissMisplacedWaiters() { dismissWaiters { order, _ in !leadsKeys(of: order) } }
 
     package func dismissWaiters(where isDismissed: (WaitOrder, NodeID) -> Bool) {
+        assert(core.home.isCurrentOrIdle)
         let tickets = waitQueues.tickets(where: isDismissed)
         changeWaits { for ticket in tickets { $0.end(ticket, with: .elsewhere) } }
     }

@@ -65,6 +65,7 @@ package final class Waits: @unchecked Sendable {
     func giveUp(ifWaitingFor lost: Set<GroupID>) { for client in blockedClients { client.giveUp(ifWaitingFor: lost) } }
 
     package func abandonAll(because error: ServiceError) {
+        assert(core.home.isCurrentOrIdle)
         for client in blockedClients { client.abandon(because: error) }
     }
 

@@ -36,6 +36,7 @@ package final class ClockKeeper: @unchecked Sendable {
     }
 
     package func peerClock(_ node: NodeID, shows reading: ClockReading, roundTripNanoseconds: UInt64) {
+        assert(core.home.isCurrentOrIdle)
         clocks.note(
             node,
             shows: reading,
@@ -49,6 +50,7 @@ package final class ClockKeeper: @unchecked Sendable {
     ///
     /// Each node compares its own clock with those of the main site, so the majority never needs the standby.
     package func compareClocks() {
+        assert(core.home.isCurrentOrIdle)
         let members = core.cluster.members.filter { core.cluster.sites.isMain($0.key) || $0.key == core.settings.node }
         let now = core.clock.monotonicNanoseconds
         let awake = core.groups.roster.awake

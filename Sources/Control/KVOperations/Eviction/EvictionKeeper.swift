@@ -43,6 +43,7 @@ package final class EvictionKeeper: @unchecked Sendable {
     var status: EvictionStatus { published.withLock { $0.status } }
 
     func observe(_ observer: @escaping @Sendable (EvictionStatus) -> Void) {
+        assert(core.home.isCurrentOrIdle)
         published.withLock { $0.observers.append(observer) }
         observer(status)
     }
@@ -56,6 +57,7 @@ package final class EvictionKeeper: @unchecked Sendable {
 
     /// Enforces the rules and reports the sizes; call it several times a second, and when group 0's state changes.
     package func pursueRules(in visited: [GroupReplica]? = nil) {
+        assert(core.home.isCurrentOrIdle)
         guard setting.generation > 0 else { return }
         let accesses = core.storage.shared.accesses
         core.storage.shared.savesSpace = setting.rules.all.contains { $0.rule.policy.evicts && $0.rule.bytesMax > 0 }
@@ -71,6 +73,7 @@ package final class EvictionKeeper: @unchecked Sendable {
 
     /// Tells the protocol servers about the rules and the sizes.
     package func publish() {
+        assert(core.home.isCurrentOrIdle)
         var status = EvictionStatus()
         status.rules = setting.rules
         if totals.generation == setting.generation, core.clock.monotonicNanoseconds < confirmedUntil {
@@ -86,6 +89,7 @@ package final class EvictionKeeper: @unchecked Sendable {
 
     /// Implements `EvictionService.boundSize`.
     func boundSize(on host: GroupHost, completion: @escaping @Sendable (UInt64?) -> Void) {
+        assert(core.home.isCurrentOrIdle)
         let (home, scanners) = (host.home, host.scanners)
         ParallelBarriers.wait(for: core.groups.data, nanoseconds: Self.confirmationNanoseconds, on: home) {
             [self] _, error in
@@ -143,6 +147,7 @@ package final class EvictionKeeper: @unchecked Sendable {
 
     /// Answers a node's report, once a majority has confirmed that this node still leads group 0.
     package func answer(_ report: SizeReport, from node: NodeID, reply: @escaping CallCompletion) {
+        assert(core.home.isCurrentOrIdle)
         guard let group = core.groups[.controller], group.isLeader else {
             return reply(
                 .failure(ServiceError(.notLeader, "node \(core.settings.node) does not lead group 0; try again"))

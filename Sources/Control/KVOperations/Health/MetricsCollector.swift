@@ -46,6 +46,7 @@ package final class MetricsCollector: @unchecked Sendable {
     private var skips = 0
 
     package func takeIsDue() -> Bool {
+        assert(core.home.isCurrentOrIdle)
         let isDue = skips >= min(core.groups.sorted.count(where: \.isIdle) / Self.sleepersPerSkip, Self.skipsMax)
         skips = isDue ? 0 : skips + 1
         return isDue

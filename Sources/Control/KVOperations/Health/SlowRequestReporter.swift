@@ -35,6 +35,7 @@ package final class SlowRequestReporter: @unchecked Sendable {
 
     /// Logs the slowest requests since the previous call.
     package func logSlowRequests() {
+        assert(core.home.isCurrentOrIdle)
         let fresh = core.host.timings.slow.after(core.health.lastSlowID)
         let (picked, omittedCount) = core.health.pickSlowest(of: fresh)
         for (index, request) in picked.enumerated() {

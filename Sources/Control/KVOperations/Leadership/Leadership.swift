@@ -29,6 +29,7 @@ package final class Leadership: @unchecked Sendable {
 
     /// Makes this node's transfers favor the preferred zones and avoid the standby; called when group 0 changes.
     package func followZoneRoles() {
+        assert(core.home.isCurrentOrIdle)
         core.host.leaderRanks = core.controller.state.leaderRanks
         // The operator's latest order wins, so new roles end the earlier choices of leaders.
         if zoneRoles != core.controller.state.zoneRoles { reports.forgetLeadersChosenByHand() }
@@ -197,6 +198,7 @@ package final class Leadership: @unchecked Sendable {
     /// A lagging target would stall writes. A target with a full disk or a wrong clock would have to give up leadership
     /// again.
     package func handOverIfFit(_ request: LeadershipRequest) {
+        assert(core.home.isCurrentOrIdle)
         let target = request.target
         let isWanted =
             request.viewIndex == 0
@@ -212,6 +214,7 @@ package final class Leadership: @unchecked Sendable {
 
     /// Hands a group's leadership to the voter on a node.
     func handOver(_ group: GroupReplica, to node: NodeID) {
+        assert(core.home.isCurrentOrIdle)
         do throws(ServiceError) {
             try group.transferLeadership(to: node)
             core.log.info("handing leadership over", metadata: ["group": "\(group.id)", "to": "\(node)"])

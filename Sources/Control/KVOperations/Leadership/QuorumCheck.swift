@@ -26,6 +26,7 @@ final class QuorumCheck: @unchecked Sendable {
 
     /// Probes each connected peer that has not been probed yet, and returns the peers that have not answered.
     func poll(_ call: RollCall) -> Set<NodeID> {
+        assert(core.home.isCurrentOrIdle)
         if core.settings.plantedBugs.contains(.skipsRollCall) { return [] }
         let silent = core.cluster.connected.keys.filter { !call.hasAnswer(from: $0) }
         for node in silent.ordered() where call.beginAsking(node) {
@@ -43,6 +44,7 @@ final class QuorumCheck: @unchecked Sendable {
         until passes: @escaping @Sendable (_ silent: Set<NodeID>) -> Bool,
         then completion: @escaping @Sendable (_ silent: Set<NodeID>) -> Void
     ) {
+        assert(core.home.isCurrentOrIdle)
         let call = RollCall()
         core.lifecycle.wait(until: core.clock.monotonicNanoseconds + Self.checkNanosecondsMax) { [self] in
             let silent = poll(call)
@@ -59,6 +61,7 @@ final class QuorumCheck: @unchecked Sendable {
     ///
     /// Returns nil if every group would keep its majority.
     func quorumLoss(without node: NodeID, isRemoval: Bool, silent: Set<NodeID>) -> String? {
+        assert(core.home.isCurrentOrIdle)
         let state = core.controller.state
         for id in core.cluster.isPlaced ? state.groups.keys.ordered() : core.groups.sorted.map(\.id) {
             let holders = state.voterNodes(of: id)

@@ -18,6 +18,7 @@ package final class ClusterFounder: @unchecked Sendable {
 
     /// As leader of group 0, proposes the cluster's initial state.
     package func initializeController() {
+        assert(core.home.isCurrentOrIdle)
         guard core.controller.state.cluster == nil, let group = core.groups[.controller], group.isLeader,
             !group.hasControlInFlight
         else {

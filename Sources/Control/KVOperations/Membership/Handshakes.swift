@@ -33,6 +33,7 @@ package final class Handshakes: @unchecked Sendable {
     }
 
     package func admit(_ hello: PeerHello, completion: @escaping @Sendable (PeerVerdict) -> Void) {
+        assert(core.home.isCurrentOrIdle)
         let verdict = verdict(on: hello)
         // If a node has no replica yet, its incarnation need not be stored here. Such a node cannot vote, and group 0
         // records the incarnation before assigning the node a replica.
@@ -76,6 +77,7 @@ package final class Handshakes: @unchecked Sendable {
     ///
     /// If placement is on, no transfer is needed, because other members send the peer an `Introduction`.
     package func peerRefuses(_ node: NodeID, reason: String) {
+        assert(core.home.isCurrentOrIdle)
         core.peers.noteRefusal(by: node, reason: reason)
         guard !core.cluster.isPlaced, let control = core.groups[.controller], control.isLeader, !control.isTransferring,
             let elder = control.eldestVoter(where: {
@@ -95,6 +97,7 @@ package final class Handshakes: @unchecked Sendable {
     /// If this node leads group 0, it also records the joining node's incarnation, which causes replicas to be assigned
     /// to that node.
     package func join(_ hello: PeerHello, completion: @escaping @Sendable (JoinAnswer) -> Void) {
+        assert(core.home.isCurrentOrIdle)
         completion(answer(to: hello))
     }
 

@@ -56,6 +56,7 @@ final class MemberList: @unchecked Sendable {
         _ node: ControllerState.Node,
         _ replicas: [ClusterMembers.Replica]
     ) -> ClusterMembers.State {
+        assert(core.home.isCurrentOrIdle)
         if node.isLeaving { return .leaving }
         if core.cluster.isAwaited(id) { return .awaited }
         // A replacement is not finished until the old node has left.
@@ -110,6 +111,7 @@ final class MemberList: @unchecked Sendable {
     ///
     /// It also counts as disconnected if the connected host has the member's id but a different data directory.
     func isAway(_ id: NodeID) -> Bool {
+        assert(core.home.isCurrentOrIdle)
         guard id != core.settings.node else { return false }
         return core.controller.state.nodes[id].map {
             $0.incarnation == nil || core.cluster.connected[id]?.incarnation != $0.incarnation
@@ -119,6 +121,7 @@ final class MemberList: @unchecked Sendable {
 
     /// Whether a host is asking to join with this member's id, but with a different data directory than the member had.
     func hasNewIncarnation(_ id: NodeID) -> Bool {
+        assert(core.home.isCurrentOrIdle)
         let known = core.controller.state.nodes[id]?.incarnation
         return core.peers.unknownCallers.hasOtherIncarnation(of: id, than: known, now: core.clock.monotonicNanoseconds)
     }
@@ -136,6 +139,7 @@ final class MemberList: @unchecked Sendable {
     /// If placement is on, automatic moves are not a reason to refuse. Group 0 then prevents conflicts between shard
     /// moves and replica changes itself. The change of a standby node affects no majority, so it runs next to any other.
     func refusalOfConcurrentChange(besides node: NodeID?) -> ServiceError? {
+        assert(core.home.isCurrentOrIdle)
         let state = core.controller.state
         func isOnlyStandby(_ id: NodeID) -> Bool {
             let holder = state.nodes[id]?.replaces ?? id

@@ -27,6 +27,7 @@ package final class Membership: @unchecked Sendable {
 
     /// Keeps connections to the members and to the nodes listed in an `Introduction`, and closes all others.
     package func syncPeers() {
+        assert(core.home.isCurrentOrIdle)
         let state = core.controller.state
         guard let transport = core.outbox.transport, state.cluster != nil, !core.lifecycle.isRemoved,
             !core.lifecycle.isStopping
@@ -85,6 +86,7 @@ package final class Membership: @unchecked Sendable {
     ///
     /// Two processes with the same identity could vote twice in one term, and so elect two leaders.
     package func peerSaysDuplicate(_ node: NodeID, reason: String) {
+        assert(core.home.isCurrentOrIdle)
         guard !core.lifecycle.isCopy, !core.lifecycle.isRemoved, !core.lifecycle.isStopping else { return }
         core.lifecycle.participation.markCopy()
         let text = "node \(node) says: \(reason)"
@@ -95,6 +97,7 @@ package final class Membership: @unchecked Sendable {
     }
 
     package func peerSaysRemoved(_ node: NodeID, reason: String) {
+        assert(core.home.isCurrentOrIdle)
         becomeRemoved("node \(node) says: \(reason)")
     }
 
@@ -103,6 +106,7 @@ package final class Membership: @unchecked Sendable {
     /// If the node later loses its data, every member will notice, so it cannot vote with an empty log. See
     /// docs/design/core.md, "Identity and membership".
     package func formIfComplete() {
+        assert(core.home.isCurrentOrIdle)
         guard !core.lifecycle.isFormed else { return }
         let missing = core.cluster.unmetFounders
         guard missing.isEmpty || core.settings.plantedBugs.contains(.wipedVoter) else {
@@ -135,6 +139,7 @@ package final class Membership: @unchecked Sendable {
 
     /// Sends an `Introduction` to a newly connected `peer`, or to all peers if its list has changed.
     package func introduceMembers(to peer: NodeID? = nil) {
+        assert(core.home.isCurrentOrIdle)
         guard core.cluster.isPlaced else { return }
         let introduction = Introduction(core.controller.state, viewIndex: core.controller.appliedIndex)
         let isNews = introduction.members != core.peers.sentIntroduction.members
@@ -146,6 +151,7 @@ package final class Membership: @unchecked Sendable {
 
     /// Connects to the nodes listed in `introduction`, unless this node's own information is at least as new.
     package func meet(_ introduction: Introduction) {
+        assert(core.home.isCurrentOrIdle)
         guard introduction.viewIndex > max(core.controller.appliedIndex, core.peers.receivedIntroduction.viewIndex),
             !core.lifecycle.isStopping, !core.lifecycle.participation.isExcluded
         else { return }
@@ -190,6 +196,7 @@ package final class Membership: @unchecked Sendable {
 
     /// At startup, stops serving if an earlier process recorded that this node was superseded.
     package func resumeSuperseded() {
+        assert(core.home.isCurrentOrIdle)
         guard core.environment.fileSystem.exists(core.settings.supersededPath) else { return }
         becomeSuperseded("\(core.settings.supersededPath) names the recovered cluster")
     }

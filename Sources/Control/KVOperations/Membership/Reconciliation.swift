@@ -35,6 +35,7 @@ package final class Reconciliation: @unchecked Sendable {
 
     /// Takes the next membership step in each group that this node leads; `visited`, if given, limits the groups.
     package func pursueMembership(in visited: [GroupReplica]? = nil) {
+        assert(core.home.isCurrentOrIdle)
         guard core.controller.state.cluster != nil, core.lifecycle.isFormed, !core.lifecycle.isStopping else { return }
         if core.host.answers.hasMessages { askToDelayRemoval() }
         // Without a working replica of group 0, this node does not know the desired state.
@@ -61,6 +62,7 @@ package final class Reconciliation: @unchecked Sendable {
     }
 
     package func delayRemoval(of node: NodeID, notice: [UInt8]) {
+        assert(core.home.isCurrentOrIdle)
         removalDelays.noticeArrived(
             from: node,
             at: core.clock.monotonicNanoseconds,

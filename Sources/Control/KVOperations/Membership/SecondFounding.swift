@@ -41,6 +41,7 @@ package final class SecondFounding: @unchecked Sendable {
 
     /// Resumes the stored state; call it before the first tick or message.
     package func start() {
+        assert(core.home.isCurrentOrIdle)
         isAccepted = core.environment.fileSystem.exists(acceptancePath)
         guard isPossible, core.environment.fileSystem.exists(markerPath) else { return }
         stop("\(markerPath) names a node that knows this one with other data")
@@ -48,6 +49,7 @@ package final class SecondFounding: @unchecked Sendable {
 
     /// Dials a node that has this cluster's id but is not a member, because only the accepting side gives its verdict.
     package func meet(_ hello: PeerHello) {
+        assert(core.home.isCurrentOrIdle)
         guard isPossible, !isAsking, hello.cluster == core.identity.cluster, !hello.isBlank,
             core.cluster.members[hello.node] == nil, let transport = core.outbox.transport,
             !transport.peers.contains(hello.node), let address = hello.addresses["peer"] ?? guessedAddress(of: hello)
@@ -73,6 +75,7 @@ package final class SecondFounding: @unchecked Sendable {
     }
 
     package func peerRefuses(_ node: NodeID, reason: String) {
+        assert(core.home.isCurrentOrIdle)
         let prefix = Admission.Refusal.lostDataPrefix(of: core.settings.node, core.identity.incarnation, knownTo: node)
         guard isPossible, core.cluster.members[node] == nil, reason.hasPrefix(prefix) else { return }
         stopDurably("node \(node) has this cluster's id, but knows node \(core.settings.node) with other data")
@@ -80,6 +83,7 @@ package final class SecondFounding: @unchecked Sendable {
 
     /// Stops if a node that this cluster has never had was recovered from a cluster with the same id.
     package func peerIsInOtherCluster(_ hello: PeerHello) {
+        assert(core.home.isCurrentOrIdle)
         let state = core.controller.state
         // A replica of group 0 that is behind may only have missed that node's joining.
         guard isPossible, hello.cluster.descends(from: core.identity.cluster), !hello.isBlank, state.cluster != nil,

@@ -125,6 +125,7 @@ package final class Overview: @unchecked Sendable {
     }
 
     package func makeSummary(version: UInt8 = NodeSummary.version) -> NodeSummary {
+        assert(core.home.isCurrentOrIdle)
         var summary = NodeSummary()
         (summary.softwareVersion, summary.zone, summary.isReady) = (
             core.settings.softwareVersion, core.settings.zone, readinessWatch.isReady

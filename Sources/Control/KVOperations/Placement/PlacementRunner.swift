@@ -71,6 +71,7 @@ package final class PlacementRunner: @unchecked Sendable {
 
     /// Runs the placement driver if its next run is due; called every few ticks.
     package func drivePlacement(now: UInt64) {
+        assert(core.home.isCurrentOrIdle)
         reports.noteMultiSlotRequests(now: now)
         guard core.cluster.isPlaced, let control = core.groups[.controller] else { return }
         let term = control.isLeader ? control.term : nil
@@ -153,6 +154,7 @@ package final class PlacementRunner: @unchecked Sendable {
 
     /// Answers another node's request for the placement status; fails unless this node leads group 0.
     package func describePlacement(reply: @escaping CallCompletion) {
+        assert(core.home.isCurrentOrIdle)
         reports.collectReports { [self] in
             guard core.groups[.controller]?.hasAppliedItsTerm == true, core.controller.state.cluster != nil else {
                 return reply(.failure(ServiceError(.notLeader, "node \(core.settings.node) does not lead group 0")))
@@ -199,6 +201,7 @@ package final class PlacementRunner: @unchecked Sendable {
     }
 
     package func placementPlan(completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void) {
+        assert(core.home.isCurrentOrIdle)
         withFreshReports(completion) { [self] _ in forecast(situation, after: [], completion) }
     }
 
@@ -207,6 +210,7 @@ package final class PlacementRunner: @unchecked Sendable {
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
     ) {
+        assert(core.home.isCurrentOrIdle)
         guard case .zones(.switchSites) = change else { return order(change, isDryRun: isDryRun, completion) }
         withFreshReports(completion) { [self] _ throws(ServiceError) in
             let before = situation

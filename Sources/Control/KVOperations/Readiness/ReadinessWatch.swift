@@ -63,6 +63,7 @@ package final class ReadinessWatch: @unchecked Sendable {
 
     /// Checks whether this node has fallen behind its groups' leaders, or has caught up again.
     package func followReadiness(_ now: UInt64) {
+        assert(core.home.isCurrentOrIdle)
         let isCutOff = readiness.note(
             isLeaderless: core.groups.roster.awake.contains(where: core.cluster.isLeaderless),
             at: now
@@ -79,6 +80,7 @@ package final class ReadinessWatch: @unchecked Sendable {
 
     /// Checks the disks; after a failure, the node must catch up before it is ready again.
     package func followDisks(of replicas: [GroupReplica], at now: UInt64) {
+        assert(core.home.isCurrentOrIdle)
         core.host.checkDisks(of: replicas, at: now)
         guard core.host.disk.failure != diskFailure else { return }
         diskFailure = core.host.disk.failure
@@ -92,6 +94,7 @@ package final class ReadinessWatch: @unchecked Sendable {
 
     /// Marks the node as not ready until it has confirmed that its data is current.
     package func loseTouch(_ reason: String) {
+        assert(core.home.isCurrentOrIdle)
         guard readiness.loseTouch(), !core.lifecycle.isStopping, !core.lifecycle.participation.isRetired else { return }
         core.log.notice("not ready until this node has caught up", metadata: ["reason": "\(reason)"])
     }

@@ -107,6 +107,7 @@ package final class GroupRecoverer: @unchecked Sendable {
 
     /// Describes the local replica in reply to `askSurvivors`; the reply is empty if there is no such replica.
     package func describeSurvivor(_ question: [UInt8]) throws(DecodingError) -> [UInt8] {
+        assert(core.home.isCurrentOrIdle)
         let id = try ByteReader.decode(question) { (reader) throws(DecodingError) in
             GroupID(try reader.readVarint(as: UInt32.self))
         }

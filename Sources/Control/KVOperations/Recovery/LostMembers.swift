@@ -28,6 +28,7 @@ final class LostMembers: @unchecked Sendable {
     ///
     /// The recovery does not depend on the file, so the job ignores a failure.
     func storing(lostIn plan: RecoveryPlan) -> @Sendable () -> Void {
+        assert(core.home.isCurrentOrIdle)
         let lost = core.cluster.members.filter { !plan.survivors.contains($0.key) }.ordered { $0.key < $1.key }
         let end = core.host.clock.wallMilliseconds + Self.lifetimeMilliseconds
         let text = lost.map { "\($0.key) \($0.value) \(end)\n" }.joined()
@@ -37,6 +38,7 @@ final class LostMembers: @unchecked Sendable {
     }
 
     func start() {
+        assert(core.home.isCurrentOrIdle)
         guard core.environment.fileSystem.exists(path), let bytes = try? core.environment.fileSystem.readAll(path)
         else {
             return

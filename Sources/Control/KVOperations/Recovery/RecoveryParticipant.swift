@@ -48,6 +48,7 @@ package final class RecoveryParticipant: @unchecked Sendable {
 
     /// Resumes the stored record; call it at the start, before the first tick or message.
     package func start() {
+        assert(core.home.isCurrentOrIdle)
         lostMembers.start()
         guard !record.isEmpty, record.isCommitted || !core.settings.plantedBugs.contains(.followsOldLeaderAgain) else {
             return
@@ -59,6 +60,7 @@ package final class RecoveryParticipant: @unchecked Sendable {
     ///
     /// Until then, their leaders would follow the moves and memberships of the old cluster.
     package func noteControllerChange() {
+        assert(core.home.isCurrentOrIdle)
         guard record.isArriving, !record.isCommitted, core.controller.appliedIndex >= record.awaitedIndex else {
             return
         }
@@ -74,6 +76,7 @@ package final class RecoveryParticipant: @unchecked Sendable {
     ///
     /// The peer proves that the plan was committed, whatever this node has promised since.
     package func joins(clusterOf hello: PeerHello) -> Bool {
+        assert(core.home.isCurrentOrIdle)
         guard record.plan?.cluster == hello.cluster, !core.lifecycle.participation.isExcluded else { return false }
         var next = record
         // If the write fails, the peer's next attempt to connect repeats it.
@@ -84,6 +87,7 @@ package final class RecoveryParticipant: @unchecked Sendable {
     // MARK: The coordinator's calls
 
     package func survey(_ question: [UInt8], reply: @escaping CallCompletion) {
+        assert(core.home.isCurrentOrIdle)
         // A replica that was being created when the fence arrived is not fenced yet.
         if core.lifecycle.isRecovering { fenceReplicas() }
         var shown = record
@@ -92,6 +96,7 @@ package final class RecoveryParticipant: @unchecked Sendable {
     }
 
     package func obey(_ order: RecoveryOrder, reply: @escaping CallCompletion) throws {
+        assert(core.home.isCurrentOrIdle)
         if core.lifecycle.participation.isExcluded, let retirement = core.lifecycle.retirement { throw retirement }
         let next = try record.obeying(order)
         if case .prepare(let plan) = order {

@@ -26,6 +26,7 @@ final class Surveyor: @unchecked Sendable {
     }
 
     func survey(with record: RecoveryRecord, listsCopies: Bool, completion: @escaping Completion<NodeSurvey>) {
+        assert(core.home.isCurrentOrIdle)
         var survey = NodeSurvey(node: core.settings.node, incarnation: core.identity.incarnation, record: record)
         survey.connected = core.cluster.connected.keys.ordered()
         survey.isBusy =
@@ -46,6 +47,7 @@ final class Surveyor: @unchecked Sendable {
 
     /// Turns the copies that a survey lists into kept tablets, which outlast the replicas.
     func keepCopies(completion: @escaping @Sendable (_ areKept: Bool) -> Void) {
+        assert(core.home.isCurrentOrIdle)
         kept.keep(standbyTablets, completion: completion)
     }
 
@@ -57,6 +59,7 @@ final class Surveyor: @unchecked Sendable {
 
     /// Computes the state of group 0 after its log through `end`.
     func loggedState(through end: LogIndex, completion: @escaping Completion<ControllerState>) {
+        assert(core.home.isCurrentOrIdle)
         let first = max(core.controller.appliedIndex + 1, core.groups[.controller]?.firstIndex ?? 1)
         fold(.controller, from: first, through: end, core.controller.state, { $0.apply(logged: $1) }, completion)
     }

@@ -22,6 +22,7 @@ package final class Takeovers: @unchecked Sendable {
     }
 
     package func startWatchingRecoveries() {
+        assert(core.home.isCurrentOrIdle)
         // This closure tells whether a group's Raft configuration contains every replica that a recovery could choose.
         // A recovery may choose any replica that group 0 lists. If the local copy of group 0's state is older than the
         // configuration, the list may be incomplete, so the closure returns false.
@@ -34,6 +35,7 @@ package final class Takeovers: @unchecked Sendable {
 
     /// Reads the recoveries from the state of group 0; called at the start and after each change of that state.
     package func noteRecoveries() {
+        assert(core.home.isCurrentOrIdle)
         let state = core.controller.state
         core.host.viewLease.isRequired = state.mayRecoverGroups
         for (id, firstNew) in state.recoveries where pendingTakeovers[id]?.firstNewReplica != firstNew {

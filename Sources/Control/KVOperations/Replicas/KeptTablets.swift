@@ -49,6 +49,7 @@ final class KeptTablets: @unchecked Sendable {
 
     /// Returns whether all the tablets are kept, and otherwise starts to keep them.
     func hasKept(_ tablets: [HostedTablet]) -> Bool {
+        assert(core.home.isCurrentOrIdle)
         var hasAll = true
         for hosted in tablets where neededAt[TabletCopy(hosted)] == nil {
             hasAll = false
@@ -62,6 +63,7 @@ final class KeptTablets: @unchecked Sendable {
 
     /// Keeps tablets that no longer change, and calls `completion` with whether that has succeeded.
     func keep(_ tablets: [HostedTablet], completion: @escaping @Sendable (Bool) -> Void) {
+        assert(core.home.isCurrentOrIdle)
         if hasKept(tablets) { return completion(true) }
         guard let awaited = tablets.map(TabletCopy.init).first(where: { changing[$0] != nil }) else {
             return completion(false)

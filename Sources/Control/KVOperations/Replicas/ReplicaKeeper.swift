@@ -32,6 +32,7 @@ package final class ReplicaKeeper: @unchecked Sendable {
 
     /// Creates a `GroupReplica` for each of the given groups.
     package func adopt(_ opened: [OpenedGroup]) {
+        assert(core.home.isCurrentOrIdle)
         guard let observer else { return }
         for group in opened {
             let replica = GroupReplica(
@@ -151,6 +152,7 @@ package final class ReplicaKeeper: @unchecked Sendable {
     ///
     /// It is called periodically.
     package func continueDeletions() {
+        assert(core.home.isCurrentOrIdle)
         for id in deletions.keys.ordered() { continueDeletion(of: id) }
     }
 

@@ -39,6 +39,7 @@ package final class ShardMover: @unchecked Sendable {
 
     /// Takes the next step of each move; called on every tick, and cheap if nothing moves.
     package func pursueMoves(isTimeToLook: Bool) {
+        assert(core.home.isCurrentOrIdle)
         if isTimeToLook {
             replicaKeeper.syncGroups()
             if core.host.applyGate == nil { kept.remove(neededBefore: .max) }
@@ -165,6 +166,7 @@ package final class ShardMover: @unchecked Sendable {
     }
 
     package func source(of shard: ShardID, _ epoch: Epoch, in group: GroupID) -> ShardSource {
+        assert(core.home.isCurrentOrIdle)
         if group == .controller { return remains(of: shard, epoch) }
         let isSettled = core.controller.state.isSettled(shard, epoch)
         let pending: ShardSource = isSettled ? .late : .awaited
@@ -205,6 +207,7 @@ package final class ShardMover: @unchecked Sendable {
     }
 
     package func taking(_ shard: ShardID, _ epoch: Epoch, by group: GroupID) -> ShardTaking {
+        assert(core.home.isCurrentOrIdle)
         // The target group may not be open on this node yet.
         guard let next = core.groups[group] else { return isElsewhere(group) ? .settled : .awaited }
         if next.isTakingOver { return .underWay }

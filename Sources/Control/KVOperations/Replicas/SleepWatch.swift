@@ -44,6 +44,7 @@ package final class SleepWatch: @unchecked Sendable {
     ///
     /// Call it after the groups' ticks, so that a replica that wakes gets no ticks for the time that it slept.
     package func tick(_ count: Int, now: UInt64) {
+        assert(core.home.isCurrentOrIdle)
         guard let control = core.groups[.controller] else { return }
         let isWorthwhile =
             core.cluster.servingGroups.count >= core.settings.sleepingGroupsMin
@@ -60,6 +61,7 @@ package final class SleepWatch: @unchecked Sendable {
     }
 
     package func suspect(_ node: NodeID) {
+        assert(core.home.isCurrentOrIdle)
         for group in core.groups.sorted { group.suspect(node) }
     }
 

@@ -39,12 +39,14 @@ package final class Reports: @unchecked Sendable {
 
     /// The newest report about a group; nil if no leader has reported lately.
     func report(of id: GroupID) -> GroupReport? {
+        assert(core.home.isCurrentOrIdle)
         if let group = core.groups[id], group.isLeader { return report(asLeaderOf: group) }
         return rounds.observations(now: core.clock.monotonicNanoseconds).groups[id]
     }
 
     /// Collects new reports if placement is on, and then calls `completion`.
     func refreshReports(then completion: @escaping @Sendable () -> Void) {
+        assert(core.home.isCurrentOrIdle)
         if core.cluster.isPlaced { collectReports(then: completion) } else { completion() }
     }
 
@@ -52,6 +54,7 @@ package final class Reports: @unchecked Sendable {
     ///
     /// The standby's reports may be those of the previous round.
     func collectReports(then completion: @escaping @Sendable () -> Void) {
+        assert(core.home.isCurrentOrIdle)
         // A full queue means that reports are being collected continuously. The latest reports are then recent enough,
         // so call `completion` without waiting.
         guard rounds.enqueue(completion) else { return completion() }
@@ -105,6 +108,7 @@ package final class Reports: @unchecked Sendable {
 
     /// Why the latest reports forbid splitting a shard, with the remedy; nil if they allow it.
     func refusalOfSplit(_ shard: ShardID) -> String? {
+        assert(core.home.isCurrentOrIdle)
         let latest = observations(now: core.clock.monotonicNanoseconds)
         return Situation(state: core.controller.state, observations: latest, settings: placementSettings)
             .refusalOfSplit(
@@ -118,6 +122,7 @@ package final class Reports: @unchecked Sendable {
     var usedBytes: UInt64 { core.groups.sorted.reduce(0) { shardBytes(of: $1).values.reduce($0, +) } }
 
     package func makeReport() -> NodeReport {
+        assert(core.home.isCurrentOrIdle)
         let now = core.clock.monotonicNanoseconds
         noteMultiSlotRequests(now: now)
         var report = NodeReport()
@@ -205,6 +210,7 @@ package final class Reports: @unchecked Sendable {
     ///
     /// Doing this periodically saves each request from reading the clock.
     func noteMultiSlotRequests(now: UInt64) {
+        assert(core.home.isCurrentOrIdle)
         let count = router.multiSlotRequests.values.reduce(0, +)
         if count > multiSlot?.count ?? 0 { multiSlot = (count, now) }
     }

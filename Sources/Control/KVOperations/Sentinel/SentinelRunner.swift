@@ -63,11 +63,13 @@ package final class SentinelRunner: SentinelService, @unchecked Sendable {
     }
 
     package func receive(_ notice: SentinelNotice, from node: NodeID) {
+        assert(core.home.isCurrentOrIdle)
         if notice.hasClients { hasClients = true }
         if choice.hear(notice, from: node, now: core.clock.monotonicNanoseconds) { updateSoon() }
     }
 
     package func peerDisconnected(_ node: NodeID) {
+        assert(core.home.isCurrentOrIdle)
         choice.forget(node)
         updateSoon()
     }

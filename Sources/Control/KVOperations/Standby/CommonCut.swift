@@ -35,6 +35,7 @@ final class CommonCut: @unchecked Sendable {
     ///
     /// The replicas announce that they will apply the same entries after a crash, so they must find this horizon again.
     func advance() {
+        assert(core.home.isCurrentOrIdle)
         if let givenUpAt, store.ledger.storedAskedAt > givenUpAt { self.givenUpAt = nil }
         guard isPending, !exchange(&isSaving, with: true) else { return }
         store.save { [self, horizon = store.record.horizon] in
@@ -45,6 +46,7 @@ final class CommonCut: @unchecked Sendable {
     }
 
     func giveUp(because cause: String) {
+        assert(core.home.isCurrentOrIdle)
         guard !exchange(&isGivingUp, with: true) else { return }
         let reason = "node \(core.settings.node) has given up the common cut of the groups, because \(cause)"
         core.log.warning("the standby is not consistent until it has caught up", metadata: ["reason": "\(reason)"])

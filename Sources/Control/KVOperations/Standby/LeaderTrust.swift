@@ -27,12 +27,14 @@ final class LeaderTrust: @unchecked Sendable {
     init(_ core: NodeCore, _ store: LedgerStore) { (self.core, self.store) = (core, store) }
 
     func peerDisconnected(_ node: NodeID) {
+        assert(core.home.isCurrentOrIdle)
         standings[node] = nil
         disconnections[node, default: 0] += 1
     }
 
     /// Whether the replica may take a leader's messages from the node; asks the node if necessary.
     func trusts(_ node: NodeID, toLead group: GroupReplica) -> Bool {
+        assert(core.home.isCurrentOrIdle)
         let (now, hasConflict) = (core.clock.monotonicNanoseconds, store.record.conflicts[group.id] != nil)
         switch standings[node]?[group.id] {
         case .trusted where !hasConflict: return true
@@ -53,6 +55,7 @@ final class LeaderTrust: @unchecked Sendable {
     ///
     /// The main site may have lost entries and replaced the replica while this node was down.
     func isContinued(_ group: GroupReplica) -> Bool {
+        assert(core.home.isCurrentOrIdle)
         let state = core.controller.state
         guard state.groups[group.id] != nil, group.hasSoundData, !state.hasGivenUp(group.replica, of: group.id) else {
             return true

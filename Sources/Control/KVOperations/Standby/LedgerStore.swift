@@ -57,12 +57,14 @@ final class LedgerStore: @unchecked Sendable {
 
     /// Records a doubt, and calls `completion` once it is durable.
     func doubt(_ reason: String, then completion: @escaping @Sendable () -> Void) {
+        assert(home.isCurrentOrIdle)
         ledger.doubt(reason, at: clock.monotonicNanoseconds)
         save(then: completion)
     }
 
     /// Writes the record, and retries until that succeeds or the node stops.
     func save(then completion: @escaping @Sendable () -> Void) {
+        assert(home.isCurrentOrIdle)
         write { [self] in
             guard hasFailed else { return completion() }
             _ = home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in save(then: completion) }
@@ -71,6 +73,7 @@ final class LedgerStore: @unchecked Sendable {
 
     /// Writes the record if it has changed; a new recovery point or horizon alone may wait.
     func saveIfDue() {
+        assert(home.isCurrentOrIdle)
         guard writeCount == 0 else { return }
         var saved = file.state
         // A point that has stopped advancing may be the last one, because the main site is lost.

@@ -56,6 +56,7 @@ final class StandbyFollower: @unchecked Sendable {
 
     /// Announces what the replicas have applied in this turn.
     func endTurn() {
+        assert(core.home.isCurrentOrIdle)
         var news: [ProgressNotice.Replica] = []
         for group in core.groups.roster.listed where enlist(group) && gate.observe(group) {
             news.append(gate.news(of: group))
@@ -84,6 +85,7 @@ final class StandbyFollower: @unchecked Sendable {
 
     /// Moves the horizon past all entries that this node has received.
     func keepLaterWrites() {
+        assert(core.home.isCurrentOrIdle)
         store.ledger.raiseHorizon(to: loggedTime)
         gate.cut.advance()
     }
@@ -103,6 +105,7 @@ final class StandbyFollower: @unchecked Sendable {
 
     /// Looks at all replicas, including those that sleep or were deleted, and returns the standby replicas.
     func observeAll() -> [GroupReplica] {
+        assert(core.home.isCurrentOrIdle)
         for group in store.record.learners.keys.filter({ core.groups[$0] == nil }).ordered() { note(nil, of: group) }
         let learners = core.groups.sorted.filter(enlist)
         var isNews = tickCount % Self.idleTicks == 0 || informed != peers
@@ -125,6 +128,7 @@ final class StandbyFollower: @unchecked Sendable {
     }
 
     func receive(_ notice: ProgressNotice, from node: NodeID) {
+        assert(core.home.isCurrentOrIdle)
         guard roster.nodes.contains(node) else { return }
         heardAt[node] = now
         if !notice.isComplete { hasAdvanced = true }
@@ -136,6 +140,7 @@ final class StandbyFollower: @unchecked Sendable {
     // MARK: Polls
 
     func tick() {
+        assert(core.home.isCurrentOrIdle)
         _ = observeAll()
         gate.advance()
         let log = core.host.log

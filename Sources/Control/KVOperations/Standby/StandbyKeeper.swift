@@ -40,6 +40,7 @@ package final class StandbyKeeper: @unchecked Sendable {
     }
 
     package func start() {
+        assert(core.home.isCurrentOrIdle)
         isStarted = true
         if let follower { scheduleTick(of: follower, after: 0) }
     }
@@ -55,6 +56,7 @@ package final class StandbyKeeper: @unchecked Sendable {
     private var isListed: Bool { store.record.roster.nodes.contains(core.settings.node) }
 
     package func controllerChanged() {
+        assert(core.home.isCurrentOrIdle)
         if isListed || core.controller.state.isStandby(core.settings.node) {
             adopt(StandbyRoster(core.controller.state, at: core.controller.appliedIndex))
         }
@@ -108,16 +110,19 @@ package final class StandbyKeeper: @unchecked Sendable {
     package func endTurn() { follower?.endTurn() }
 
     package func receiveProgress(_ payload: [UInt8], from node: NodeID) throws {
+        assert(core.home.isCurrentOrIdle)
         follower?.receive(try ProgressNotice(decoding: payload), from: node)
     }
 
     package func answerPoll(_ payload: [UInt8], from node: NodeID) throws -> [UInt8] {
+        assert(core.home.isCurrentOrIdle)
         let poll = try StandbyPoll(decoding: payload)
         board.take(poll.report, from: node, at: core.clock.monotonicNanoseconds)
         return PollAnswer(to: poll, at: core).encoded
     }
 
     package func answerHistoryCheck(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
+        assert(core.home.isCurrentOrIdle)
         try HistoryCheck(decoding: payload).answer(at: core) { reply(.success([$0.rawValue])) }
     }
 
@@ -153,6 +158,7 @@ package final class StandbyKeeper: @unchecked Sendable {
 
     /// Lets no standby replica apply an entry after its group's index; the other groups are not limited.
     func stop(at ends: [GroupID: LogIndex]) {
+        assert(core.home.isCurrentOrIdle)
         follower?.gate.ends = ends
         core.turnEnd.ask()
     }
@@ -166,6 +172,7 @@ package final class StandbyKeeper: @unchecked Sendable {
 
     /// Tells all standby nodes to apply their entries after the common cut; a node that misses this still shows them.
     func keepLaterWrites(completion: @escaping @Sendable () -> Void) {
+        assert(core.home.isCurrentOrIdle)
         core.calls.callAll(nodes, .standbyCut, [CutQuestion.keepLaterWrites.rawValue]) { _ in completion() }
     }
 
@@ -183,6 +190,7 @@ package final class StandbyKeeper: @unchecked Sendable {
     }
 
     package func describeCut(_ payload: [UInt8]) -> [UInt8] {
+        assert(core.home.isCurrentOrIdle)
         guard let follower else { return CutAnswer(doubt: "node \(core.settings.node) has left the standby").encoded }
         let question = payload.first.flatMap(CutQuestion.init)
         if question == .keepLaterWrites { follower.keepLaterWrites() }

@@ -46,6 +46,7 @@ package final class BigKeyFinder: @unchecked Sendable {
     }
 
     func start(_ query: SpaceQuery, completion: @escaping Completion) {
+        assert(core.home.isCurrentOrIdle)
         // Make room by dropping a finished or abandoned scan. The client of a running scan asks again about once per
         // `turnNanoseconds`, so a scan without a request for three such periods counts as abandoned.
         let now = core.clock.monotonicNanoseconds
@@ -65,6 +66,7 @@ package final class BigKeyFinder: @unchecked Sendable {
     }
 
     func resume(_ id: String, completion: @escaping Completion) {
+        assert(core.home.isCurrentOrIdle)
         guard let scan = scans.first(where: { $0.id == id }) else { return completion(.failure(unknown(id))) }
         guard scan.waiters.count < Self.waitersMax else {
             return completion(.failure(ServiceError(.overloaded, "too many requests wait for this scan; try again")))

@@ -34,6 +34,7 @@ package final class HotKeyFinder: @unchecked Sendable {
     }
 
     func answer(_ question: [UInt8], reply: @escaping ClusterService.Completion) throws(DecodingError) {
+        assert(core.home.isCurrentOrIdle)
         let seconds = try UsageFormat.windowSeconds(in: question)
         let (log, now, map) = (sampler.log, core.clock.monotonicNanoseconds, core.cluster.shardMap)
         core.environment.errands.submit {
@@ -42,6 +43,7 @@ package final class HotKeyFinder: @unchecked Sendable {
     }
 
     func find(_ query: HotQuery, completion: @escaping Completion) {
+        assert(core.home.isCurrentOrIdle)
         guard roundCount < Self.roundsMax else {
             let text = "\(roundCount) requests for hot keys are already waiting; try again"
             return completion(.failure(ServiceError(.overloaded, text)))

@@ -34,6 +34,7 @@ package final class KeyUsage: UsageService, @unchecked Sendable {
 
     /// Starts to answer the questions of other nodes.
     package func start() {
+        assert(core.home.isCurrentOrIdle)
         serve(UsageFormat.hotService) { try $0.hot.answer($1, reply: $2) }
         serve(UsageFormat.bigService) { try $0.reader.answer($1, reply: $2) }
     }
@@ -51,6 +52,7 @@ package final class KeyUsage: UsageService, @unchecked Sendable {
     }
 
     package func tick(now: UInt64) {
+        assert(core.home.isCurrentOrIdle)
         big.forgetIdleScans(at: now)
         router.slotLoad.review(at: now)
         let text = router.slotLoad.finding.map {

@@ -28,6 +28,7 @@ final class SpaceReader: @unchecked Sendable {
     }
 
     func answer(_ question: [UInt8], reply: @escaping ClusterService.Completion) throws(DecodingError) {
+        assert(core.home.isCurrentOrIdle)
         let step = try SpaceStep(decoding: question)
         guard waiting.count < Self.waitingMax else {
             return reply(.failure(ServiceError(.overloaded, "too many scans for big keys are running; try again")))

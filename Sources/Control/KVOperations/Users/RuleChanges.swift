@@ -100,6 +100,7 @@ package final class RuleChanges: @unchecked Sendable {
 
     /// Replies once this node has applied group 0's log up to the index in `payload`.
     package func awaitIndex(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
+        assert(core.home.isCurrentOrIdle)
         let index: LogIndex = try ByteReader.decodeVarint(payload)
         core.lifecycle.wait(until: core.clock.monotonicNanoseconds + Self.patienceNanoseconds) { [self] in
             core.controller.appliedIndex >= index

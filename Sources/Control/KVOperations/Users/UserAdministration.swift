@@ -45,6 +45,7 @@ package final class UserAdministration: @unchecked Sendable {
     ///
     /// Group 0 makes the same check, but it knows only the cluster-wide authentication setting.
     func lockOut(by command: AccessCommand) -> ServiceError? {
+        assert(core.home.isCurrentOrIdle)
         guard core.access.isRequiredByConfiguration, core.controller.access.hasAdministrator else { return nil }
         var after = core.controller.access
         _ = after.apply(command)
@@ -63,6 +64,7 @@ package final class UserAdministration: @unchecked Sendable {
 
     /// Proposes the pending administrator if this node leads group 0.
     package func makeFirstAdministrator(hasCaughtUp: Bool) {
+        assert(core.home.isCurrentOrIdle)
         guard bootstrap.hasPendingAdministrator else { return }
         bootstrap.follow(core.controller.access.users, hasCaughtUp: hasCaughtUp)
         guard let group = core.groups[.controller], group.isLeader,

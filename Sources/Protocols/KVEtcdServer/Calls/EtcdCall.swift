@@ -65,6 +65,7 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
 
     /// Checks the login before any message is buffered.
     func start() {
+        client.loop.assertInEventLoop()
         line.handler = self
         attempt {
             if method.needsLogin {
@@ -129,6 +130,7 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
 
     /// Runs `body` unless the call has ended; an error ends the call.
     func attempt(_ body: () throws -> Void) {
+        client.loop.assertInEventLoop()
         guard !hasEnded else { return }
         do { try body() } catch { finish(method.status(for: error)) }
     }
@@ -196,6 +198,7 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
     func send(head: [UInt8], awaited message: [UInt8]) { line.send(head: head, part: message, bytesLeft: 0) }
 
     func finish(_ error: EtcdError?) {
+        client.loop.assertInEventLoop()
         guard !hasEnded else { return }
         if error == .denied { client.noteDenial(of: caller, method) }
         close(error?.code ?? .ok)

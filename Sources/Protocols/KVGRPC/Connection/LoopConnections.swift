@@ -83,6 +83,7 @@ final class LoopConnections: @unchecked Sendable {
     /// Adds an accepted connection.
     /// - Throws: if the listener is stopping.
     func add(_ connection: any TimedConnection) throws {
+        loop.assertInEventLoop()
         guard !isStopping else { throw ChannelError.ioOnClosedChannel }
         let id = ObjectIdentifier(connection)
         connections[id] = connection
@@ -97,6 +98,7 @@ final class LoopConnections: @unchecked Sendable {
 
     /// Stops accepting, and closes each connection: after its calls have finished if `isGraceful`, or else immediately.
     func stop(isGraceful: Bool) {
+        loop.assertInEventLoop()
         isStopping = true
         listening?.close(promise: nil)
         for connection in Array(connections.values) {

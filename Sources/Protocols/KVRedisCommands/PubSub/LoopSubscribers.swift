@@ -61,6 +61,7 @@ final class LoopSubscribers: @unchecked Sendable {
 
     /// Adds subscriptions that the connection does not have yet.
     func subscribe(_ session: RedisSession, to subscriptions: [Subscription]) throws(ServiceError) {
+        eventLoop.assertInEventLoop()
         try center.hub.subscribe(subscriptions, at: outlet)
         fanOut.catchUp(session)
         for subscription in subscriptions { index.set(1, of: session, for: subscription) }
@@ -68,6 +69,7 @@ final class LoopSubscribers: @unchecked Sendable {
 
     /// Removes subscriptions that the connection still has.
     func unsubscribe(_ session: RedisSession, from subscriptions: [Subscription]) {
+        eventLoop.assertInEventLoop()
         center.hub.unsubscribe(subscriptions, at: outlet)
         // Deliver the queued messages first, because the replies to PUBLISH have already counted this client as a
         // receiver.
@@ -77,6 +79,7 @@ final class LoopSubscribers: @unchecked Sendable {
 
     /// Gives one client the messages and invalidations that are queued for it.
     func catchUp(_ session: RedisSession, batchesMax: Int = batchesBeforeCommandMax) {
+        eventLoop.assertInEventLoop()
         guard !exchange(&isDraining, with: true) else { return }
         // The loop is always bounded, because publishers on other threads could keep refilling the queue.
         for _ in 0..<min(batchesMax, center.hub.limits.queueBytesMax / center.hub.limits.batchBytes + 1) {

@@ -90,6 +90,7 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
 
     /// Submits a session's permitted requests, at the latest when the turn ends.
     func submit(_ batch: borrowing RequestBatch, from session: RedisSession) {
+        eventLoop.assertInEventLoop()
         if isSubmittedAlone(batch) {
             // The session's earlier writes must go first.
             submitTurn()
@@ -130,11 +131,13 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
 
     /// Flushes the connection at the end of the turn.
     func flushLater(_ session: RedisSession) {
+        eventLoop.assertInEventLoop()
         dirty.append(session)
         schedule()
     }
 
     func flushPushesLater(_ session: RedisSession) {
+        eventLoop.assertInEventLoop()
         pushed.append(session)
         schedule()
     }

@@ -139,6 +139,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
 
     /// Starts the session; the transport must later call `transportClosed` or `clientLeft`.
     package func open(on transport: any SessionTransport) {
+        eventLoop.assertInEventLoop()
         self.transport = transport
         shared.attach(self)
     }
@@ -160,6 +161,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
     ///
     /// A closing session discards the input.
     package func receive(_ bytes: ByteBuffer) {
+        eventLoop.assertInEventLoop()
         shared.receivedBytes.add(UInt64(bytes.readableBytes))
         if !isClosing { bytes.withUnsafeReadableBytes(reader.receive) }
     }
@@ -169,6 +171,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
 
     /// Handles the end of the client's input by answering all fully received commands and then closing the session.
     package func endInput() {
+        eventLoop.assertInEventLoop()
         reader.noteEndOfInput()
         blocking.interrupt(Blocking.inputEndedLine)
         markDirty()
@@ -200,11 +203,13 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
 
     /// Continues the work that waited for the transport to become writable.
     package func resumeOutput() {
+        eventLoop.assertInEventLoop()
         if reader.isPaused || replies.hasWaitingParts || readGuard.isActive || sequencer.isActive { markDirty() }
     }
 
     /// Schedules `turnEnded` for the end of the event loop's turn.
     package func markDirty() {
+        eventLoop.assertInEventLoop()
         if isDirty || isClosed { return }
         isDirty = true
         loop.flushLater(self)
@@ -212,6 +217,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
 
     /// Like `markDirty`, but the session waits behind the other receivers of pushes instead of delaying replies.
     func markDirtyForPushes() {
+        eventLoop.assertInEventLoop()
         if isDirty || isClosed { return }
         isDirty = true
         loop.flushPushesLater(self)
@@ -219,6 +225,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
 
     /// Flushes the output, and resumes paused commands.
     func turnEnded() {
+        eventLoop.assertInEventLoop()
         isDirty = false
         guard !isClosed, !isAborted else { return }
         if subscriber.isListening {
@@ -249,6 +256,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
 
     /// Takes no more commands, and closes once the earlier ones are answered.
     func closeWhenAnswered() {
+        eventLoop.assertInEventLoop()
         isClosing = true
         markDirty()
     }
@@ -263,6 +271,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
     /// Prepares for the node's shutdown by interrupting any blocking command, and closing once all commands are
     /// answered.
     package func drain() {
+        eventLoop.assertInEventLoop()
         guard !isClosed else { return }
         if transport?.isLingering == true { return closeNow() }
         isClosing = true
@@ -277,6 +286,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
     /// - Returns: false if the connection stays open. That happens if the client reads stale data, because even a
     ///   cut-off node can serve such reads.
     package func dismiss(_ dismissal: ClientDismissal) -> Bool {
+        eventLoop.assertInEventLoop()
         guard !isClosed, dismissal == .drained || consistency != .stale else { return false }
         blocking.interruptSilently()
         drain()
@@ -288,6 +298,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
 
     /// Closes without running or answering anything more.
     func abort() {
+        eventLoop.assertInEventLoop()
         isClosing = true
         stopOutput()
         closeSoon()
@@ -342,6 +353,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
     ///
     /// The transport must have released its backlog, and is not called again.
     package func clientLeft() {
+        eventLoop.assertInEventLoop()
         let hasWork = (reader.isPaused && !isClosing) || pipeline.hasUnfinishedEffects
         guard hasWork, !isClosed, !isAborted, !hasOverflowed else { return transportClosed() }
         (hasClientLeft, transport) = (true, DepartedClient(self))
@@ -353,6 +365,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
 
     /// Releases the session's memory and registrations; replies that arrive later are dropped.
     package func transportClosed() {
+        eventLoop.assertInEventLoop()
         guard !isClosed else { return }
         (isClosed, isClosing, transport) = (true, true, nil)
         abandonedEnd.store(.max, ordering: .relaxed)

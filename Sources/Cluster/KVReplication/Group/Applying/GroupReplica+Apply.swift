@@ -9,6 +9,7 @@ import KVStorage
 extension GroupReplica {
     /// Applies committed entries and serves the reads that waited for them; called after `endTurn`.
     package func apply() {
+        assert(host.home.isCurrentOrIdle)
         guard stopReason == nil else { return }
         let bytesLeft = settings.applyBytesMax - exchange(&pipeline.bytesInRounds, with: 0)
         if !defersApplying { applyCommitted(bytesMax: bytesLeft) }

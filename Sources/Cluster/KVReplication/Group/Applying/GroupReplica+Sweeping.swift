@@ -17,6 +17,7 @@ extension GroupReplica {
 
     /// Starts to remove the rows that have expired by now.
     package func sweepExpired() {
+        assert(host.home.isCurrentOrIdle)
         guard core.role == .leader, stopReason == nil, !isQuarantined else { return expirySweep.reset() }
         expirySweep.tick(term: core.term, time: logTime)
         continueSweep()

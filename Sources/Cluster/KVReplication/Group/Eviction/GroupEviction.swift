@@ -65,6 +65,7 @@ package final class GroupEviction: @unchecked Sendable {
 
     /// Computes this group's quotas from the cluster-wide `totals`, which include the sizes that it has `reported`.
     package func note(_ totals: [EvictionScope: ScopeSize], reported: [ShardSize], confirmedUntil: UInt64) {
+        assert(group.host.home.isCurrentOrIdle)
         (self.confirmedUntil, reportedShards) = (confirmedUntil, Set(reported.map(\.shard)))
         for (scope, rule) in rules.measured {
             let own = reported.filter { $0.scope == scope }.reduce(ScopeSize()) { $0 + $1.size }
@@ -77,6 +78,7 @@ package final class GroupEviction: @unchecked Sendable {
 
     /// Proposes the chosen evictions, and starts the next round if one is due.
     func advance() {
+        assert(group.host.home.isCurrentOrIdle)
         guard isCurrent else { return group.eviction === self ? group.endEviction() : () }
         accesses.advance(toNanoseconds: group.host.clock.monotonicNanoseconds)
         for scope in Array(queues.keys) {
@@ -96,6 +98,7 @@ package final class GroupEviction: @unchecked Sendable {
     private var isConfirmed: Bool { group.host.clock.monotonicNanoseconds < confirmedUntil }
 
     func proposeEvictions() {
+        assert(group.host.home.isCurrentOrIdle)
         guard !queues.isEmpty, isCurrent, isConfirmed else { return }
         for scope in queues.keys.ordered() {
             while let payload = queues[scope]?.nextPayload,
@@ -146,6 +149,7 @@ extension GroupReplica {
     ///
     /// `shardCount` is the number of shards with which the cluster was created.
     package func enforce(_ rules: EvictionRules, _ accesses: AccessTable, shardCount: Int) {
+        assert(host.home.isCurrentOrIdle)
         if eviction?.isCurrent == false { endEviction() }
         // Until a new leader has applied the entries of earlier terms, it would choose keys from an outdated state.
         guard !rules.measured.isEmpty, hasAppliedItsTerm, let shards = workingShards else { return endEviction() }

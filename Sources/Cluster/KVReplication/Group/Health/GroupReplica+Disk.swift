@@ -16,6 +16,7 @@ extension GroupReplica {
 
     /// Call this after a read has failed; returns whether the disk is at fault and another replica can take over.
     package func avoidDisk() -> Bool {
+        assert(host.home.isCurrentOrIdle)
         guard stopReason == nil, host.checkReadErrors() || host.disk.isAvoided else { return false }
         askForTurn()
         guard core.role == .leader else { return core.configuration.voters.count > 1 }

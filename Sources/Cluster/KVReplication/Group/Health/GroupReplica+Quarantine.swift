@@ -37,6 +37,7 @@ extension GroupReplica {
 
     /// After a restart, resumes a recorded quarantine, or stops again if acknowledged entries were lost.
     package func resumeQuarantine() {
+        assert(host.home.isCurrentOrIdle)
         if let reason = reason(in: lostLogPath, or: "acknowledged entries were lost here") { return loseLog(reason) }
         if let rebuildReason { quarantine(rebuildReason, isKept: true) }
     }
@@ -69,6 +70,7 @@ extension GroupReplica {
     /// the majority's. A local failure need not be recorded: either it happens again after the restart, or it was
     /// transient, like running out of file descriptors.
     package func quarantine(_ reason: String, isKept: Bool = false) {
+        assert(host.home.isCurrentOrIdle)
         // If a second reason for the quarantine appears, cancel the planned retry of this replica's own tablets.
         activeQuarantine?.retryAt = nil
         activeQuarantine?.isDataSound = false
@@ -153,6 +155,7 @@ extension GroupReplica {
     /// All groups share that log, so the node stops its other groups too. They may have lost entries as well, and
     /// cannot detect that without their leaders.
     package func loseLog(_ reason: String) {
+        assert(host.home.isCurrentOrIdle)
         guard stopReason == nil else { return }
         // A failure to write the marker file can be ignored. After a restart, the leader's messages would reveal the
         // lost entries again.

@@ -17,6 +17,7 @@ extension GroupReplica {
 
     /// Returns a consistent view from which a worker can read the shard's changes; nil if `history(of:)` is nil.
     package func pinHistory(of shard: ShardID) -> PinnedHistory<Tablet>? {
+        assert(host.home.isCurrentOrIdle)
         guard var pinned = workingShards?.pin(shard) else { return nil }
         pinned.millisecondsAhead = millisecondsAhead
         return PinnedHistory(pinned, plantedBugs: settings.plantedBugs)

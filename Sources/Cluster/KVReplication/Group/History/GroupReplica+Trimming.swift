@@ -38,6 +38,7 @@ extension GroupReplica {
     ///
     /// The proposal can be lost, so call this regularly.
     package func follow(_ policy: HistoryPolicy) {
+        assert(host.home.isCurrentOrIdle)
         guard mayOrderHistory else { return }
         var entry = EntryBuilder()
         for hosted in machine.activeTablets where !hosted.isFrozen {

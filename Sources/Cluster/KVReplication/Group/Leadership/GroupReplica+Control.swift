@@ -19,6 +19,7 @@ extension GroupReplica {
     ///
     /// It does nothing unless this replica is the leader.
     package func proposeControl(_ command: [UInt8]) {
+        assert(host.home.isCurrentOrIdle)
         guard isLeader, core.transferTarget == nil else { return }
         do { try machine.check(command) } catch {
             assertionFailure("a command that no replica could apply: \(error)")
@@ -32,6 +33,7 @@ extension GroupReplica {
 
     /// Proposes a command to the controller for a caller who waits for its outcome.
     package func proposeControl(_ command: [UInt8], origin: Origin) {
+        assert(host.home.isCurrentOrIdle)
         if let stopReason { return origin.fail(stoppedError(stopReason)) }
         do { try machine.check(command) } catch {
             return origin.fail(ServiceError(.badRequest, "the command is invalid: \(error)"))
@@ -63,6 +65,7 @@ extension GroupReplica {
     /// Proposes a change of the configuration; returns false if it is refused, as when an earlier change is pending.
     @discardableResult
     package func change(_ items: [ConfigurationChange.Item], _ context: GroupMembership.Context) -> Bool {
+        assert(host.home.isCurrentOrIdle)
         let change = ConfigurationChange(items: items, context: context.encoded)
         guard stopReason == nil, (try? propose(.configuration, change.encoded)) != nil else { return false }
         askForTurn()
@@ -71,6 +74,7 @@ extension GroupReplica {
 
     /// Proposes a no-op change that confirms the current configuration, unless an earlier change is pending.
     package func seal(viewIndex: LogIndex) {
+        assert(host.home.isCurrentOrIdle)
         change([.init(.update, replica)], .init(newcomers: [:], stamp: .init(viewIndex: viewIndex, isSeal: true)))
     }
 }

@@ -45,6 +45,7 @@ extension GroupReplica {
     ///
     /// Only recently active voters whose node satisfies `isFit` are considered.
     package func successor(where isFit: (NodeID) -> Bool) -> NodeID? {
+        assert(host.home.isCurrentOrIdle)
         let voters = Set(core.configuration.voters)
         let candidates = core.progress.compactMap { progress -> Leadership.Candidate? in
             guard voters.contains(progress.replica), progress.replica != replica, isActive(progress),
@@ -85,6 +86,7 @@ extension GroupReplica {
     ///
     /// Replica ids only increase, so the oldest voter has the lowest id.
     package func eldestVoter(where isFit: (NodeID) -> Bool) -> NodeID? {
+        assert(host.home.isCurrentOrIdle)
         let heard = Set(core.progress.filter(\.isRecentlyActive).map(\.replica)).union([replica])
         return core.configuration.voters.ordered().lazy.filter(heard.contains)
             .compactMap { self.membership.node(of: $0) }.first { isFit($0) && !hasSuspectDisk(on: $0) }
@@ -144,6 +146,7 @@ extension GroupReplica {
     /// Transfers leadership to the voter on a node.
     /// - Throws: `notLeader`; `conflict` if the node has no voter of the group.
     package func transferLeadership(to node: NodeID) throws(ServiceError) {
+        assert(host.home.isCurrentOrIdle)
         guard isLeader else {
             throw ServiceError(.notLeader, "this node does not lead group \(id)", leader: leaderNode)
         }

@@ -28,6 +28,7 @@ extension GroupReplica {
     ///
     /// Standby replicas are omitted. If one misses the frozen shard, it takes a snapshot.
     package func nodesBehind(on shard: ShardID) -> [NodeID] {
+        assert(host.home.isCurrentOrIdle)
         let index = handover.lastOrder(about: shard, applied: appliedIndex)
         return configuration.replicas.filter {
             $0 != replica && !StandbyPeers(of: self).contains($0)
@@ -39,6 +40,7 @@ extension GroupReplica {
     /// As leader: proposes a split or a step of a move; returns false if it must first wait for the shard's locks.
     @discardableResult
     package func propose(_ order: ShardOrder, shard: ShardID, epoch: Epoch) -> Bool {
+        assert(host.home.isCurrentOrIdle)
         var entry = EntryBuilder()
         entry.append(order, shard: shard, epoch: epoch)
         let heedsLocks = order.waitsForLocks && mayHaveLocks && !settings.plantedBugs.contains(.freezesLockedShard)
@@ -52,6 +54,7 @@ extension GroupReplica {
     ///
     /// The round's own steps go to the shard's owner, and a locked tablet cannot be frozen.
     package func proposeUnlocking(outdated shard: ShardID) -> Bool {
+        assert(host.home.isCurrentOrIdle)
         guard let round = heldLocks.first(where: { $0.shard == shard })?.round,
             let epoch = tablet(of: shard)?.presentEpoch
         else { return false }
@@ -67,6 +70,7 @@ extension GroupReplica {
     /// Call this directly after proposing the `ShardOrder` that makes the shard serve again, so that no write is logged
     /// between the two.
     package func proposeMissedJump(of shard: ShardID, epoch: Epoch) {
+        assert(host.home.isCurrentOrIdle)
         guard handover.mayHaveMissedJump else { return }
         propose(.continueRevisions(from: store.state.versionsFrom), shard: shard, epoch: epoch)
     }
@@ -76,6 +80,7 @@ extension GroupReplica {
 
     /// Starts a round of heartbeats, because their responses carry the digests by which replicas are compared.
     package func compareSoon() {
+        assert(host.home.isCurrentOrIdle)
         guard isLeader else { return }
         barrier { _ in }
     }

@@ -36,6 +36,7 @@ extension GroupReplica {
 
     /// Stops or resumes taking part in Raft; a fenced replica still applies the entries that it knows to be committed.
     package func setFenced(_ isFenced: Bool) {
+        assert(host.home.isCurrentOrIdle)
         guard stopReason == nil, isFenced != core.isFenced else { return }
         catchUp()
         if isFenced { core.fence() } else { core.liftFence() }
@@ -79,6 +80,7 @@ extension GroupReplica {
         term: Term,
         completion: @escaping @Sendable (Result<LogIndex, ServiceError>) -> Void
     ) {
+        assert(host.home.isCurrentOrIdle)
         guard !commands.isEmpty || lastIndex > end else { return completion(.success(lastIndex)) }
         let last = end + LogIndex(max(1, commands.count))
         // An earlier process has rewritten the log, and this process has applied the new entries.
@@ -120,6 +122,7 @@ extension GroupReplica {
         end: LogIndex? = nil,
         completion: @escaping @Sendable ((any Error)?) -> Void
     ) {
+        assert(host.home.isCurrentOrIdle)
         let alone = GroupMembership(configuration: Configuration(), nodes: [:]).changed(
             to: Configuration(voters: [replica]),
             .init(newcomers: [replica: node], stamp: viewIndex.map { .init(viewIndex: $0) })
@@ -150,6 +153,7 @@ extension GroupReplica {
     ///
     /// `end` is the log's last index. `completion` is called on the home scheduler once the change is durable.
     package func forgetMembership(end: LogIndex, completion: @escaping @Sendable ((any Error)?) -> Void) {
+        assert(host.home.isCurrentOrIdle)
         let nobody = GroupMembership(configuration: Configuration(), nodes: [:])
         store.change({ overwrite(&$0, with: nobody, at: end) }, completion: completion)
     }

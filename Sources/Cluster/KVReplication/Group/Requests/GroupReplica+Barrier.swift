@@ -11,6 +11,7 @@ extension GroupReplica {
     ///
     /// `completion` runs on the home scheduler, with an error if the wait failed.
     package func barrier(forListing: Bool = false, _ completion: @escaping @Sendable (ServiceError?) -> Void) {
+        assert(host.home.isCurrentOrIdle)
         if let outageError { return completion(outageError) }
         if let stuckFollowerError { return completion(stuckFollowerError) }
         if mayBeReplaced { return completion(mayBeReplacedError) }

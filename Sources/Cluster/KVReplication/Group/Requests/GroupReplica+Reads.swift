@@ -82,6 +82,7 @@ extension GroupReplica {
 
     /// Serves a read from whatever this replica has applied.
     package func readStale(_ request: RoutedRequest, origin: Origin) {
+        assert(host.home.isCurrentOrIdle)
         if let outageError { return origin.fail(outageError) }
         if mayBeReplaced { return origin.fail(mayBeReplacedError) }
         pipeline.deferral.noteStaleRead()

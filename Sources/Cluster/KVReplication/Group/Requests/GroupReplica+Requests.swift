@@ -8,6 +8,7 @@ import KVShard
 extension GroupReplica {
     /// Accepts a request for a shard of this group, or fails it immediately if it cannot be served.
     package func submit(_ request: RoutedRequest, origin: Origin) {
+        assert(host.home.isCurrentOrIdle)
         wake()
         if stopReason != nil || isQuarantined, let outageError {
             origin.fail(outageError)

@@ -66,6 +66,7 @@ package struct ShardPublisher {
 extension GroupReplica {
     /// Makes the request wait for this turn's round of reads; returns false if its reads must be routed instead.
     package func submit(_ request: ViewRequest, mayUseLease: Bool) -> Bool {
+        assert(host.home.isCurrentOrIdle)
         guard stopReason == nil, !isQuarantined,
             reads.count + expiryReads.count + request.readCount <= settings.readsWaitingMax
         else { return false }
@@ -79,6 +80,7 @@ extension GroupReplica {
 
     /// Takes a read that a connection's thread could not answer, and serves it without a second round.
     package func resume(_ request: RoutedRequest, origin: Origin, after barrier: PassedBarrier) {
+        assert(host.home.isCurrentOrIdle)
         guard stopReason == nil, !isQuarantined else { return submit(request, origin: origin) }
         wake()
         reads.add(request, origin: origin, after: barrier, now: host.clock.monotonicNanoseconds)

@@ -52,6 +52,7 @@ extension GroupReplica {
         on workers: any WorkerPool,
         _ completion: @escaping @Sendable (Result<BackupCheckpoint, any Error>) -> Void
     ) {
+        assert(host.home.isCurrentOrIdle)
         let kept = Dictionary(
             uniqueKeysWithValues: tablets.filter { !$0.isFrozen }.map { ($0.shard, ($0.name, $0.tablet.mark)) }
         )
@@ -69,6 +70,7 @@ extension GroupReplica {
         _ completion:
             @escaping @Sendable (Result<(bytes: [UInt8], last: LogIndex, hasSplits: Bool), LogReadError>) -> Void
     ) {
+        assert(host.home.isCurrentOrIdle)
         let end = appliedIndex
         guard index <= end else { return completion(.success(([], end, false))) }
         let id = id

@@ -15,6 +15,7 @@ extension GroupReplica {
     /// The point lies just before the oldest unflushed entry of any tablet, or at the applied index if all are flushed.
     /// It is synced to the manifest before the log may drop anything.
     package func noteFlushes() {
+        assert(host.home.isCurrentOrIdle)
         noteStorage()
         if isAsleep, !maySleep || hasTurnWork { wake() }
         host.turnEnd.ask()
@@ -51,6 +52,7 @@ extension GroupReplica {
 
     /// Truncates the Raft core's log after the node's log has dropped segments, so that both start at the same index.
     package func logDropped() {
+        assert(host.home.isCurrentOrIdle)
         let first = host.log.firstIndex(id)
         guard stopReason == nil, first > core.firstIndex else { return }
         core.truncateLog(through: first - 1)
@@ -58,6 +60,7 @@ extension GroupReplica {
 
     /// Flushes every tablet that has unflushed entries at or before `index`, so that the log can drop those entries.
     package func flush(through index: LogIndex) {
+        assert(host.home.isCurrentOrIdle)
         guard stopReason == nil, !pipeline.isInstalling else { return }
         for hosted in machine.tablets where (hosted.tablet.firstUnflushedIndex ?? .max) <= index {
             hosted.tablet.flush(through: index)

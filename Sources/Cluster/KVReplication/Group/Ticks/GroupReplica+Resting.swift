@@ -30,6 +30,7 @@ extension GroupReplica {
 
     /// Sends the next heartbeat early, on tick number `count`, so that it goes out with another group's heartbeat.
     package func joinHeartbeat(with count: Int) {
+        assert(host.home.isCurrentOrIdle)
         if stopReason == nil, count > ticks.ahead { core.hastenHeartbeat(toTick: count - ticks.ahead) }
     }
 
@@ -75,6 +76,7 @@ extension GroupReplica {
     ///
     /// Home scheduler only.
     package func logCommit() {
+        assert(host.home.isCurrentOrIdle)
         guard stopReason == nil, !core.peek({ $0.hasEffects }),
             durability.beginRecording(commit: core.log.commit, logged: host.log.commit(id))
         else { return }

@@ -50,6 +50,7 @@ extension GroupReplica {
 
     /// Puts this replica to sleep if the group has agreed to sleep, and returns whether it did; call it before `tick`.
     package func fallAsleep(at now: UInt64) -> Bool {
+        assert(host.home.isCurrentOrIdle)
         guard sleep.isAgreed, maySleep, !hasTurnWork else { return false }
         sleep.begin(at: now, isLeader: core.role == .leader)
         core.restartLeaderTimers()
@@ -93,6 +94,7 @@ extension GroupReplica {
 
     /// Withdraws this replica's consent to sleep, and tells the leader or the followers.
     package func wakeGroup() {
+        assert(host.home.isCurrentOrIdle)
         guard sleep.state != .awake else { return }
         if isAsleep { resumeTimers() }
         (sleep.state, sleep.idleTicks) = (.awake, 0)
@@ -103,6 +105,7 @@ extension GroupReplica {
     /// Called at `sleepEnd`: a leader offers sleep again, and a follower wakes up and prompts its leader for a
     /// heartbeat.
     package func endSleep() {
+        assert(host.home.isCurrentOrIdle)
         if sleepsThroughDeath { return }
         guard core.role == .leader, maySleep else { return wakeGroup() }
         resumeTimers()
@@ -115,6 +118,7 @@ extension GroupReplica {
     /// If that node is the leader, the time slept counts toward the election timeout, up to three fifths of the minimum
     /// timeout. The remainder gives the leader time to answer if it is still alive.
     package func suspect(_ node: NodeID) {
+        assert(host.home.isCurrentOrIdle)
         guard sleep.state != .awake, membership.replica(on: node) != nil, !sleepsThroughDeath else { return }
         let now = host.clock.monotonicNanoseconds
         let slept = isAsleep ? Int(sleep.excusedNanoseconds(at: now) / settings.tickNanoseconds) : 0

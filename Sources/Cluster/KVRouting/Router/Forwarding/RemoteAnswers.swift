@@ -32,6 +32,7 @@ final class RemoteAnswers: @unchecked Sendable {
 
     /// Returns a handle if a peer's reply to `item` has further parts.
     func adopt(_ reply: borrowing Reply, to item: RequestBatch.Item, from node: NodeID) -> AnswerHandle? {
+        assert(core.home.isCurrentOrIdle)
         let hasCursor =
             switch reply.outcome {
             case .opened: true
@@ -50,6 +51,7 @@ final class RemoteAnswers: @unchecked Sendable {
         waitsForRoom: Bool,
         _ completion: @escaping CallCompletion
     ) {
+        assert(core.home.isCurrentOrIdle)
         let handle = core.host.answers.adopt(message.id, from: source)
         // The first renewal must arrive before the last part is read, or that part could not be asked for again.
         sendNotices()
@@ -62,11 +64,13 @@ final class RemoteAnswers: @unchecked Sendable {
     ///
     /// This asks for the last byte instead of sending a notice, because older releases understand that too.
     func decline(_ message: LongMessage, from source: NodeID) {
+        assert(core.home.isCurrentOrIdle)
         core.calls.call(source, .messagePart, message.encoded(offset: message.byteCount - 1)) { _ in }
     }
 
     /// Sends the due notices, and starts the fetches for which there is room.
     func advance() {
+        assert(core.home.isCurrentOrIdle)
         sendNotices()
         for wanted in exchange(&waiting, with: []) {
             guard hasRoom(for: wanted) else {

@@ -41,6 +41,7 @@ package final class MemoryGate: @unchecked Sendable {
     ///
     /// Returns false if the waiting requests have already reached `heldBytesMax`.
     func hold(bytes: Int, mayRefuse: Bool = true) -> Bool {
+        assert(home.isCurrentOrIdle)
         guard heldBytes < heldBytesMax || !mayRefuse else { return false }
         heldBytes += bytes + Self.overheadBytes
         return true
@@ -51,11 +52,13 @@ package final class MemoryGate: @unchecked Sendable {
     func grant(_ claim: MemoryQueue.Claim) -> ReplyCharge? { queue.grant(claim) }
 
     func wait(_ claim: MemoryQueue.Claim, _ start: @escaping MemoryQueue.Start) {
+        assert(home.isCurrentOrIdle)
         queue.add(claim, start)
         setTimer()
     }
 
     func reserve(_ claim: MemoryQueue.Claim, _ start: @escaping MemoryQueue.Start) {
+        assert(home.isCurrentOrIdle)
         if let charge = grant(claim) { start(charge) } else { wait(claim, start) }
     }
 
@@ -90,6 +93,7 @@ package final class MemoryGate: @unchecked Sendable {
 
     /// Calls `start` when there is room for a page of keys or changes, and for its encoded form.
     func reservePage(of bytes: Int, _ start: @escaping MemoryQueue.Start) {
+        assert(home.isCurrentOrIdle)
         reserve(MemoryQueue.Claim(kind: .page, bytes: 2 * bytes), start)
     }
 
@@ -111,6 +115,7 @@ package final class MemoryGate: @unchecked Sendable {
         mustQueue: Bool = false,
         at router: Router
     ) -> Bool {
+        assert(home.isCurrentOrIdle)
         // Always admit these reads. A `PaidRead` has already reserved its memory, and `readOn` continues an earlier
         // read, which an older release cannot repeat.
         if item.operation == .readOn || origin.sink is PaidRead { return true }
@@ -132,6 +137,7 @@ package final class MemoryGate: @unchecked Sendable {
         _ tag: UInt64,
         at router: Router
     ) {
+        assert(home.isCurrentOrIdle)
         let sink = (waiter as? PaidRead)?.end() ?? waiter
         // Refusing a later part would cut off a reply that has begun.
         guard hold(bytes: request.count, mayRefuse: item.operation != .readOn) else {

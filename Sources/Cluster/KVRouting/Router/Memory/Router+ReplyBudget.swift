@@ -24,6 +24,7 @@ extension Router {
     }
 
     package func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool {
+        assert(core.home.isCurrentOrIdle)
         guard let memory else { return true }
         let isLate =
             request.item.operation == .get && bytes > MemoryQueue.modestBytesMax

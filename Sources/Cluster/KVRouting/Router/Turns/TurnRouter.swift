@@ -128,6 +128,7 @@ package final class TurnRouter: @unchecked Sendable {
     ///
     /// The views of all groups go together, so that a pipeline is usually answered in its own order.
     package func endTurn() {
+        assert(router.core.home.isCurrentOrIdle)
         guard !published.isEmpty else { return }
         let limits = ViewReader.Limits(
             turnBytesMax: router.core.settings.group.readBytesMax,

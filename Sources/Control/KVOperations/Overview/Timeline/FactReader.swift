@@ -31,6 +31,7 @@ final class FactReader: @unchecked Sendable {
 
     /// Reads the current state; `now` is in milliseconds since 1970.
     func read(now: UInt64) -> (process: NodeSummary.Process, facts: ClusterFacts, note: NodeNote) {
+        assert(core.home.isCurrentOrIdle)
         let summary = overview.makeSummary()
         if layout?.appliedIndex != core.controller.appliedIndex {
             layout = (
