@@ -351,7 +351,8 @@ let tree: [[Module]] = [
             [
                 "KVArchive", "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVController", "KVEnvironment",
                 "KVEtcd", "KVEtcdSnapshot", "KVInspection", "KVObjectStore", "KVPlacement", "KVPosix", "KVRESPReader",
-                "KVRedisFormat", "KVRestore", "KVSetup", "KVTrust", "ArgumentParser", "AsyncHTTPClient", "NIOCore",
+                "KVRedisFormat", "KVRequests", "KVRestore", "KVSetup", "KVTrust", "ArgumentParser", "AsyncHTTPClient",
+                "NIOCore",
                 "NIOEmbedded", "NIOSSL", "SystemPackage",
             ]
         ),
@@ -532,7 +533,7 @@ let tree: [[Module]] = [
                 "Logging", "NIOCore", "NIOEmbedded",
             ]
         ),
-        Module("KVRedisFormatTests", .test, ["KVBase", "KVRedisFormat", "KVTestSupport"]),
+        Module("KVRedisFormatTests", .test, ["KVBase", "KVRedisFormat", "KVRequests", "KVTestSupport"]),
         Module(
             "KVReplicationTests",
             .test,

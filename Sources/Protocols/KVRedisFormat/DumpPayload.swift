@@ -1,4 +1,5 @@
 import KVBase
+package import KVRequests
 
 /// A whole value as DUMP returns it and RESTORE takes it.
 package struct DumpPayload: Equatable, Sendable {
@@ -15,11 +16,11 @@ package struct DumpPayload: Equatable, Sendable {
     /// The largest value that is decoded by default.
     package static let bytesMax = Limits.valueBytesMax + bytesPerElement
 
-    package var type: RedisType
+    package var type: ValueType
     /// The value's elements; never empty, and a string has exactly one.
     package var elements: [RedisElement]
 
-    package init(_ type: RedisType, _ elements: [RedisElement]) {
+    package init(_ type: ValueType, _ elements: [RedisElement]) {
         self.type = type
         self.elements = elements
     }
@@ -57,7 +58,7 @@ package struct DumpPayload: Equatable, Sendable {
     package func encoded() -> [UInt8] {
         var output = RDBOutput()
         do {
-            let version = try type == .stream ? appendStream(to: &output) : appendElements(to: &output)
+            let version = try type.traits.hasStreamItems ? appendStream(to: &output) : appendElements(to: &output)
             output.bytes.append(littleEndian: version)
             try output.finish()
         } catch {
@@ -112,7 +113,7 @@ extension RDBReader {
 
 extension RDBValueType {
     /// The oldest encoding that DUMP uses for a type.
-    init(listing type: RedisType, hasExpiries: Bool) {
+    init(listing type: ValueType, hasExpiries: Bool) {
         self =
             switch type {
             case .string: .string

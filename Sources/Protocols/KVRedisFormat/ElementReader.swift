@@ -1,8 +1,9 @@
 import KVBase
+import KVRequests
 
 /// Reads the elements of one value, in any encoding, one at a time.
 struct ElementReader {
-    let type: RedisType
+    let type: ValueType
     private let stored: RDBValueType
     /// How many plain elements or packed blocks are still in the input.
     private var unitsLeft: UInt64
@@ -11,7 +12,7 @@ struct ElementReader {
     /// In the unpacked hash encoding, field expiries are stored relative to this time.
     private var firstExpiry: UInt64 = 0
 
-    init(_ type: RedisType, stored: RDBValueType, _ input: inout RDBInput) throws(RDBError) {
+    init(_ type: ValueType, stored: RDBValueType, _ input: inout RDBInput) throws(RDBError) {
         (self.type, self.stored) = (type, stored)
         if stored == .expiringHash || stored == .expiringHashListpack {
             firstExpiry = try input.readLittleEndian(bytes: 8)
@@ -22,7 +23,7 @@ struct ElementReader {
             unitsLeft = try input.readLength()
         default: unitsLeft = 1
         }
-        if type == .stream { stream = try StreamReader(stored, &input) }
+        if type.traits.hasStreamItems { stream = try StreamReader(stored, &input) }
     }
 
     /// Whether a stream had idempotency ids; valid only after the last element has been read.
@@ -30,7 +31,9 @@ struct ElementReader {
 
     /// The next element; nil after the last one.
     mutating func next(_ input: inout RDBInput) throws(RDBError) -> RedisElement? {
-        if type == .stream { return try stream?.next(&input).map(\.encoded).map { RedisElement($0, value: $1) } }
+        if type.traits.hasStreamItems {
+            return try stream?.next(&input).map(\.encoded).map { RedisElement($0, value: $1) }
+        }
         while true {
             if let member = try block?.next() { return try packedElement(member, input) }
             block = nil
@@ -65,7 +68,7 @@ struct ElementReader {
             expiresAt = try Self.expiry(expiresAt - 1, input) + Self.expiry(firstExpiry, input)
         }
         var element = RedisElement(try input.readString(), expiresAt: try Self.expiry(expiresAt, input))
-        if type == .hash { element.value = try input.readString() }
+        if type.traits.hasFields { element.value = try input.readString() }
         if stored == .valkeyExpiringHash { element.expiresAt = try Self.readValkeyExpiry(&input) }
         if stored == .sortedSet {
             element.score = try Self.score(Double(bitPattern: input.readLittleEndian(bytes: 8)), input)
@@ -76,8 +79,8 @@ struct ElementReader {
 
     private mutating func packedElement(_ member: [UInt8], _ input: RDBInput) throws(RDBError) -> RedisElement {
         var element = RedisElement(member)
-        if type == .hash { element.value = try requiredEntry(input) }
-        if type == .sortedSet { element.score = try Self.score(Self.number(requiredEntry(input)), input) }
+        if type.traits.hasFields { element.value = try requiredEntry(input) }
+        if type.traits.hasScores { element.score = try Self.score(Self.number(requiredEntry(input)), input) }
         if stored == .expiringHashListpack || stored == .draftExpiringHashListpack {
             let text = String(decoding: try requiredEntry(input), as: UTF8.self)
             element.expiresAt = try Self.expiry(UInt64(text), input)

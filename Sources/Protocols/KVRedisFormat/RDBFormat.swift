@@ -1,4 +1,5 @@
 import KVBase
+import KVRequests
 
 // Redis's format for snapshots (RDB) and for DUMP. docs/use/import.md says which parts are supported.
 //
@@ -116,7 +117,7 @@ enum RDBValueType: Int {
     var byte: UInt8 { UInt8(rawValue % 1_000) }
 
     /// The type of the value; nil if kv does not support the type.
-    var type: RedisType? {
+    var type: ValueType? {
         switch self {
         case .string: .string
         case .list, .listZiplist, .quicklist, .quicklist2: .list

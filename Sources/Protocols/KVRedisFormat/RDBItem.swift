@@ -1,27 +1,5 @@
 package import KVRequests
 
-/// The types that both Redis and this store have.
-package enum RedisType: Sendable, CaseIterable {
-    case string
-    case hash
-    case list
-    case set
-    case sortedSet
-    /// A stream, whose elements are encoded `StreamItem` values.
-    case stream
-
-    package init(_ type: ValueType) {
-        switch type {
-        case .string: self = .string
-        case .hash: self = .hash
-        case .list: self = .list
-        case .set: self = .set
-        case .sortedSet: self = .sortedSet
-        case .stream: self = .stream
-        }
-    }
-}
-
 /// One element of a collection; a string counts as one element.
 package struct RedisElement: Equatable, Sendable {
     /// The field of a hash, the member of a set or a sorted set, the element of a list, or the string.
@@ -60,12 +38,12 @@ package struct RedisKey: Equatable, Sendable {
 /// A non-empty chunk of one value's elements.
 package struct RDBPart: Equatable, Sendable {
     package var key: RedisKey
-    package var type: RedisType
+    package var type: ValueType
     package var elements: [RedisElement]
     package var isFirst: Bool
     package var isLast: Bool
 
-    package init(key: RedisKey, type: RedisType, elements: [RedisElement], isFirst: Bool, isLast: Bool) {
+    package init(key: RedisKey, type: ValueType, elements: [RedisElement], isFirst: Bool, isLast: Bool) {
         (self.key, self.type, self.elements, self.isFirst, self.isLast) = (key, type, elements, isFirst, isLast)
     }
 }

@@ -42,7 +42,7 @@ struct ValuePages {
                 return .gone
             }
             if let previous,
-                previous.type != page.type || (page.type.isPagedByIndex && previous.version != page.version)
+                previous.type != page.type || (page.type.traits.isPagedByIndex && previous.version != page.version)
             {
                 if restarts < Self.restartsMax {
                     restarts += 1

@@ -38,7 +38,7 @@ struct WholeValue {
         guard !pages.isTorn else {
             throw CtlFailure(.error, "changed", "the \(type.rawValue) kept changing while it was read; try again")
         }
-        guard !type.isPagedByIndex else { return }
+        guard !type.traits.isPagedByIndex else { return }
         elements.sort { $0.score == $1.score ? $0.member.lexicographicallyPrecedes($1.member) : $0.score < $1.score }
     }
 
@@ -75,8 +75,8 @@ struct WholeValue {
     private func payload(_ element: ValueElement) -> Payload.Element {
         Payload.Element(
             member: JSONBytes(element.member),
-            value: type.hasValues ? JSONBytes(element.value) : nil,
-            score: type == .sortedSet ? element.scoreText : nil,
+            value: type.traits.hasValues ? JSONBytes(element.value) : nil,
+            score: type.traits.hasScores ? element.scoreText : nil,
             expiresAt: element.expiresAt > 0 ? element.expiresAt : nil
         )
     }

@@ -1,5 +1,6 @@
 import KVBase
 import KVRedisFormat
+import KVRequests
 
 /// Redis's own formats: RDB files, the payloads of RESTORE, and the replies that an import parses.
 enum RedisFormatTargets {
@@ -51,7 +52,7 @@ enum RedisFormatTargets {
             .pending(id, group: name, consumer: name, deliveredAt: 9, deliveries: 1),
         ]
         let stream = items.map(\.encoded).map { RedisElement($0.member, value: $0.value) }
-        return RedisType.allCases.map { type in
+        return ValueType.allCases.map { type in
             let elements = type == .stream ? stream : Array(repeating: element, count: type == .string ? 1 : 3)
             return Array(DumpPayload(type, elements).encoded().dropLast(8))
         }

@@ -173,7 +173,7 @@ struct BackupReaderTests {
         try script.save()
         let (selection, backup) = (KeySelection(.prefix(Array("z".utf8))), LocalBackup(script.folder))
         let reader = try BackupReader(script.saved.environment, from: backup, at: .time(script.timeMs), scratch: "/s")
-        var parts: [RedisType: [[RedisElement]]] = [:]
+        var parts: [ValueType: [[RedisElement]]] = [:]
         try reader.forEachShard(for: selection) { shard in
             try shard.forEachKey(in: selection) { key in
                 var cursor: UInt64 = 0

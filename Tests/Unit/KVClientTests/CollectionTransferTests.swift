@@ -60,7 +60,7 @@ struct CollectionTransferTests {
     func `written collections are read back unchanged`(type: KeyType) throws {
         let scores: [Double] = [0.1, -.infinity, 1e300, -3]
         let elements = zip([[], [0xff, 0], bytes("\"\n\\é"), bytes("1")], scores).map { member, score in
-            let value = type.hasValues ? member + [0] : []
+            let value = type.traits.hasValues ? member + [0] : []
             return ValueElement(
                 member,
                 value: value,

@@ -135,7 +135,7 @@ struct OpenAPITests {
             let parameters = document["paths"][endpoint.label]["get"]["parameters"].elements
             return parameters.first { $0["name"] == .string("limit") }?["schema"]["maximum"]
         }
-        let elementsMax = JSONValue.number(String(CollectionOperation.elementsMax))
+        let elementsMax = JSONValue.number(String(ElementOperation.elementsMax))
         #expect(limit(.collection) == elementsMax)
         #expect(limit(.collectionByQuery) == elementsMax)
         #expect(document["components"]["schemas"]["Elements"]["maxItems"] == elementsMax)

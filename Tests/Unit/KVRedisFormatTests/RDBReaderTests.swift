@@ -1,5 +1,6 @@
 import KVBase
 import KVRedisFormat
+import KVRequests
 import Testing
 
 struct RDBReaderTests {
@@ -8,7 +9,7 @@ struct RDBReaderTests {
 
     /// The keys of database 0 in the saved files; hashes and sorted sets are ordered by member.
     private static func savedValues(hasFieldExpiry: Bool) -> [String: DumpPayload] {
-        func plain(_ type: RedisType, _ members: String...) -> DumpPayload {
+        func plain(_ type: ValueType, _ members: String...) -> DumpPayload {
             DumpPayload(type, members.map { element($0) })
         }
         let numbers = "0 127 128 -1 -4096 4096 -32768 8388607 -2147483648 9223372036854775807".split(separator: " ")

@@ -1,5 +1,6 @@
 import KVBase
 import KVRedisFormat
+import KVRequests
 import KVTestSupport
 import Testing
 
@@ -48,7 +49,7 @@ struct RDBWriterTests {
     @Test(arguments: 0..<6 as Range<UInt64>, RDBTarget.allCases)
     func `random values of every type read back`(seed: UInt64, target: RDBTarget) throws {
         var samples = RandomValues(numbers: Numbers(seed: seed))
-        let expected = (0..<24).map { Value(key: samples.key(), payload: samples.value(RedisType.allCases[$0 % 6])) }
+        let expected = (0..<24).map { Value(key: samples.key(), payload: samples.value(ValueType.allCases[$0 % 6])) }
         let isSame = try values(in: written(expected, for: target)) == expected
         #expect(isSame, "seed \(seed)")
     }
@@ -128,7 +129,7 @@ struct RDBWriterTests {
             RedisKey(bytes(), database: UInt64(numbers.below(16)), expiresAt: pick([0, 1, UInt64(Int64.max)]))
         }
 
-        mutating func value(_ type: RedisType) -> DumpPayload {
+        mutating func value(_ type: ValueType) -> DumpPayload {
             guard type != .stream else { return RDBWriterTests.stream(streamItems()) }
             let expires = type == .hash && pick([true, false])
             let scores: [Double] = [0, 0.1, -1e300, .infinity, -.infinity]

@@ -58,6 +58,21 @@ import Testing
         #expect(problems == [])
     }
 
+    @Test func `code asks a data type's traits instead of comparing types`() throws {
+        // Redis defines SORT, SMEMBERS and the encoding `intset` for one type each.
+        let exempt = [
+            "CommandRun+Sort.swift", "ScriptKeys+Sorting.swift", "Listing.swift", "StoredCollection+Elements.swift",
+        ]
+        var problems: [String] = []
+        for file in try SourceTree.swiftFiles(in: "Sources") where !exempt.contains(where: file.path.hasSuffix) {
+            for (index, line) in file.lines.enumerated() where line.contains("ype ") && !isComment(line) {
+                guard line.contains(#/[tT]ype [=!]= \.(hash|list|set|sortedSet|stream)\b/#) else { continue }
+                problems.append("\(file.path):\(index + 1): a new type would miss this; ask TypeTraits or TypeCommands")
+            }
+        }
+        #expect(problems == [])
+    }
+
     @Test func `no file name has a space`() throws {
         let paths = try SourceTree.paths(in: "Sources") + SourceTree.paths(in: "Tests")
         #expect(paths.filter { $0.contains(" ") } == [])

@@ -18,7 +18,7 @@ extension KVClient {
         guard type != .string || (elements.count == 1 && mode == .replace) else {
             throw .invalidArgument("a string is loaded from exactly one element, with the mode replace")
         }
-        guard type != .sortedSet || !elements.contains(where: \.score.isNaN) else { throw .scoreIsNaN }
+        guard !type.traits.hasScores || !elements.contains(where: \.score.isNaN) else { throw .scoreIsNaN }
         if case .after(let life) = expiry, life.milliseconds <= 0 { throw .timeToLiveTooShort(life) }
         let commands = LoadCommands(key: key, type: type)
         guard type != .string else {

@@ -52,7 +52,7 @@ package struct LoadCommands {
 
     /// Trims a list to `count` elements, so that appending the next part is idempotent.
     func trimming(to count: Int) -> [Command] {
-        guard type == .list else { return [] }
+        guard type.traits.isPositional else { return [] }
         return [count == 0 ? command("DEL") : command("LTRIM", [Self.word(0), Self.word(count - 1)])]
     }
 

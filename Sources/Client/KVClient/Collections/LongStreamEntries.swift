@@ -11,7 +11,7 @@ package struct LongStreamEntries {
 
     /// Returns the elements of a value of any type, with the stream's state after each long entry.
     package mutating func restating(_ elements: [ValueElement], of type: KeyType) -> [ValueElement] {
-        guard type == .stream else { return elements }
+        guard type.traits.hasStreamItems else { return elements }
         var all: [ValueElement] = []
         for element in elements {
             all.append(element)

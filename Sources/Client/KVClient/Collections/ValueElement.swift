@@ -1,3 +1,5 @@
+package import KVBase
+
 /// The type of a key's value.
 ///
 /// The raw value is the name that Redis's TYPE returns.
@@ -18,10 +20,16 @@ public enum KeyType: String, Sendable, CaseIterable {
     /// unchanged.
     case stream
 
-    /// Whether elements of this type use `value` in addition to `member`.
-    package var hasValues: Bool { self == .hash || self == .stream }
-    /// Whether the type is paged by index, so that any change can shift elements between pages.
-    package var isPagedByIndex: Bool { self == .list || self == .stream }
+    package var traits: TypeTraits {
+        switch self {
+        case .string: .string
+        case .hash: .hash
+        case .list: .list
+        case .set: .set
+        case .sortedSet: .sortedSet
+        case .stream: .stream
+        }
+    }
 }
 
 /// One element of a value of any type; a string counts as one element.

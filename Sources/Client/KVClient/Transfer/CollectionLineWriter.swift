@@ -43,11 +43,11 @@ package struct CollectionLineWriter {
 
     private static func write(_ element: ValueElement, of type: KeyType, to json: inout JSONText) {
         json.field("member", textOrBase64: element.member)
-        if type.hasValues {
+        if type.traits.hasValues {
             json.field("value", textOrBase64: element.value)
             if element.expiresAt != 0 { json.field("expiresAt", element.expiresAt) }
         }
-        if type == .sortedSet {
+        if type.traits.hasScores {
             json.key("score")
             json.score(element.score)
         }

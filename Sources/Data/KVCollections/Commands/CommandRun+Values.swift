@@ -9,9 +9,9 @@ extension CommandRun {
             return try repairTable()
         }
         let (key, values) = (arguments[0], arguments.dropFirst(5))
-        guard let type = ValueType(name: arguments[1].text), (type == .stream) == (command == .xload),
+        guard let type = ValueType(name: arguments[1].text), command == type.commands.load,
             let mode = CollectionLoad.Mode(rawValue: arguments[2].text),
-            values.count.isMultiple(of: type.valuesPerElement), type != .string || values.count == 1
+            values.count.isMultiple(of: type.traits.valuesPerElement), type != .string || values.count == 1
         else { throw ServiceError.syntax }
         let row = try workspace.row(of: key)
         let expiresAt = try expiry(at: 3, keeping: row?.expiresAt ?? 0)
@@ -32,12 +32,12 @@ extension CommandRun {
         }
         let collection = mode == .extend ? try editOrCreate(key, type) : replace(key, type)
         if collection.expiresAt != expiresAt { (collection.expiresAt, collection.isChanged) = (expiresAt, true) }
-        guard type != .stream else {
+        guard !type.traits.hasStreamItems else {
             let stream = try StoredStream(collection)
             try stream.load(values)
             return reply(try stream.itemCount())
         }
-        for index in stride(from: values.startIndex, to: values.endIndex, by: type.valuesPerElement) {
+        for index in stride(from: values.startIndex, to: values.endIndex, by: type.traits.valuesPerElement) {
             let element = try loadedElement(type, at: index)
             if element.expiresAt != 0, element.expiresAt <= workspace.context.time {
                 try collection.remove(element.member)
@@ -65,8 +65,8 @@ extension CommandRun {
 
     private func loadedElement(_ type: ValueType, at index: Int) throws -> Element {
         var element = Element(member: arguments[index])
-        if type == .sortedSet { element.score = try score(index + 1) }
-        guard type == .hash else { return element }
+        if type.traits.hasScores { element.score = try score(index + 1) }
+        guard type.traits.hasFields else { return element }
         element.value = arguments[index + 1]
         guard let moment = arguments[index + 2].integer, (0...Self.fieldExpiryMax).contains(Int(moment)) else {
             throw ServiceError.refused("the expiry of a field must be between 0 and 2^46 milliseconds")
@@ -131,21 +131,21 @@ extension CommandRun {
         var cursor = start
         var (count, total) = (0, collection.count)
         func emit(_ element: Element) throws {
-            try reply(element, type.hasValues ? .membersAndValues : .members)
-            if type == .hash { reply(.moment(milliseconds: element.expiresAt)) }
-            if type == .sortedSet { reply(.score(element.score)) }
+            try reply(element, type.traits.hasValues ? .membersAndValues : .members)
+            if type.traits.hasFields { reply(.moment(milliseconds: element.expiresAt)) }
+            if type.traits.hasScores { reply(.score(element.score)) }
             count += 1
         }
         var hasRoom: Bool { wanted == 0 || (count < wanted && result.count < bytesMax) }
         try replyWithHeader {
-            if type == .list {
+            if type.traits.isPositional {
                 let first = min(Int(clamping: cursor), collection.count)
                 try collection.visit(first..<collection.count) { element in
                     try emit(element)
                     return hasRoom
                 }
                 cursor = first + count < collection.count ? UInt64(first + count) : 0
-            } else if type == .stream {
+            } else if type.traits.hasStreamItems {
                 let stream = try StoredStream(collection)
                 total = try stream.itemCount()
                 cursor = try stream.visitItems(from: cursor) { item in
@@ -159,7 +159,7 @@ extension CommandRun {
                 if isFirst, cursor == 0, count != total { try workspace.noteDamage() }
             }
             let numbers = [Int64(total), Int64(cursor)].map(ResultToken.integer)
-            return [.array(3)] + numbers + [.array(count * type.valuesPerElement)]
+            return [.array(3)] + numbers + [.array(count * type.traits.valuesPerElement)]
         }
         return (cursor, count)
     }
@@ -194,7 +194,7 @@ extension CommandRun {
             let collection = try StoredCollection(arguments[0], row, workspace)
             let samples = try (0..<8).map { _ in try collection.draw(&draws) }
             let mean = samples.reduce(0) { $0 + $1.member.count + $1.value.count + 4 } / samples.count
-            size &+= collection.count &* (collection.type == .sortedSet ? 2 * (mean + 8) : mean)
+            size &+= collection.count &* (collection.type.traits.hasScores ? 2 * (mean + 8) : mean)
         }
         reply(size)
     }

@@ -51,7 +51,7 @@ extension CommandRun {
             let (ranks, isReversed) = (listing.ranks, listing.isReversed)
             var count = 0
             if listing.columns == .members {
-                let scoreBytes = collection.type == .sortedSet ? 8 : 0
+                let scoreBytes = collection.type.traits.hasScores ? 8 : 0
                 try collection.tree.visitViews(ranks, isReversed: isReversed, collection.space) { entry in
                     guard entry.count >= scoreBytes else { throw DecodingError.truncated(offset: entry.count) }
                     try reply(view: UnsafeRawBufferPointer(rebasing: entry[scoreBytes...]))
@@ -125,7 +125,9 @@ extension CommandRun {
                 seen += 1
                 guard try matches(element.member, pattern) else { return }
                 try reply(element.member)
-                if withValues { try reply(type == .hash ? element.value : Bytes(text: ScoreText.write(element.score))) }
+                if withValues {
+                    try reply(type.traits.hasFields ? element.value : Bytes(text: ScoreText.write(element.score)))
+                }
                 values += withValues ? 2 : 1
             }
             buckets += 1
@@ -143,7 +145,7 @@ extension CommandRun {
     }
 
     private func scanOptions(_ type: ValueType) throws -> (pattern: GlobPattern?, count: Int, withValues: Bool) {
-        var options: (pattern: GlobPattern?, count: Int, withValues: Bool) = (nil, 10, type != .set)
+        var options: (pattern: GlobPattern?, count: Int, withValues: Bool) = (nil, 10, type.traits.valuesPerElement > 1)
         var index = 2
         while index < arguments.count {
             if isOption(index, "COUNT", values: 1) {
@@ -154,7 +156,9 @@ extension CommandRun {
                 options.pattern = try GlobPattern(Array(arguments[index + 1]))
                 index += 1
             } else if isOption(index, "NOVALUES") {
-                guard type == .hash else { throw ServiceError.refused("NOVALUES option can only be used in HSCAN") }
+                guard type.traits.hasFields else {
+                    throw ServiceError.refused("NOVALUES option can only be used in HSCAN")
+                }
                 options.withValues = false
             } else if command == .zscanMembers, isOption(index, "NOSCORES") {
                 options.withValues = false
@@ -186,8 +190,8 @@ extension CommandRun {
             throw ServiceError.repliesTooMuch
         }
         func emit(_ element: Element) throws {
-            if hasPairs, type == .hash { reply(.pair) }
-            try reply(element, !hasPairs ? .members : type == .hash ? .membersAndValues : .scores)
+            if hasPairs, type.traits.hasFields { reply(.pair) }
+            try reply(element, !hasPairs ? .members : type.traits.hasFields ? .membersAndValues : .scores)
         }
         let count = wanted < 0 ? -wanted : min(wanted, collection.count)
         reply(hasPairs ? .pairs(count) : .array(count))

@@ -70,12 +70,12 @@ package struct PackedAddition: PackedEdit {
     private mutating func readArguments(_ encoded: UnsafeRawBufferPointer) throws -> Bool {
         var reader = CellReader(encoded)
         _ = try reader.readView()
-        if type == .sortedSet {
+        if type.traits.hasScores {
             guard let number = ScoreText.read(try reader.readView()) else { return false }
             score = SortableScore(number)
         }
         member = try reader.readView()
-        if type == .hash { value = try reader.readView() }
+        if type.traits.hasFields { value = try reader.readView() }
         return reader.isAtEnd
     }
 
@@ -100,7 +100,7 @@ package struct PackedAddition: PackedEdit {
     @inline(__always)
     private mutating func place(_ command: CollectionCommand) throws -> Bool {
         var (reader, start) = (CellReader(cells), command == .lpush ? 0 : cells.count)
-        while type != .list, !reader.isAtEnd {
+        while !type.traits.isPositional, !reader.isAtEnd {
             let offset = reader.offset
             var key = try reader.readView()
             let stored = try reader.readField()
@@ -114,10 +114,10 @@ package struct PackedAddition: PackedEdit {
             }
             guard key.hasSameBytes(as: member) else { continue }
             (replaced, number) = (offset..<reader.offset, 0)
-            return type == .hash && !stored.isEmpty && cells[stored.lowerBound] == 0
+            return type.traits.hasFields && !stored.isEmpty && cells[stored.lowerBound] == 0
         }
         (replaced, count) = (start..<start, count + 1)
-        if type == .list { number = count }
+        if type.traits.isPositional { number = count }
         return true
     }
 }

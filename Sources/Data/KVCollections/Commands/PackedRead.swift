@@ -25,7 +25,7 @@ package struct PackedRead {
         }
         var reader = CellReader(request.encodedArguments)
         guard (try? reader.readField()) != nil, let first = try? reader.readView() else { return nil }
-        if type == .hash {
+        if type.traits.hasFields {
             selection = .field(first)
         } else {
             guard let start = decimal(first), let stop = (try? reader.readView()).flatMap(decimal) else { return nil }
@@ -72,7 +72,7 @@ package struct PackedRead {
     }
 
     private func reply(_ wanted: Range<Int>, _ cells: UnsafeRawBufferPointer) throws -> [UInt8]? {
-        let scoreBytes = type == .sortedSet ? 8 : 0
+        let scoreBytes = type.traits.hasScores ? 8 : 0
         var (reader, tokens) = (CellReader(cells), [UInt8]())
         tokens.reserveCapacity(cells.count + 8)
         tokens.append(token: .array(wanted.count))

@@ -56,11 +56,11 @@ package struct PackedRemoval: PackedEdit {
             let start = reader.offset
             var key = CellReader(try reader.readView())
             let value = try reader.readView()
-            if type == .sortedSet { _ = try key.readWord() }
+            if type.traits.hasScores { _ = try key.readWord() }
             if let wanted, !key.rest.hasSameBytes(as: wanted) { continue }
             // The first byte of a hash value holds the field's flags. If any flag is set, `CollectionEngine` must
             // handle the command.
-            guard type != .hash || value.first == 0 else { return false }
+            guard !type.traits.hasFields || value.first == 0 else { return false }
             removed = start..<reader.offset
             if wanted == nil { reply = .bytes(key.rest) }
         }

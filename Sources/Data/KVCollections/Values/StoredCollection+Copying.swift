@@ -15,7 +15,7 @@ extension StoredCollection {
             let bucket = try space.bucket(number)
             guard !bucket.isEmpty else { continue }
             try target.setBucket(number, to: bucket)
-            if type == .hash { nodes += try bucket.cells().compactMap { try Field(bucket.value(of: $0)).page } }
+            if type.traits.hasFields { nodes += try bucket.cells().compactMap { try Field(bucket.value(of: $0)).page } }
         }
         for number in nodes.sorted() { try target.setNode(number, to: space.node(number)) }
         var copy = row

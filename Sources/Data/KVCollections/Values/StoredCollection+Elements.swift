@@ -145,13 +145,13 @@ extension StoredCollection {
         // If the range covers almost the whole collection, it is usually cheaper to rebuild the collection from the
         // other elements.
         let isNearlyAll = ranks.count > max(1_024, 16 * (count - ranks.count))
-        if ranks.count > 1_024, space.workspace.trimsInPlace, type != .sortedSet,
+        if ranks.count > 1_024, space.workspace.trimsInPlace, !type.traits.hasScores,
             try !isNearlyAll || isCheaperToDrop(ranks)
         {
             return try tree.drop(ranks, &space)
         }
         guard !isNearlyAll else { return try keep(allBut: ranks) }
-        if type == .sortedSet, space.isSpread {
+        if type.traits.hasScores, space.isSpread {
             try tree.visit(ranks, space) { entry in
                 try table.set(entry.dropFirst(8), to: nil, space)
                 return true
@@ -186,14 +186,14 @@ extension StoredCollection {
     }
 
     private func element(inTree entry: Bytes) throws -> Element {
-        guard type == .sortedSet else { return Element(member: entry) }
+        guard type.traits.hasScores else { return Element(member: entry) }
         return Element(member: entry.dropFirst(8), score: try SortableScore(entry).score)
     }
 
     /// Decodes a cell of the member table; nil if it is an expired hash field.
     private func element(_ member: Bytes, _ stored: Bytes, withValue: Bool) throws -> Element? {
-        if type == .set { return Element(member: member) }
-        if type == .sortedSet { return Element(member: member, score: try SortableScore(stored).score) }
+        if type.traits.hasScores { return Element(member: member, score: try SortableScore(stored).score) }
+        guard type.traits.hasFields else { return Element(member: member) }
         let field = try Field(stored)
         guard !field.isExpired(at: time) else { return nil }
         return Element(member: member, value: withValue ? try value(of: field) : [], expiresAt: field.expiresAt)

@@ -12,7 +12,7 @@ extension StoredCollection {
     private static let treeCursorMin = tableCursorMin + MemberTable.positionEnd
 
     /// Whether the collection keeps its members in buckets.
-    var hasBuckets: Bool { space.isSpread && (type == .hash || type == .set || type == .sortedSet) }
+    var hasBuckets: Bool { space.isSpread && type.traits.hasDistinctMembers }
 
     /// Reads all buckets, and compares them with the key's row and with a sorted set's tree.
     func isDamaged() throws -> Bool {
@@ -20,10 +20,10 @@ extension StoredCollection {
         var difference: UInt64 = 0
         func hash(_ entry: Bytes) -> UInt64 { entry.withUnsafeBytes { SipHash.hash($0, seed: table.seed) } }
         let census = try table.census(space) { member, score in
-            if type == .sortedSet { difference &+= hash(try SortableScore(score).entry(member)) }
+            if type.traits.hasScores { difference &+= hash(try SortableScore(score).entry(member)) }
         }
         guard !census.hasStrays, census.count == table.count, census.byteCount == table.byteCount else { return true }
-        guard type == .sortedSet else { return false }
+        guard type.traits.hasScores else { return false }
         try tree.visit(0..<tree.count, space) { entry in
             difference &-= hash(entry)
             return true
@@ -55,7 +55,7 @@ extension StoredCollection {
         let (tree, space, type) = (tree, space, type)
         // A sorted set's tree says which members exist: a pop removes a member from the tree even if the table fails.
         func isValid(_ member: Bytes, _ value: Bytes) throws -> Bool {
-            guard type == .sortedSet else { return true }
+            guard type.traits.hasScores else { return true }
             let entry = try SortableScore(value).entry(member)
             let rank = try tree.rank(of: entry, space)
             return try rank < tree.count && tree.element(at: rank, space).equals(entry)
@@ -66,13 +66,13 @@ extension StoredCollection {
                 isChanged = true
                 if try isValid(member, value), try table.value(of: member, space) == nil {
                     try table.set(member, to: value, space)
-                } else if type == .hash {
+                } else if type.traits.hasFields {
                     try discard(Field(value), named: member)
                 }
             }
             position = next
         } while position != 0 && hasTimeForRepair
-        return position != 0 ? Self.tableCursorMin + position : type == .sortedSet ? Self.treeCursorMin : 0
+        return position != 0 ? Self.tableCursorMin + position : type.traits.hasScores ? Self.treeCursorMin : 0
     }
 
     /// Removes the value page and the expiry of a hash field whose cell is gone.
@@ -84,7 +84,7 @@ extension StoredCollection {
 
     /// Adds the members that only the tree has to the table, and removes the tree's surplus entries of a member.
     private func repairTree(from start: Int) throws -> UInt64 {
-        guard type == .sortedSet else { return 0 }
+        guard type.traits.hasScores else { return 0 }
         var rank = start
         while rank < tree.count {
             let entry = try tree.element(at: rank, space)

@@ -48,7 +48,7 @@ struct SortableScore {
 extension StoredCollection {
     /// The score of a member; members of a plain set have the score 1.
     func score(of member: Bytes) throws -> Double? {
-        if type == .set { return try table.value(of: member, space).map { _ in 1 } }
+        if !type.traits.hasScores { return try table.value(of: member, space).map { _ in 1 } }
         if space.isSpread { return try table.spot(of: member, space).score()?.score }
         return try member.withUnsafeBytes(packedScore)
     }

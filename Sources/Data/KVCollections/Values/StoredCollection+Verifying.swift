@@ -14,18 +14,19 @@ extension StoredCollection {
                 try require(previous.map { $0.compared(to: entry) < 0 } ?? true, "entries out of order")
                 try require(tree.rank(of: entry, space) == entries, "wrong separators")
             }
-            if type == .hash || type == .sortedSet {
+            if type.traits.hasFields || type.traits.hasScores {
                 let name = entry.dropFirst(8)
                 let stored =
-                    type == .hash ? try field(name)?.expiresAt : try score(of: name).map { SortableScore($0).bits }
+                    type.traits.hasFields
+                    ? try field(name)?.expiresAt : try score(of: name).map { SortableScore($0).bits }
                 try require(stored == SortableScore(entry).bits, "an entry that its member contradicts")
             }
             (entries, previous) = (entries + 1, entry)
             return true
         }
         try require(entries == tree.count, "\(entries) entries instead of \(tree.count)")
-        if type == .stream { return try StoredStream(self).verify() }
-        guard type != .list, space.isSpread || !isRanked else { return }
+        if type.traits.hasStreamItems { return try StoredStream(self).verify() }
+        guard !type.traits.isPositional, space.isSpread || !isRanked else { return }
         var (members, ordered, position): (Int, Int, UInt64) = (0, 0, 0)
         repeat {
             position = try scan(from: position) { element in

@@ -42,7 +42,7 @@ final class StoredCollection {
         self.key = key
         self.type = type
         space = PageSpace(workspace: workspace, of: key)
-        tree = CountedTree(isOrdered: type != .list)
+        tree = CountedTree(isOrdered: !type.traits.isPositional)
     }
 
     convenience init(_ key: Bytes, _ row: KeyRow, _ workspace: Workspace) throws {
@@ -63,7 +63,7 @@ final class StoredCollection {
     }
 
     /// Whether the collection is ordered, so that its elements can be addressed by rank.
-    var isRanked: Bool { type == .list || type == .sortedSet || type == .stream }
+    var isRanked: Bool { type.traits.isRanked }
     /// The number of elements that clients see.
     var count: Int { isRanked ? tree.count : table.count - expiredCount }
     var time: UInt64 { space.workspace.context.time }
@@ -161,7 +161,7 @@ final class StoredCollection {
         let packed = isRanked ? tree.root : table.packed
         var draws = Draws(seed: workspace.context.secret, ~(space.id &- workspace.context.revisionOrigin))
         table = MemberTable(seed: draws.next(), bucketCount: 1)
-        for cell in type == .list || type == .stream ? [] : try packed.cells() {
+        for cell in type.traits.hasDistinctMembers ? try packed.cells() : [] {
             let (key, value) = (packed.key(of: cell), packed.value(of: cell))
             switch type {
             case .hash: try store(key, field: try Field(value))

@@ -52,14 +52,14 @@ package struct CollectionPage: Equatable, Sendable {
     package init?(_ reply: OwnedReply) throws(ServiceError) {
         guard let parts = try CollectionResult(reply).values else { return nil }
         guard parts.count == 3, let count = parts[0].integer, let cursor = parts[1].integer,
-            let values = parts[2].values, values.count.isMultiple(of: reply.type.valuesPerElement)
+            let values = parts[2].values, values.count.isMultiple(of: reply.type.traits.valuesPerElement)
         else { throw ServiceError(.internalError, "the page of a collection cannot be read") }
         (type, self.count, self.cursor) = (reply.type, UInt64(clamping: count), UInt64(clamping: cursor))
-        for index in stride(from: 0, to: values.count, by: type.valuesPerElement) {
+        for index in stride(from: 0, to: values.count, by: type.traits.valuesPerElement) {
             var element = CollectionElement(values[index].bytes ?? [])
-            if type == .sortedSet { element.score = values[index + 1].score ?? 0 }
-            if type.hasValues { element.value = values[index + 1].bytes ?? [] }
-            if type == .hash { element.expiresAt = UInt64(clamping: values[index + 2].integer ?? 0) }
+            if type.traits.hasScores { element.score = values[index + 1].score ?? 0 }
+            if type.traits.hasValues { element.value = values[index + 1].bytes ?? [] }
+            if type.traits.hasFields { element.expiresAt = UInt64(clamping: values[index + 2].integer ?? 0) }
             elements.append(element)
         }
     }
@@ -91,15 +91,15 @@ package struct CollectionLoad: Sendable {
         self.expiry = expiry
     }
 
-    package var command: CollectionCommand { type == .stream ? .xload : .load }
+    package var command: CollectionCommand { type.commands.load }
 
     package func arguments(key: [UInt8]) -> [[UInt8]] {
         var arguments = [key] + ([type.name, mode.rawValue] + expiry.words).map { Array($0.utf8) }
         for element in elements {
             arguments.append(element.member)
-            if type == .sortedSet { arguments.append(Array(ScoreText.write(element.score).utf8)) }
-            if type.hasValues { arguments.append(element.value) }
-            if type == .hash { arguments.append(Array(String(element.expiresAt).utf8)) }
+            if type.traits.hasScores { arguments.append(Array(ScoreText.write(element.score).utf8)) }
+            if type.traits.hasValues { arguments.append(element.value) }
+            if type.traits.hasFields { arguments.append(Array(String(element.expiresAt).utf8)) }
         }
         return arguments
     }
@@ -113,20 +113,6 @@ extension Expiry {
         case .keep: ["keep", "0"]
         case .after(let milliseconds): ["in", String(milliseconds)]
         case .at(let milliseconds): ["at", String(milliseconds)]
-        }
-    }
-}
-
-extension ValueType {
-    /// Whether elements of this type have both a member and a value.
-    package var hasValues: Bool { self == .hash || self == .stream }
-
-    /// The number of values that encode one element in a `CollectionPage` or a `CollectionLoad`.
-    package var valuesPerElement: Int {
-        switch self {
-        case .string, .list, .set: 1
-        case .sortedSet, .stream: 2
-        case .hash: 3
         }
     }
 }

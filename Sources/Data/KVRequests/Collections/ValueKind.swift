@@ -1,3 +1,5 @@
+package import KVBase
+
 /// The type of a key's value.
 ///
 /// The raw values are part of the storage and wire formats.
@@ -18,6 +20,17 @@ package enum ValueType: UInt8, Sendable, CaseIterable {
         case .set: "set"
         case .sortedSet: "zset"
         case .stream: "stream"
+        }
+    }
+
+    package var traits: TypeTraits {
+        switch self {
+        case .string: .string
+        case .hash: .hash
+        case .list: .list
+        case .set: .set
+        case .sortedSet: .sortedSet
+        case .stream: .stream
         }
     }
 

@@ -38,7 +38,7 @@ struct PagedValues {
             let row = try? bytes.withUnsafeBytes({ KeyRow(try StoredValue($0)) }), let id = row.collectionID
         else { return nil }
         let head = PageKey(slot: slot, id: id, part: .head)
-        return Value(head: head, isStream: row.kind.type == .stream, participant: participant)
+        return Value(head: head, isStream: row.kind.type.traits.hasStreamItems, participant: participant)
     }
 
     /// After a miss of `page`, reads ahead in the other values, as far as in the value that has missed most often.

@@ -187,7 +187,7 @@ extension StoredValue {
         guard flags & TabletRows.hasType != 0 else { throw .invalid(offset: 0, what: "row flags \(flags)") }
         let number = try reader.readByte()
         guard let type = ValueType(rawValue: number & ~TabletRows.isSpread), number != ValueType.string.rawValue,
-            type == .hash || flags & TabletRows.hasFieldExpiries == 0
+            type.traits.hasFields || flags & TabletRows.hasFieldExpiries == 0
         else { throw .invalid(offset: reader.offset - 1, what: "type \(number)") }
         var kind = ValueKind(type)
         kind.isSpread = number & TabletRows.isSpread != 0

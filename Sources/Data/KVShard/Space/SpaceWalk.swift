@@ -141,15 +141,7 @@ package struct SpaceWalk<Store: RowStore> {
     ///
     /// The stored counts cannot be used, because they include expired fields and a stream's consumers.
     private func countElements(of key: SpaceTally.Key) throws(ApplyError) -> UInt64 {
-        let command: CollectionCommand
-        switch key.type {
-        case .string: return key.elements
-        case .hash: command = .hlen
-        case .list: command = .llen
-        case .set: command = .scard
-        case .sortedSet: command = .zcard
-        case .stream: command = .xlen
-        }
+        guard let command = key.type.commands.count else { return key.elements }
         var (batch, count) = (RequestBatch(), Int64(0))
         batch.collection(command, [key.key], tag: 0)
         try batch.bytes.withUnsafeBufferPointer { (bytes) throws(ApplyError) in

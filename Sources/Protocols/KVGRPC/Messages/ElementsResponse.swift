@@ -35,13 +35,10 @@ extension Kv_V1_ReadElementsResponse: ElementsResponse {
             guard let page = try CollectionPage(reply) else { return }
             (count, cursor, elements) = (page.count, page.cursor, page.elements.map { Kv_V1_Element($0) })
         case .member(let member):
-            // For a set, the reply is 0 or 1. For other types, it is the value, or null if the element does not exist.
-            let result = try CollectionResult(reply)
-            guard result != .null, result != .integer(0) else { return }
-            elements = [
-                Kv_V1_Element(CollectionElement(Array(member), value: result.bytes ?? [], score: result.score ?? 0))
-            ]
-        default: elements = try CollectionResult(reply).elements(of: plan.type)
+            if let element = try CollectionResult(reply).element(named: Array(member)) {
+                elements = [Kv_V1_Element(element)]
+            }
+        default: elements = try CollectionResult(reply).messages(of: plan.type)
         }
     }
 }
@@ -70,7 +67,7 @@ extension Kv_V1_RemoveElementsResponse: ElementsResponse {
 
 extension Kv_V1_PopElementsResponse: ElementsResponse {
     mutating func read(_ reply: OwnedReply, _ plan: ElementsPlan) throws(ServiceError) {
-        elements = try CollectionResult(reply).elements(of: plan.type)
+        elements = try CollectionResult(reply).messages(of: plan.type)
         version = reply.version
     }
 }
@@ -89,14 +86,8 @@ extension Kv_V1_IncrementElementResponse: ElementsResponse {
 extension CollectionResult {
     fileprivate var count: UInt64 { UInt64(clamping: integer ?? 0) }
 
-    /// Converts the result of a range or a pop to elements.
-    ///
-    /// For a sorted set, each member is followed by its score.
-    fileprivate func elements(of type: ValueType) -> [Kv_V1_Element] {
-        let (values, width) = (values ?? [], type == .sortedSet ? 2 : 1)
-        return stride(from: 0, through: values.count - width, by: width).map { index in
-            Kv_V1_Element(CollectionElement(values[index].bytes ?? [], score: values[index + width - 1].score ?? 0))
-        }
+    fileprivate func messages(of type: ValueType) -> [Kv_V1_Element] {
+        (elements(of: type) ?? []).map(Kv_V1_Element.init)
     }
 }
 

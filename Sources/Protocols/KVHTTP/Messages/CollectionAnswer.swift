@@ -38,12 +38,9 @@ struct CollectionAnswer {
     ) throws(ServiceError) -> Content? {
         if case .page = shape { return try CollectionPage(reply).map(Content.page) ?? .nothing }
         switch (shape, try CollectionResult(reply)) {
-        case (.element(let type, _), .null), (.element(let type, _), .integer(0)), (.elements(let type), .null):
-            return .elements(type, [])
         case (.element(let type, let member), let result):
-            return .elements(type, [CollectionElement(member, value: result.bytes ?? [], score: result.score ?? 0)])
-        case (.elements(let type), .list(let values)):
-            return elements(values, type).map { .elements(type, $0) }
+            return .elements(type, result.element(named: member).map { [$0] } ?? [])
+        case (.elements(let type), let result): return result.elements(of: type).map { .elements(type, $0) }
         case (.count, .integer(let count)): return .integer(name: "count", count)
         case (.removed, .integer(let count)): return .integer(name: "removed", count)
         case (.number, .integer(let sum)): return .integer(name: "number", sum)
@@ -51,18 +48,6 @@ struct CollectionAnswer {
         case (.number, .bytes(let text)): return text.withUnsafeBytes(ScoreText.read).map(Content.sum)
         default: return nil
         }
-    }
-
-    private static func elements(_ values: [CollectionResult], _ type: ValueType) -> [CollectionElement]? {
-        let width = type.valuesPerElement
-        guard values.count.isMultiple(of: width) else { return nil }
-        var elements: [CollectionElement] = []
-        for index in stride(from: 0, to: values.count, by: width) {
-            guard let member = values[index].bytes, let score = type == .sortedSet ? values[index + 1].score : 0
-            else { return nil }
-            elements.append(CollectionElement(member, score: score))
-        }
-        return elements
     }
 
     /// Writes the fields into an object.
@@ -91,8 +76,8 @@ extension JSONText {
         array(elements) { json, element in
             json.object {
                 $0.bytes("member", element.member)
-                if type.hasValues { $0.bytes("value", element.value) }
-                if type == .sortedSet { $0.score("score", element.score) }
+                if type.traits.hasValues { $0.bytes("value", element.value) }
+                if type.traits.hasScores { $0.score("score", element.score) }
                 if element.expiresAt != 0 { $0.field("expiresAt", element.expiresAt) }
             }
         }

@@ -27,9 +27,6 @@ struct CollectionOperation {
         case number
     }
 
-    /// The maximum number of elements in one request, pop or page.
-    static let elementsMax = 10_000
-    static let pageElementsDefault = 100
     /// The maximum allowed expiry time of a hash field, in milliseconds since 1970.
     static let fieldExpiryMax: Int64 = (1 << 46) - 1
 
@@ -58,10 +55,8 @@ struct CollectionOperation {
         self = try Reader(key: key, fields: fields, otherFields: []).replace(expiry: expiry, ownFields: [])
     }
 
-    fileprivate init(_ command: CollectionCommand, _ arguments: [[UInt8]], _ shape: Shape) {
-        self.command = command
-        self.arguments = arguments
-        self.shape = shape
+    fileprivate init(_ operation: ElementOperation, key: [UInt8], _ shape: Shape) {
+        (command, arguments, self.shape) = (operation.command, operation.arguments(key: key), shape)
     }
 }
 
@@ -80,104 +75,86 @@ private struct Reader {
         guard !fields.has("type") else { throw bad("'type' needs member, start or min; omit it to read a page") }
         try check(["cursor", "limit"])
         let cursor = UInt64(try fields.integer("cursor", in: 0 ... .max) ?? 0)
-        let count = try count("limit") ?? CollectionOperation.pageElementsDefault
-        return CollectionOperation(.page, CollectionPage.arguments(key: key, cursor: cursor, count: count), .page)
+        let count = try count("limit") ?? ElementOperation.pageElementsDefault
+        return operation(.page(cursor: cursor, count: count), .page)
     }
 
     private func element() throws(HTTPFailure) -> CollectionOperation {
-        let type = try type(among: [.hash, .set, .sortedSet], to: "read a member")
+        let type = try type(offering: \.lookUp, to: "read a member")
         try check(["type", "member", "memberUtf8"])
         let member = try fields.requiredBytes("member")
-        let command: CollectionCommand = type == .hash ? .hget : type == .set ? .sismember : .zscore
-        return CollectionOperation(command, [key, member], .element(type, member: member))
+        return operation(.lookUp(member, in: type), .element(type, member: member))
     }
 
     private func rangeByIndex() throws(HTTPFailure) -> CollectionOperation {
-        let type = try type(among: [.list, .sortedSet], to: "read by index")
-        try check(type == .list ? ["type", "start", "stop"] : ["type", "start", "stop", "reverse"])
-        let bounds = [String(try fields.integer("start") ?? 0), String(try fields.integer("stop") ?? -1)]
-        guard type == .sortedSet else { return operation(.lrange, bounds, .elements(type)) }
-        return operation(try fields.flag("reverse") ? .zrevrange : .zrange, bounds + ["WITHSCORES"], .elements(type))
+        let type = try type(offering: \.rangeByIndex, to: "read by index")
+        try check(["type", "start", "stop"], and: "reverse", if: type.commands.reversedRangeByIndex)
+        let (start, stop) = (try fields.integer("start") ?? 0, try fields.integer("stop") ?? -1)
+        let isReversed = try fields.flag("reverse")
+        return operation(.range(from: start, through: stop, isReversed: isReversed, in: type), .elements(type))
     }
 
     private func rangeByScore() throws(HTTPFailure) -> CollectionOperation {
-        let type = try type(among: [.sortedSet], to: "read by score")
+        let type = try type(offering: \.rangeByScore, to: "read by score")
         try check(["type", "min", "max", "reverse", "offset", "limit"])
-        let (min, max) = (try bound("min") ?? "-inf", try bound("max") ?? "inf")
-        let (offset, limit) = (try fields.integer("offset", in: 0 ... .max) ?? 0, try count("limit") ?? -1)
-        let options = ["WITHSCORES", "LIMIT", String(offset), String(limit)]
-        return try fields.flag("reverse")
-            ? operation(.zrevrangebyscore, [max, min] + options, .elements(type))
-            : operation(.zrangebyscore, [min, max] + options, .elements(type))
+        let (min, max) = (try bound("min") ?? .init(-.infinity), try bound("max") ?? .init(.infinity))
+        let (offset, limit) = (UInt64(try fields.integer("offset", in: 0 ... .max) ?? 0), try count("limit"))
+        let isReversed = try fields.flag("reverse")
+        return operation(
+            .range(min: min, max: max, isReversed: isReversed, offset: offset, limit: limit),
+            .elements(type)
+        )
     }
 
     // MARK: Writes
 
     func replace(expiry: Expiry, ownFields: Set<String>) throws(HTTPFailure) -> CollectionOperation {
-        let type = try type(to: "replace")
+        let type = try type(offering: \.remove, to: "replace")
         try check(ownFields.union(["type", "elements"]))
-        let load = CollectionLoad(type, try elements(of: type), mode: .replace, expiry: expiry)
-        return CollectionOperation(.load, load.arguments(key: key), .count)
+        return operation(.load(CollectionLoad(type, try elements(of: type), mode: .replace, expiry: expiry)), .count)
     }
 
     func add() throws(HTTPFailure) -> CollectionOperation {
-        let type = try type(to: "add")
-        try check(type == .list ? ["type", "elements", "end"] : ["type", "elements"])
-        let elements = try elements(of: type)
-        // LPUSH reverses the order of its elements, so they are passed in reverse.
-        if try isAtFirstEnd() == true {
-            return CollectionOperation(.lpush, [key] + elements.reversed().map(\.member), .count)
-        }
-        let load = CollectionLoad(type, elements, mode: .extend, expiry: .keep)
-        return CollectionOperation(.load, load.arguments(key: key), .count)
+        let type = try type(offering: \.remove, to: "add")
+        try check(["type", "elements"], and: "end", if: type.commands.addFirst)
+        return operation(.add(try elements(of: type), atFirstEnd: try isAtFirstEnd() == true, to: type), .count)
     }
 
     func remove() throws(HTTPFailure) -> CollectionOperation {
-        let type = try type(to: "remove")
+        let type = try type(offering: \.remove, to: "remove")
         try check(["type", "elements"])
         // Removal needs no values or scores, so the elements are parsed as set members.
         let members = try elements(of: .set).map(\.member)
-        guard type == .list else {
-            return CollectionOperation(type == .hash ? .hdel : type == .set ? .srem : .zrem, [key] + members, .removed)
+        guard type.traits.hasDistinctMembers || members.count == 1 else {
+            throw bad("a \(type.name) takes one element to remove; use a batch for several")
         }
-        guard members.count == 1 else { throw bad("a list takes one element to remove; use a batch for several") }
-        return CollectionOperation(.lrem, [key, Array("0".utf8)] + members, .removed)
+        return operation(.remove(members, from: type), .removed)
     }
 
     func pop() throws(HTTPFailure) -> CollectionOperation {
-        let type = try type(among: [.list, .set, .sortedSet], to: "pop")
-        try check(type == .set ? ["type", "count"] : ["type", "count", "end"])
-        let isFirst = try isAtFirstEnd() ?? true
-        let command: CollectionCommand =
-            switch type {
-            case .list: isFirst ? .lpop : .rpop
-            case .sortedSet: isFirst ? .zpopmin : .zpopmax
-            default: .spop
-            }
-        return operation(command, [String(try count("count") ?? 1)], .elements(type))
+        let type = try type(offering: \.pop, to: "pop")
+        try check(["type", "count"], and: "end", if: type.commands.popLast)
+        let isLast = try isAtFirstEnd() == false
+        return operation(.pop(try count("count") ?? 1, atLastEnd: isLast, from: type), .elements(type))
     }
 
     func increment() throws(HTTPFailure) -> CollectionOperation {
-        let type = try type(among: [.hash, .sortedSet], to: "increment")
+        let type = try type(offering: \.increment, to: "increment")
         try check(["type", "member", "memberUtf8", "by"])
         let member = try fields.requiredBytes("member")
         let text = try fields.numberText("by") ?? "1"
-        if type == .hash, let whole = Int64(text) {
-            return CollectionOperation(.hincrby, [key, member, Array(String(whole).utf8)], .number)
-        }
-        let amount = Array(ScoreText.write(try Self.score(text, named: "by", in: fields)).utf8)
-        return type == .hash
-            ? CollectionOperation(.hincrbyfloat, [key, member, amount], .number)
-            : CollectionOperation(.zincrby, [key, amount, member], .number)
+        if let whole = Int64(text) { return operation(.increment(member, by: .whole(whole), in: type), .number) }
+        let number = try Self.score(text, named: "by", in: fields)
+        return operation(.increment(member, by: .number(number), in: type), .number)
     }
 
     // MARK: Fields
 
     private func type(
-        among types: [ValueType] = [.hash, .list, .set, .sortedSet],
+        offering job: (TypeCommands) -> CollectionCommand?,
         to purpose: String
     ) throws(HTTPFailure) -> ValueType {
-        let name = try fields.text("type")
+        let (name, types) = (try fields.text("type"), ValueType.offering(job))
         guard let type = types.first(where: { $0.name == name }) else {
             throw bad("to \(purpose), 'type' must be one of: \(types.map(\.name).joined(separator: ", "))")
         }
@@ -186,19 +163,19 @@ private struct Reader {
 
     private func elements(of type: ValueType) throws(HTTPFailure) -> [CollectionElement] {
         var known: Set<String> = ["member", "memberUtf8"]
-        if type == .hash { known.formUnion(["value", "valueUtf8", "expiresAt"]) }
-        if type == .sortedSet { known.insert("score") }
-        let objects = try fields.objects("elements", countMax: CollectionOperation.elementsMax)
+        if type.traits.hasFields { known.formUnion(["value", "valueUtf8", "expiresAt"]) }
+        if type.traits.hasScores { known.insert("score") }
+        let objects = try fields.objects("elements", countMax: ElementOperation.elementsMax)
         return try objects.map { (object) throws(HTTPFailure) in
             try object.check(known)
             var element = CollectionElement(try object.requiredBytes("member"))
-            if type == .hash {
+            if type.traits.hasFields {
                 element.value = try object.requiredBytes("value")
                 element.expiresAt = UInt64(
                     try object.integer("expiresAt", in: 0...CollectionOperation.fieldExpiryMax) ?? 0
                 )
             }
-            if type == .sortedSet {
+            if type.traits.hasScores {
                 guard let text = try object.numberText("score") else {
                     throw .badRequest("\(object.location) needs a score")
                 }
@@ -209,7 +186,7 @@ private struct Reader {
     }
 
     private func count(_ name: String) throws(HTTPFailure) -> Int? {
-        try fields.integer(name, in: 1...Int64(CollectionOperation.elementsMax)).map { Int($0) }
+        try fields.integer(name, in: 1...Int64(ElementOperation.elementsMax)).map { Int($0) }
     }
 
     private func isAtFirstEnd() throws(HTTPFailure) -> Bool? {
@@ -222,10 +199,11 @@ private struct Reader {
     }
 
     /// Reads one end of a score range; a leading `(` makes it exclusive.
-    private func bound(_ name: String) throws(HTTPFailure) -> String? {
+    private func bound(_ name: String) throws(HTTPFailure) -> ElementOperation.Bound? {
         guard let text = try fields.numberText(name) else { return nil }
-        let mark = text.hasPrefix("(") ? "(" : ""
-        return mark + ScoreText.write(try Self.score(String(text.dropFirst(mark.count)), named: name, in: fields))
+        let isExcluded = text.hasPrefix("(")
+        let score = try Self.score(String(text.dropFirst(isExcluded ? 1 : 0)), named: name, in: fields)
+        return ElementOperation.Bound(score, isExcluded: isExcluded)
     }
 
     private static func score(
@@ -239,12 +217,13 @@ private struct Reader {
         return score
     }
 
-    private func operation(
-        _ command: CollectionCommand,
-        _ words: [String],
-        _ shape: CollectionOperation.Shape
-    ) -> CollectionOperation {
-        CollectionOperation(command, [key] + words.map { Array($0.utf8) }, shape)
+    private func operation(_ operation: ElementOperation, _ shape: CollectionOperation.Shape) -> CollectionOperation {
+        CollectionOperation(operation, key: key, shape)
+    }
+
+    /// Also accepts the field `option` if the type has the command for it.
+    private func check(_ known: Set<String>, and option: String, if command: CollectionCommand?) throws(HTTPFailure) {
+        try check(command == nil ? known : known.union([option]))
     }
 
     private func check(_ known: Set<String>) throws(HTTPFailure) { try fields.check(known.union(otherFields)) }

@@ -45,6 +45,7 @@ struct Command: Sendable {
     let arity: Int
     let flags: Flags
     let keys: CommandKeys
+    let values: ValuePositions
     let channels: PubSubArguments?
     /// The command's ACL categories, which default to the category of its command group.
     ///
@@ -74,6 +75,7 @@ struct Command: Sendable {
         _ arity: Int,
         _ flags: Flags,
         keys: CommandKeys = .none,
+        values: ValuePositions = .none,
         channels: PubSubArguments? = nil,
         categories: Set<ACLCategory> = [],
         routing: ClusterRouting? = nil,
@@ -85,6 +87,7 @@ struct Command: Sendable {
         self.arity = arity
         self.flags = subcommands.isEmpty ? flags : flags.union(.container)
         self.keys = keys
+        self.values = values
         self.channels = channels
         self.categories = categories
         self.routing = routing

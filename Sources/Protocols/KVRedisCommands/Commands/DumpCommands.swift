@@ -27,7 +27,15 @@ private let entries: [Command] = [
 ]
 
 private func restoreCommand(_ name: String, _ summary: String) -> Command {
-    Command(name, -4, [.write, .inSteps], keys: .first(.overwrite), categories: [.keyspace, .dangerous], summary) {
+    Command(
+        name,
+        -4,
+        [.write, .inSteps],
+        keys: .first(.overwrite),
+        values: .payload(at: 3),
+        categories: [.keyspace, .dangerous],
+        summary
+    ) {
         (session, arguments) throws(RESPError) in
         try DumpCommands(session: session).restore(arguments)
     }
@@ -126,7 +134,9 @@ struct DumpCommands: CommandHandlers {
         if payload.type == .string, let value = payload.elements.first?.member, value.count > Limits.valueBytesMax {
             return restoreInSteps(key, options) { value.withUnsafeBytes { batch.put(key, $0, tag: 0, expiry: expiry) } }
         }
-        if payload.type == .stream, payload.elements.contains(where: { $0.value.count > Limits.valueBytesMax }) {
+        if payload.type.traits.hasStreamItems,
+            payload.elements.contains(where: { $0.value.count > Limits.valueBytesMax })
+        {
             return restoreInSteps(key, options) {
                 batch.delete(key, tag: 0)
                 batch.extend(Array(key), with: payload, expiry: expiry)
@@ -151,7 +161,7 @@ struct DumpCommands: CommandHandlers {
     /// Throws if an element is too long to be stored.
     func requireLimits(of payload: DumpPayload) throws(RESPError) {
         try RestoreLimits(shared).check(payload)
-        guard payload.type == .stream else { return }
+        guard payload.type.traits.hasStreamItems else { return }
         for fields in payload.elements.compactMap(\.fieldsOfLongEntry) { try requireFit(fields.lazy.map(\.count)) }
     }
 
@@ -224,7 +234,7 @@ extension ByteBuffer {
 extension DumpPayload {
     init(_ page: CollectionPage) {
         self.init(
-            RedisType(page.type),
+            page.type,
             page.elements.map { RedisElement($0.member, value: $0.value, score: $0.score, expiresAt: $0.expiresAt) }
         )
     }

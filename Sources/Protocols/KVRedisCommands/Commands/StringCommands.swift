@@ -16,23 +16,52 @@ private let entries: [Command] = [
         -3,
         [.write],
         keys: .first(.overwrite, readsWith: ["GET", "IFEQ", "IFNE", "IFDEQ", "IFDNE"]),
+        values: .string(at: 2),
         "Writes a value."
     ) { (session, arguments) throws(RESPError) in
         try StringCommands(session: session).set(arguments)
     },
-    Command("setnx", 3, [.write, .fast], keys: .first(.create), "Writes a value if the key is absent.") {
+    Command(
+        "setnx",
+        3,
+        [.write, .fast],
+        keys: .first(.create),
+        values: .string(at: 2),
+        "Writes a value if the key is absent."
+    ) {
         (session, arguments) throws(RESPError) in
         try StringCommands(session: session).setIfAbsent(arguments)
     },
-    Command("setex", 4, [.write], keys: .first(.overwrite), "Writes a value that expires in seconds.") {
+    Command(
+        "setex",
+        4,
+        [.write],
+        keys: .first(.overwrite),
+        values: .string(at: 3),
+        "Writes a value that expires in seconds."
+    ) {
         (session, arguments) throws(RESPError) in
         try StringCommands(session: session).setExpiring(arguments, "setex", millisecondsPerUnit: 1_000)
     },
-    Command("psetex", 4, [.write], keys: .first(.overwrite), "Writes a value that expires in milliseconds.") {
+    Command(
+        "psetex",
+        4,
+        [.write],
+        keys: .first(.overwrite),
+        values: .string(at: 3),
+        "Writes a value that expires in milliseconds."
+    ) {
         (session, arguments) throws(RESPError) in
         try StringCommands(session: session).setExpiring(arguments, "psetex", millisecondsPerUnit: 1)
     },
-    Command("getset", 3, [.write, .fast], keys: .first(.readAndUpdate), "Writes a value and returns the old one.") {
+    Command(
+        "getset",
+        3,
+        [.write, .fast],
+        keys: .first(.readAndUpdate),
+        values: .string(at: 2),
+        "Writes a value and returns the old one."
+    ) {
         (session, arguments) throws(RESPError) in
         try StringCommands(session: session).getAndSet(arguments)
     },
@@ -58,6 +87,7 @@ private let entries: [Command] = [
         -3,
         [.write],
         keys: .all(.overwrite, step: 2),
+        values: .pairs,
         routing: .multiShard(.allSucceeded),
         "Writes several values."
     ) { (session, arguments) throws(RESPError) in
@@ -68,6 +98,7 @@ private let entries: [Command] = [
         -3,
         [.write],
         keys: .all(.create, step: 2),
+        values: .pairs,
         routing: .multiShard(.min),
         "Writes several values if none of the keys exists."
     ) { (session, arguments) throws(RESPError) in
@@ -78,6 +109,7 @@ private let entries: [Command] = [
         -4,
         [.write],
         keys: .counted(.overwrite, step: 2),
+        values: .countedPairs,
         routing: .multiShard(.allSucceeded),
         "Writes several values with one expiry, atomically."
     ) { (session, arguments) throws(RESPError) in
@@ -87,7 +119,14 @@ private let entries: [Command] = [
         (session, arguments) throws(RESPError) in
         try ConditionalWrites(session: session).delete(arguments)
     },
-    Command("append", 3, [.write, .fast], keys: .first(.insert), "Adds bytes at the end of a value.") {
+    Command(
+        "append",
+        3,
+        [.write, .fast],
+        keys: .first(.insert),
+        values: .string(at: 2),
+        "Adds bytes at the end of a value."
+    ) {
         (session, arguments) throws(RESPError) in
         try StringCommands(session: session).append(arguments)
     },
@@ -103,7 +142,7 @@ private let entries: [Command] = [
         (session, arguments) throws(RESPError) in
         try StringCommands(session: session).getRange(arguments)
     },
-    Command("setrange", 4, [.write], keys: .first(.update), "Writes over a part of a value.") {
+    Command("setrange", 4, [.write], keys: .first(.update), values: .string(at: 3), "Writes over a part of a value.") {
         (session, arguments) throws(RESPError) in
         try StringCommands(session: session).setRange(arguments)
     },

@@ -102,7 +102,7 @@ final class CollectionDump: SessionPart, @unchecked Sendable {
         var reply = reply
         reply.integer = 0
         guard let page = try CollectionPage(reply), page.type != .string else { throw Self.changed }
-        if builder == nil { (builder, identity) = (PayloadBuilder(RedisType(page.type)), (reply.version, page.count)) }
+        if builder == nil { (builder, identity) = (PayloadBuilder(page.type), (reply.version, page.count)) }
         guard identity?.version == reply.version, identity?.count == page.count else { throw Self.changed }
         builder?.add(DumpPayload(page).elements)
         try chargeMemory()

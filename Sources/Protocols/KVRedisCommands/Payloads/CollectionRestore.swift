@@ -93,7 +93,7 @@ final class CollectionRestore: SessionPart, @unchecked Sendable {
         try DumpCommands(session: session).requireLimits(of: part)
         decodedBytes += part.elements.reduce(0) { $0 + $1.byteCount }
         try session.admission.requireRoom(forValueBytes: decodedBytes, in: Database(of: staged.key))
-        if part.type == .hash { part.elements = expiring.holdBack(from: part.elements, now: now) }
+        if part.type.traits.hasFields { part.elements = expiring.holdBack(from: part.elements, now: now) }
         return part
     }
 

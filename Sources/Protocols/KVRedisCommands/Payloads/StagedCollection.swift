@@ -114,7 +114,7 @@ extension RequestBatch {
             collection(load.command, load.arguments(key: key), tag: 0)
         }
         for item in part.elements {
-            guard part.type == .stream, let fields = item.fieldsOfLongEntry else {
+            guard part.type.traits.hasStreamItems, let fields = item.fieldsOfLongEntry else {
                 short.append(item)
                 continue
             }

@@ -1,4 +1,5 @@
 import KVBase
+package import KVRequests
 
 /// Builds the DUMP payload of a collection in short steps; the bytes equal those of `DumpPayload.encoded`.
 ///
@@ -14,7 +15,7 @@ package struct PayloadBuilder {
     /// About the memory of a stream's item in a `ListedStream`, apart from its names.
     private static let listedItemBytes = 96
 
-    private let type: RedisType
+    private let type: ValueType
     /// The pieces are reversed once the payload is finished.
     private var pieces: [Piece] = []
     private var firstExpiry: UInt64 = 0
@@ -30,7 +31,7 @@ package struct PayloadBuilder {
     /// The encoded bytes that have not been taken.
     package private(set) var byteCount = 0
 
-    package init(_ type: RedisType) {
+    package init(_ type: ValueType) {
         precondition(type != .string, "a string is not a collection")
         self.type = type
     }
@@ -41,7 +42,7 @@ package struct PayloadBuilder {
         var piece = Piece(bytes: [], count: elements.count)
         let stored = RDBValueType(listing: type, hasExpiries: false)
         for element in elements {
-            if type == .stream {
+            if type.traits.hasStreamItems {
                 addItem(element, to: &piece.bytes)
             } else {
                 piece.bytes.append(element.member[...], element.value[...], element.score, as: stored)
@@ -94,11 +95,12 @@ package struct PayloadBuilder {
     }
 
     private mutating func addFrame() throws {
-        let stored = type == .stream ? groups.encoding : RDBValueType(listing: type, hasExpiries: firstExpiry != 0)
+        let stored =
+            type.traits.hasStreamItems ? groups.encoding : RDBValueType(listing: type, hasExpiries: firstExpiry != 0)
         var (head, tail) = ([stored.byte], RDBOutput())
         if firstExpiry != 0 { head.append(littleEndian: firstExpiry) }
-        head.append(length: UInt64(type == .stream ? nodes.tally.nodeCount : elementCount))
-        if type == .stream {
+        head.append(length: UInt64(type.traits.hasStreamItems ? nodes.tally.nodeCount : elementCount))
+        if type.traits.hasStreamItems {
             nodes.closeNode(to: &tail.bytes)
             try StreamWriter(groups, after: nodes).appendStateAndGroups(to: &tail)
         }

@@ -35,7 +35,8 @@ struct RDBOutput {
         var count = 0
         try source.forEachElement { member, value, score, expiresAt in
             let expiry = min(expiresAt, RDBFormat.fieldExpiryMax)
-            guard stored.type != .hash || expiry == 0 || (firstExpiry != 0 && expiry >= firstExpiry) else {
+            guard stored.type?.traits.hasFields != true || expiry == 0 || (firstExpiry != 0 && expiry >= firstExpiry)
+            else {
                 throw InconsistentSource(description: "a field expires before the hash's first expiry")
             }
             if stored == .expiringHash { bytes.append(fieldExpiry: expiry, after: firstExpiry) }
@@ -75,7 +76,7 @@ extension [UInt8] {
         as stored: RDBValueType
     ) {
         append(string: member)
-        if stored.type == .hash { append(string: value) }
+        if stored.type?.traits.hasFields == true { append(string: value) }
         if stored == .sortedSet { append(littleEndian: score.bitPattern) }
         if stored == .sortedSetWithTextScores { append(textScore: score) }
     }

@@ -1,4 +1,5 @@
 import KVBase
+package import KVRequests
 
 /// The server for which an RDB file is written.
 package enum RDBTarget: String, CaseIterable, Sendable {
@@ -64,8 +65,8 @@ package struct RDBWriter {
     }
 
     /// - Precondition: `type` is neither a string nor a stream.
-    package mutating func add(_ key: RedisKey, _ type: RedisType, _ source: some CollectionSource) throws {
-        let firstExpiry = type == .hash ? try source.firstFieldExpiry() : 0
+    package mutating func add(_ key: RedisKey, _ type: ValueType, _ source: some CollectionSource) throws {
+        let firstExpiry = type.traits.hasFields ? try source.firstFieldExpiry() : 0
         let stored: RDBValueType =
             switch type {
             case .list: .list

@@ -56,7 +56,7 @@ extension DumpPayload: CollectionSource {
     package var count: Int { elements.count }
 
     package func firstFieldExpiry() -> UInt64 {
-        type == .hash ? elements.lazy.map(\.expiresAt).filter { $0 != 0 }.min() ?? 0 : 0
+        type.traits.hasFields ? elements.lazy.map(\.expiresAt).filter { $0 != 0 }.min() ?? 0 : 0
     }
 
     package func forEachElement(

@@ -6,17 +6,17 @@ extension CollectionElement {
     /// The `bytes` closure converts a member or a value to a JSON field.
     func fields(as type: ValueType, bytes: (String, [UInt8]) -> (String, JSONValue)) -> [(String, JSONValue)] {
         var fields = [bytes("member", member)]
-        if type.hasValues { fields.append(bytes("value", value)) }
+        if type.traits.hasValues { fields.append(bytes("value", value)) }
         if expiresAt != 0 { fields.append(("expiresAt", .number(expiresAt))) }
-        if type == .sortedSet { fields.append(("score", .score(score))) }
+        if type.traits.hasScores { fields.append(("score", .score(score))) }
         return fields
     }
 
     func text(as type: ValueType, _ format: KeyFormat) -> String {
         var text = format.show(member)
-        if type.hasValues { text += "=" + format.show(value) }
+        if type.traits.hasValues { text += "=" + format.show(value) }
         if expiresAt != 0 { text += " (expires at \(UTCTime.text(expiresAt)))" }
-        if type == .sortedSet { text += "=" + ScoreText.write(score) }
+        if type.traits.hasScores { text += "=" + ScoreText.write(score) }
         return text
     }
 }

@@ -105,7 +105,7 @@ package struct RDBExport {
             return try key.withString(onPage: meter.countRow) { try writer.add(named, pieces: $0) }
         }
         try key.withCollection(at: time, onPage: meter.countRow) { contents in
-            guard key.type == .stream else { return try writer.add(named, key.type, contents) }
+            guard key.type.traits.hasStreamItems else { return try writer.add(named, key.type, contents) }
             try writer.add(named, stream: StreamContents(contents))
         }
     }

@@ -2,7 +2,7 @@ package import KVBase
 import KVCollections
 import KVInspection
 package import KVRedisFormat
-import KVRequests
+package import KVRequests
 import KVShard
 import KVStorage
 
@@ -66,7 +66,7 @@ package struct BackedUpKey {
     /// In milliseconds since 1970; 0 for never.
     package var expiresAt: UInt64 { value.expiresAt }
 
-    package var type: RedisType { RedisType(value.kind.type) }
+    package var type: ValueType { value.kind.type }
 
     package func isExpired(at timeMs: UInt64) -> Bool { value.isExpired(at: timeMs) }
 

@@ -35,7 +35,7 @@ struct Fingerprint: Sendable {
             }
             // Zero and negative zero have the same hash.
             hasher.combine(element.score)
-            hasher.combine(type == .list ? count : 0)
+            hasher.combine(type.traits.isPositional ? count : 0)
             sum &+= hasher.finalize()
             hasher.combine(element.expiresAt)
             fieldExpirySum &+= hasher.finalize()
@@ -70,7 +70,7 @@ struct Fingerprint: Sendable {
             element.member.replaceSubrange(8..<16, with: repeatElement(0, count: 8))
             return element
         }
-        guard type == .stream, element.member.first ?? 0 > UInt8(ascii: "9") else { return element }
+        guard type.traits.hasStreamItems, element.member.first ?? 0 > UInt8(ascii: "9") else { return element }
         let item: StreamItem
         switch StreamItem(member: element.member[...], value: element.value[...]) {
         case .consumer(let name, let group, _, _):

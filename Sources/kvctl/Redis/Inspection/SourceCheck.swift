@@ -112,11 +112,11 @@ final class SourceCheck {
             type = KeyType(part.type)
             for element in part.elements {
                 // The other elements of a stream describe its consumer groups.
-                if part.type != .stream || StreamID(text: element.member[...]) != nil { elements += 1 }
+                if !part.type.traits.hasStreamItems || StreamID(text: element.member[...]) != nil { elements += 1 }
                 let stored = part.type == .string ? limits.countedBytes(of: element.member) : element.member.count
                 bytes += stored + element.value.count
                 var valueBytes = element.value.count
-                if part.type == .stream, valueBytes > min(limits.stringBytesMax, Limits.valueBytesMax),
+                if part.type.traits.hasStreamItems, valueBytes > min(limits.stringBytesMax, Limits.valueBytesMax),
                     case .entry(_, let fields) = StreamItem(member: element.member[...], value: element.value[...])
                 {
                     valueBytes = fields.map(\.count).max() ?? 0

@@ -2,6 +2,8 @@ import KVBase
 import KVClient
 import KVRedisFormat
 
+import enum KVRequests.ValueType
+
 /// Reads one value of a Kvrocks server page by page, and cuts it into the parts that an RDB file would give.
 struct KvrocksValue {
     /// The value cannot be copied, but other keys can.
@@ -19,7 +21,7 @@ struct KvrocksValue {
     var string = RESPValue.null
 
     func forEachItem(_ body: (RDBItem) throws -> Void) throws {
-        let types: [String: RedisType] = [
+        let types: [String: ValueType] = [
             "string": .string, "bitmap": .string, "hash": .hash, "list": .list, "set": .set, "zset": .sortedSet,
             "stream": .stream,
         ]
@@ -49,7 +51,7 @@ struct KvrocksValue {
         if !part.elements.isEmpty { try body(.part(part)) }
     }
 
-    private func forEachElement(of type: RedisType, _ emit: Emit) throws {
+    private func forEachElement(of type: ValueType, _ emit: Emit) throws {
         switch type {
         case .string where typeName == "bitmap":
             if let bitmap = try KvrocksBitmap(value: self).read() { try emit(RedisElement(bitmap)) }

@@ -1,6 +1,8 @@
 import KVClient
 import KVRedisFormat
 
+import enum KVRequests.ValueType
+
 extension KeyWrite {
     init(_ part: RDBPart, of load: PartedLoad) {
         let key = part.key
@@ -42,7 +44,7 @@ extension ValueElement {
 }
 
 extension KeyType {
-    init(_ type: RedisType) {
+    init(_ type: ValueType) {
         switch type {
         case .string: self = .string
         case .hash: self = .hash

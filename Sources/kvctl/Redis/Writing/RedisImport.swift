@@ -116,7 +116,7 @@ final class RedisImport {
             // An outage of the source may have cut the previous value short.
             try discardIncomplete()
             try ledger?.noteWrite(of: part.key.name)
-            if part.type == .stream { try streams?.noteWrite(of: part.key.name) }
+            if part.type.traits.hasStreamItems { try streams?.noteWrite(of: part.key.name) }
             let load = PartedLoad(key: part.key.name, writer.client)
             guard !part.isLast else { return try start(KeyWrite(part, of: load)) }
             incomplete = (part.key.name, load)

@@ -68,12 +68,12 @@ struct CollectionLineReader {
 
     private static func element(_ members: Members, _ type: KeyType) throws(JSONError) -> ValueElement {
         var element = ValueElement(try bytes("member", members))
-        if type.hasValues { element.value = try bytes("value", members) }
+        if type.traits.hasValues { element.value = try bytes("value", members) }
         element.expiresAt = try ExpiryMember.read(members)
-        guard element.expiresAt == 0 || type == .hash else {
+        guard element.expiresAt == 0 || type.traits.hasFields else {
             throw JSONError(what: "an element of a \(type.rawValue) cannot expire; move expiresAt next to 'key'")
         }
-        if type == .sortedSet {
+        if type.traits.hasScores {
             guard let score = members["score"].flatMap({ Double(text($0)) }), !score.isNaN else {
                 throw JSONError(what: #"each element of a zset needs a 'score': a number, "inf" or "-inf""#)
             }

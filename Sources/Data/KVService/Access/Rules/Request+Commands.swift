@@ -41,18 +41,13 @@ extension Request {
 }
 
 extension CollectionRequest {
-    private static let addingCommands: [String: String] = [
-        ValueType.hash.name: "hset", ValueType.list.name: "rpush", ValueType.set.name: "sadd",
-        ValueType.sortedSet.name: "zadd", ValueType.stream.name: "xadd",
-    ]
-
     fileprivate var commandNames: [String]? {
         if command == .page { return ["dump"] }
         if command == .getRange { return ["get"] }
         guard command == .load || command == .xload else { return [command.name] }
         // The arguments start with the key, the type and the mode; see `CollectionLoad`.
         let words = arguments.dropFirst().prefix(2).map { String(decoding: $0, as: UTF8.self) }
-        guard words.count == 2, let adding = Self.addingCommands[words[0]] else { return nil }
+        guard words.count == 2, let adding = ValueType(name: words[0])?.commands.add?.name else { return nil }
         return words[1] == CollectionLoad.Mode.replace.rawValue ? ["del", adding] : [adding]
     }
 }

@@ -36,12 +36,12 @@ enum ArgumentRoute: Equatable {
             && head[1].withUnsafeBytes { isWord($0, "DO") }
         let start = isInSession ? Self.sessionWordCount : 0
         let (found, limits) = (command(at: start), shared.limits)
-        if let found, let key = Self.key(ofValueAt: position - start, found.entry.name, head.dropFirst(start)) {
+        if let found, let key = found.entry.values.key(ofValueAt: position - start, head.dropFirst(start)) {
             let place = ValuePlace(command: found.index, namePosition: start, keyPosition: start + key)
             self =
                 Self.refusal(ofLength: length, over: limits.stringBytesMax, raisableTo: Limits.stringBytesMax)
                 ?? (policy?.prefersUpload(ofLength: length) == true ? .upload(place) : .buffer)
-        } else if let found, found.entry.name.hasPrefix("restore"), position == start + 3 {
+        } else if let found, found.entry.values == .payload(at: position - start) {
             let isTooLong = length > RestoreLimits(shared).bufferedBytesMax
             self = isTooLong ? .refuse(ServiceError(DumpPayload.Failure.tooLarge).message) : .buffer
             if policy != nil, length >= StringPayloadReader.headBytesMax {
@@ -69,18 +69,5 @@ enum ArgumentRoute: Equatable {
             return .refuse("\(excess) limits.value_bytes (\(limit)); raise that setting, or split the value")
         }
         return .refuse("\(excess) the limit of \(limit) bytes; only a string's value may be longer, so split the value")
-    }
-
-    /// The position of the key whose new value is at `position`; nil if that argument is not a string's value.
-    private static func key(ofValueAt position: Int, _ name: String, _ head: ArraySlice<[UInt8]>) -> Int? {
-        switch name {
-        case "set", "setnx", "getset", "append": return position == 2 ? 1 : nil
-        case "setex", "psetex", "setrange": return position == 3 ? 1 : nil
-        case "mset", "msetnx": return position.isMultiple(of: 2) ? position - 1 : nil
-        case "msetex":
-            let pairCount = head.dropFirst().first?.withUnsafeBytes { decimal($0) } ?? 0
-            return position >= 3 && !position.isMultiple(of: 2) && position / 2 <= pairCount ? position - 1 : nil
-        default: return nil
-        }
     }
 }
