@@ -17,7 +17,7 @@ struct SentinelListener: SentinelObserver {
         return sentinel
     }
 
-    func viewChanged(to view: SentinelView) { sentinel.announce(view) }
+    func pictureChanged(to picture: SentinelPicture) { sentinel.announce(picture) }
 
     func dismissClients(_ dismissal: ClientDismissal) { dataServer.dismissClients(dismissal) }
 }

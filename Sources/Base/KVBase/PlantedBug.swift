@@ -77,7 +77,7 @@ package enum PlantedBug: UInt8, CaseIterable, Sendable {
     case ignoresWhatIsUnderWay = 25
     /// A candidate asks only the voters of a configuration that has been replaced.
     case asksByOldConfiguration = 26
-    /// A leader changes its membership based on a view of group 0 that predates the group's last change.
+    /// A leader changes its membership based on a copy of group 0 that predates the group's last change.
     case pursuesOldAim = 27
     /// A new group reuses the group id and replica ids of a removed group.
     case reusesGroupNumber = 28

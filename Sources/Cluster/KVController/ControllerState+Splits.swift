@@ -4,7 +4,7 @@ package import KVBase
 //
 //     splitPlanned ─▶ the owner logs the split under the shard's next epoch ─▶ shardSplit: the map has both halves
 //
-// A plan cannot be cancelled, because a leader with an old view could still follow it. There is one plan at a time, so
+// A plan cannot be cancelled, because a leader with an old copy could still follow it. There is one plan at a time, so
 // the numbers of shards have no gaps.
 
 extension ControllerState {

@@ -24,7 +24,7 @@ package struct ShardHolding: Sendable, Equatable {
 /// - The group serves the shard, and a split is planned; or the group has lost a split in a recovery: `split`.
 /// - Another group owns the shard and has stored it, and the frozen tablet still has data: `release`.
 ///
-/// The decision is stateless, so a new leader continues where the last one stopped. A stale view of group 0 is
+/// The decision is stateless, so a new leader continues where the last one stopped. A stale copy of group 0 is
 /// harmless: every command names its epoch, and tablets ignore outdated commands.
 package enum ShardCourse: Sendable, Equatable {
     /// Take the shard over from the group that had it.

@@ -6,7 +6,7 @@ import KVService
 // Predicts the driver's steps by running it against a cluster in which every step succeeds immediately.
 
 extension PlacementDriver {
-    private static let roundsMax = 1_000
+    private static let cyclesMax = 1_000
 
     /// All steps that the driver would take after group 0 accepts `commands`.
     ///
@@ -38,7 +38,7 @@ extension PlacementDriver {
         plan.group = future.state.dataGroups.first { present.state.groups[$0] == nil }?.description
         let isPaused = future.state.apply(.placementPaused(false)) == .applied
         plan.steps = future.stepsUnderWay.map { memory.explained($0).report }
-        for _ in 0..<Self.roundsMax {
+        for _ in 0..<Self.cyclesMax {
             future.finishSteps()
             driver.memory = driver.memory.withoutTimers
             let grain = driver.memory.grain

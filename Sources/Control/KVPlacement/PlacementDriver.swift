@@ -6,10 +6,10 @@ package import KVService
 
 /// Decides on which nodes each group lives, a few steps at a time.
 ///
-/// The driver has no clock, randomness or I/O. The leader of group 0 calls it after each round of reports and proposes
+/// The driver has no clock, randomness or I/O. The leader of group 0 calls it after each cycle of reports and proposes
 /// the commands. The groups' leaders carry them out. See docs/design/placement.md.
 package struct PlacementDriver: Sendable {
-    /// The outcome of one round.
+    /// The outcome of one cycle.
     package struct Decision: Sendable, Equatable {
         /// The commands to propose, in this order; group 0 accepts them all unless its state changes first.
         package var commands: [ControllerCommand] = []
@@ -54,29 +54,29 @@ package struct PlacementDriver: Sendable {
     package mutating func endRests() { memory.endRests() }
 
     mutating func decide(_ situation: Situation, limitsTransfers: Bool) -> Decision {
-        var round = PlacementRound(situation, memory, limitsTransfers: limitsTransfers)
+        var cycle = PlacementCycle(situation, memory, limitsTransfers: limitsTransfers)
         if situation.state.placement != nil {
-            round.recordFacts()
-            round.cancelFailedArrivals()
-            round.repair()
-            round.drain()
-            round.emptyStandbyOfVoters()
-            round.dropFormerStandbyReplicas()
-            round.chooseControllers()
-            round.findSplits()
-            round.divide()
-            round.dropSurplus()
-            round.spreadOverZones()
-            round.keepVotersInPreferredZones()
-            round.placeStandbyReplicas()
-            round.relieveFullDisks()
-            round.balanceBytes()
-            round.split()
-            round.returnLeadersToPreferredZones()
-            round.balanceLeaders()
+            cycle.recordFacts()
+            cycle.cancelFailedArrivals()
+            cycle.repair()
+            cycle.drain()
+            cycle.emptyStandbyOfVoters()
+            cycle.dropFormerStandbyReplicas()
+            cycle.chooseControllers()
+            cycle.findSplits()
+            cycle.divide()
+            cycle.dropSurplus()
+            cycle.spreadOverZones()
+            cycle.keepVotersInPreferredZones()
+            cycle.placeStandbyReplicas()
+            cycle.relieveFullDisks()
+            cycle.balanceBytes()
+            cycle.split()
+            cycle.returnLeadersToPreferredZones()
+            cycle.balanceLeaders()
         }
-        round.conclude()
-        memory = round.memory
-        return round.decision
+        cycle.conclude()
+        memory = cycle.memory
+        return cycle.decision
     }
 }

@@ -1,9 +1,9 @@
 package import KVBase
 
-/// One sentinel's view of the nodes that have a sentinel.
+/// One sentinel's picture of the nodes that have a sentinel.
 ///
 /// See docs/use/sentinel.md.
-package struct SentinelView: Equatable, Sendable {
+package struct SentinelPicture: Equatable, Sendable {
     package struct Member: Equatable, Sendable {
         package var id: NodeID
         /// The advertised address of the listener `resp`.
@@ -53,7 +53,7 @@ package enum ClientDismissal: Sendable {
 
 /// Receives the decisions of a node's sentinel, on the node's home scheduler.
 package protocol SentinelObserver: Sendable {
-    func viewChanged(to view: SentinelView)
+    func pictureChanged(to picture: SentinelPicture)
 
     func dismissClients(_ dismissal: ClientDismissal)
 }
@@ -62,9 +62,9 @@ package protocol SentinelObserver: Sendable {
 ///
 /// Thread-safe.
 package protocol SentinelService: Sendable {
-    /// Reports the current view; during a failover, it first waits briefly for the next master.
+    /// Reports the current picture; during a failover, it first waits briefly for the next master.
     ///
     /// Set `isForClient` if the answer tells a client where to connect. Until some node has received such a call, no
     /// node disconnects its clients with a `ClientDismissal`. `completion` is called once, on any thread.
-    func view(isForClient: Bool, completion: @escaping @Sendable (SentinelView) -> Void)
+    func picture(isForClient: Bool, completion: @escaping @Sendable (SentinelPicture) -> Void)
 }

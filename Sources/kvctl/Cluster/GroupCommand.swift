@@ -17,7 +17,7 @@ struct GroupCommand: AsyncParsableCommand {
 }
 
 /// One group's state, merged from the status of all nodes.
-private struct GroupView: Encodable {
+private struct GroupRow: Encodable {
     struct Replica: Encodable {
         let node: String
         let replica: String
@@ -33,7 +33,7 @@ private struct GroupView: Encodable {
     let shards: [String]
     let replicas: [Replica]
 
-    static func all(_ answers: [NodeAnswer<NodeStatus>]) -> [GroupView] {
+    static func all(_ answers: [NodeAnswer<NodeStatus>]) -> [GroupRow] {
         var byID: [String: [(node: String, group: NodeStatus.Group)]] = [:]
         for status in answers.compactMap(\.value) {
             for group in status.groups { byID[group.id, default: []].append((status.node, group)) }
@@ -44,7 +44,7 @@ private struct GroupView: Encodable {
             let newest = found.max {
                 ($0.group.term, $0.group.leader == nil ? 0 : 1) < ($1.group.term, $1.group.leader == nil ? 0 : 1)
             }
-            return GroupView(
+            return GroupRow(
                 id: id,
                 leader: newest?.group.leader,
                 term: newest?.group.term ?? 0,
@@ -64,7 +64,7 @@ private struct GroupView: Encodable {
     }
 
     /// Queries the groups; `missing` explains why some nodes did not respond.
-    static func ask(_ session: Session) async throws -> (groups: [GroupView], missing: CtlFailure?) {
+    static func ask(_ session: Session) async throws -> (groups: [GroupRow], missing: CtlFailure?) {
         try session.requireHTTP()
         let answers = await session.client.status()
         if let failure = ClientError(ofAll: answers) { throw failure }
@@ -86,7 +86,7 @@ private struct GroupList: AsyncParsableCommand {
 
     func run() async throws {
         try await global.perform { session in
-            let (groups, missing) = try await GroupView.ask(session)
+            let (groups, missing) = try await GroupRow.ask(session)
             try showView(groups, missing: missing) {
                 for group in groups {
                     write(
@@ -109,7 +109,7 @@ private struct GroupShow: AsyncParsableCommand {
 
     func run() async throws {
         try await global.perform { session in
-            let (groups, missing) = try await GroupView.ask(session)
+            let (groups, missing) = try await GroupRow.ask(session)
             guard let found = groups.first(where: { $0.id == group }) else {
                 let known = groups.map(\.id).joined(separator: ", ")
                 throw CtlFailure.notFound("there is no group \(group); the groups are \(known)")
@@ -194,7 +194,7 @@ struct ShardCommand: AsyncParsableCommand {
 }
 
 /// A shard with its group and leader.
-private struct ShardView: Encodable {
+private struct ShardRow: Encodable {
     let shard: String
     let group: String
     let leader: String?
@@ -204,7 +204,7 @@ private struct ShardView: Encodable {
     /// The first and last slot; nil without the shard map.
     let slots: [Int]?
 
-    private init(_ shard: String, in group: String, _ groups: [GroupView], mapped: ClusterShards.Shard? = nil) {
+    private init(_ shard: String, in group: String, _ groups: [GroupRow], mapped: ClusterShards.Shard? = nil) {
         let owner = groups.first { $0.id == group }
         self.shard = shard
         self.group = group
@@ -215,16 +215,16 @@ private struct ShardView: Encodable {
     }
 
     /// Lists the shards from the shard map if it is available, or else from the nodes' status.
-    static func all(_ groups: [GroupView], isComplete: Bool, _ client: KVClient) async -> [ShardView] {
+    static func all(_ groups: [GroupRow], isComplete: Bool, _ client: KVClient) async -> [ShardRow] {
         // Older nodes do not serve the shard map, so ignore errors. If a node is silent and there is only one data
         // group, skip the request, because the map is not worth a second timeout.
         let placement = isComplete || groups.count > 2 ? try? await client.shards() : nil
         // Prefer the shard map, because during a handover neither group reports the shard.
-        let shards: [ShardView] =
+        let shards: [ShardRow] =
             if let placement {
-                placement.shards.map { ShardView($0.shard, in: $0.group, groups, mapped: $0) }
+                placement.shards.map { ShardRow($0.shard, in: $0.group, groups, mapped: $0) }
             } else {
-                groups.flatMap { group in group.shards.map { ShardView($0, in: group.id, groups) } }
+                groups.flatMap { group in group.shards.map { ShardRow($0, in: group.id, groups) } }
             }
         return shards.ordered { (UInt64($0.shard) ?? 0) < (UInt64($1.shard) ?? 0) }
     }
@@ -242,8 +242,8 @@ private struct ShardList: AsyncParsableCommand {
 
     func run() async throws {
         try await global.perform { session in
-            let (groups, missing) = try await GroupView.ask(session)
-            let shards = await ShardView.all(groups, isComplete: missing == nil, session.client)
+            let (groups, missing) = try await GroupRow.ask(session)
+            let shards = await ShardRow.all(groups, isComplete: missing == nil, session.client)
             try showView(shards, missing: missing) {
                 for shard in shards { write(shard.line) }
             }
@@ -261,8 +261,8 @@ private struct ShardShow: AsyncParsableCommand {
 
     func run() async throws {
         try await global.perform { session in
-            let (groups, missing) = try await GroupView.ask(session)
-            let shards = await ShardView.all(groups, isComplete: missing == nil, session.client)
+            let (groups, missing) = try await GroupRow.ask(session)
+            let shards = await ShardRow.all(groups, isComplete: missing == nil, session.client)
             guard let found = shards.first(where: { $0.shard == shard }) else {
                 throw CtlFailure.notFound("there is no shard \(shard)")
             }

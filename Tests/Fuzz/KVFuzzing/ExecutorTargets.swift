@@ -85,7 +85,7 @@ enum ExecutorTargets {
         batch.settle(stamp, as: Reply(.absent), in: Slot(rawValue: 1), tag: 0)
         batch.clear(.all, Slot(rawValue: 1), tag: 0)
         for key: UInt8 in [1, 2] { [key].withUnsafeBytes { batch.get($0, tag: 0) } }
-        let view = batch.groupView(of: batch.items.suffix(2))
+        let view = batch.groupRead(of: batch.items.suffix(2))
         return batch.items.map { Array(batch.bytes[Int($0.offset)...].prefix(Int($0.length))) } + [view.bytes]
     }
 

@@ -32,7 +32,7 @@ enum RedisFormatTargets {
     /// Reads the input as each of the texts in which a server describes itself.
     private static func readReply(_ bytes: UnsafeRawBufferPointer) {
         let text = String(decoding: bytes, as: UTF8.self)
-        for slots in ClusterView(text)?.nodes.flatMap(\.slots) ?? [] {
+        for slots in RedisClusterLayout(text)?.nodes.flatMap(\.slots) ?? [] {
             require(slots.lowerBound >= 0 && slots.upperBound < Slot.count, "a slot does not exist")
         }
         let info = ServerInfo(text)

@@ -48,7 +48,7 @@ import Testing
         #expect(state.isGone(old, of: group) && state.nodes(of: group) == [NodeID(2), NodeID(6)])
     }
 
-    @Test func `three nodes need no view lease`() throws {
+    @Test func `three nodes need no controller lease`() throws {
         #expect(try !ControllerState.founded(nodes: 3).mayRecoverGroups)
         #expect(try !ControllerState.founded(nodes: 5, replicas: nil).mayRecoverGroups)
         #expect(try ControllerState.grown().mayRecoverGroups)

@@ -151,7 +151,7 @@ struct ShardMoveTests {
     /// Moves a shard between two groups whose leaders have arbitrarily stale views of group 0.
     ///
     /// In any order of commands, at most one group serves the shard, no write is lost, and the owner serves in the end.
-    @Test(arguments: 1...400) func `leaders with old views never make a second owner`(seed: UInt64) throws {
+    @Test(arguments: 1...400) func `leaders with old copies never make a second owner`(seed: UInt64) throws {
         var model = ShardModel(state: try Self.cluster(shards: 3, groups: 3), seed: seed)
         for _ in 0..<300 { try model.step() }
         try model.settle()
@@ -204,10 +204,10 @@ private struct ShardModel {
         if next.apply(command) == .applied { states.append(next) }
     }
 
-    /// Applies the command that a leader with this view of group 0 would log.
+    /// Applies the command that a leader with this copy of group 0 would log.
     private mutating func act(_ group: GroupID, view: ControllerState) {
         let held = tablets[group]
-        // Use the owner's current tablet, not the stale view, to decide whether the owner has stored the shard.
+        // Use the owner's current tablet, not the stale copy, to decide whether the owner has stored the shard.
         let owner = view.shardMap?.owner(of: shard).group
         let isSafe =
             owner.flatMap { tablets[$0] }.map {

@@ -8,11 +8,11 @@ import Testing
 /// Finding the masters of a Redis source, and reading what they say.
 struct RedisSourceTests {
     /// The view of node `myself`, in a cluster whose nodes a, b and c have these slots; r is a replica.
-    private static func view(of myself: String, _ slots: [String], epoch: Int = 1) throws -> ClusterView {
+    private static func view(of myself: String, _ slots: [String], epoch: Int = 1) throws -> RedisClusterLayout {
         let masters = zip(["a", "b", "c"], slots).map { id, slots in
             "\(id) \(id).test:7000@17000 \(id == myself ? "myself," : "")master - 0 0 \(epoch) connected \(slots)\n"
         }
-        return try #require(ClusterView(masters.joined() + "r r.test:7000@17000 slave a 0 0 1 connected\n"))
+        return try #require(RedisClusterLayout(masters.joined() + "r r.test:7000@17000 slave a 0 0 1 connected\n"))
     }
 
     /// The layout if node a sees `slots`, and node b sees `second` or else the same.
@@ -56,13 +56,13 @@ struct RedisSourceTests {
 
     @Test func `a node has an address and may have a name`() throws {
         let line = "a ::1:7000@17000,one.test,shard-id=5 myself,master - 0 0 4 connected 1 3-5 [2-<-b]"
-        let node = try #require(ClusterView(line)).myself
+        let node = try #require(RedisClusterLayout(line)).myself
         #expect(node.address.host == "::1" && node.address.port == 7_000 && node.hostname == "one.test")
         #expect(node.epoch == 4 && node.slots == [1...1, 3...5] && node.migrations.isEmpty)
     }
 
     @Test(arguments: ["", "a h:1@2 master - 0 0 1 connected", "a h:1@2 myself - 0 0 1 connected 5-16384", "a h myself"])
-    func `a malformed view is refused`(text: String) { #expect(ClusterView(text) == nil) }
+    func `a malformed view is refused`(text: String) { #expect(RedisClusterLayout(text) == nil) }
 
     @Test func `only ASK needs ASKING`() {
         #expect(

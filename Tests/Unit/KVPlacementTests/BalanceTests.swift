@@ -7,7 +7,7 @@ import Testing
 @Suite struct BalanceTests {
     @Test func `three nodes keep their one group`() throws {
         var cluster = try ModelCluster("---")
-        cluster.round()
+        cluster.cycle()
         #expect(cluster.status.isAtRest && cluster.last.commands.isEmpty)
         let met = cluster.status.goals.filter(\.isMet).map(\.goal)
         #expect(met == ["replicas", "drain", "zones", "disks", "bytes", "leaders"])
@@ -29,12 +29,12 @@ import Testing
         cluster.settings.splitBytes = 0
         for shard in [2, 3, 11] { cluster.shardBytes[shard] *= UInt64(shard) }
         cluster.restartDriver()
-        cluster.round()
+        cluster.cycle()
         #expect(cluster.last.commands.isEmpty)
         let plan = cluster.driver.forecast(cluster.situation, after: [.placementOn(replicas: replicas)])
         try cluster.order(.turnOn(replicas: replicas))
         cluster.settle()
-        cluster.round(after: 3_600 * second)
+        cluster.cycle(after: 3_600 * second)
         #expect(cluster.sentBytes == 0 && plan.bytes == 0)
         #expect(plan.result.groups.map(\.nodes) == cluster.status.groups.map(\.nodes))
         #expect(Set(cluster.status.groups.map(\.nodes.count)) == [min(replicas, zones.count)])
@@ -83,7 +83,7 @@ import Testing
         cluster.plantedBugs = hasBug ? [.ignoresWhatIsUnderWay] : []
         cluster.slowness = .max
         cluster.add("-")
-        for _ in 0..<3 { cluster.round() }
+        for _ in 0..<3 { cluster.cycle() }
         #expect((cluster.steps.count { $0.kind == .move } == 1) == !hasBug)
         #expect(hasBug || cluster.explanations.contains("node 7 is receiving other groups"))
     }
@@ -97,7 +97,7 @@ import Testing
         cluster.shardBytes[0] = 15 * gibibyte
         cluster.settle()
         #expect(cluster.steps.isEmpty)
-        cluster.round(after: 600 * second)
+        cluster.cycle(after: 600 * second)
         cluster.settle()
         #expect(!cluster.steps.contains { $0.kind == .move && resting.contains($0.group) })
         cluster.settle(every: 3_600 * second)
@@ -127,7 +127,7 @@ import Testing
     @Test func `a handover that fails is tried less and less often`() throws {
         var cluster = try ModelCluster("abc", shards: 2, perGroup: 1)
         cluster.followsHandovers = false
-        for _ in 0..<100 { cluster.round() }
+        for _ in 0..<100 { cluster.cycle() }
         // The driver retries the transfer with backoff delays of 2, 4, 8, 16, 32 and 64 seconds.
         #expect(cluster.steps.count { $0.kind == .lead } == 6)
     }

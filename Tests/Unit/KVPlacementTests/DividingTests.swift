@@ -63,7 +63,7 @@ import Testing
         cluster[1].multiSlotAgeSeconds = 0
         var count = 0
         for _ in 0..<18 {
-            cluster.round(after: 600 * second)
+            cluster.cycle(after: 600 * second)
             count += cluster.last.commands.count
         }
         #expect(count == 3)
@@ -71,7 +71,7 @@ import Testing
 
     @Test func `an aborted division is completed without further groups`() throws {
         var cluster = try ModelCluster("abc", perGroup: 2)
-        for _ in 0..<2 { cluster.round() }
+        for _ in 0..<2 { cluster.cycle() }
         try #require(cluster.state.moves.count == 46)
         for (shard, move) in cluster.state.moves where shard.rawValue % 3 == 0 {
             cluster.apply(.moveGivenUp(shard, move.epoch))

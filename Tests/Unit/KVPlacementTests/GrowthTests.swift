@@ -29,7 +29,7 @@ extension ModelCluster {
             // Each new node must get within 10 % of its share, and nothing else has to move.
             least += 0.9 * 3 * gigabytes * 1e9 * Double(added) / Double(nodes)
             for _ in 0..<3 {
-                cluster.settle(every: 600 * second, rounds: 10_000)
+                cluster.settle(every: 600 * second, cycles: 10_000)
                 sent += Double(cluster.sentBytes)
             }
             #expect(cluster.steps.isEmpty && cluster.status.waiting.isEmpty)
@@ -52,7 +52,7 @@ extension ModelCluster {
         cluster.settle()
         cluster.settings.shardsPerGroup = 4
         for _ in 0..<8 {
-            cluster.round()
+            cluster.cycle()
             #expect(cluster.last.commands.count <= 32 && cluster.state.moves.count <= 128)
         }
         #expect(cluster.status.groups.map(\.shards.count) == Array(repeating: 4, count: 128))

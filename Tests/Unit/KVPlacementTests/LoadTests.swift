@@ -24,7 +24,7 @@ import Testing
             for (shard, load) in loads.sorted(by: { $0.key < $1.key }) {
                 cluster.shardLoads[shard] = load * (1 + Double.random(in: -noise...noise, using: &cluster.dice))
             }
-            cluster.round(after: 10 * second)
+            cluster.cycle(after: 10 * second)
         }
         cluster.shardLoads = loads
     }
@@ -46,7 +46,7 @@ import Testing
         #expect(peak.node <= max(1.25, peak.group * 1.02), "\(cluster.explanations)")
         #expect(cluster.sentBytes == 0)
         (cluster.shardLoads, cluster.steps) = ([:], [])
-        for _ in 0..<7 { cluster.round(after: 600 * second) }
+        for _ in 0..<7 { cluster.cycle(after: 600 * second) }
         #expect(cluster.steps.isEmpty)
     }
 
@@ -73,7 +73,7 @@ import Testing
         var cluster = try skewed(seed: 1, rate: 400)
         run(&cluster, minutes: 3)
         cluster.shardLoads[ShardID(0)] = 50_000
-        for _ in 0..<4 { cluster.round(after: 10 * second) }
+        for _ in 0..<4 { cluster.cycle(after: 10 * second) }
         cluster.shardLoads = [:]
         run(&cluster, minutes: 2)
         #expect(cluster.steps.isEmpty)

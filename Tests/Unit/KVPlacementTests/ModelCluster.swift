@@ -23,7 +23,7 @@ struct Dice: RandomNumberGenerator {
 
 /// Runs the real placement driver and group 0 state against simulated data groups.
 ///
-/// A change finishes after a random number of rounds, if its group has a majority and its target is up. Group 0 must
+/// A change finishes after a random number of cycles, if its group has a majority and its target is up. Group 0 must
 /// accept every command from the driver.
 struct ModelCluster {
     var state = ControllerState()
@@ -40,14 +40,14 @@ struct ModelCluster {
     var hasKeyspace = false
     /// The cost per second of each shard's requests.
     var shardLoads: [ShardID: Double] = [:]
-    /// How many rounds the replicas take to clean after a split.
-    var cleaningRounds = 2
-    /// The rounds left for each shard that is being cleaned.
+    /// How many cycles the replicas take to clean after a split.
+    var cleaningCycles = 2
+    /// The cycles left for each shard that is being cleaned.
     var cleaning: [ShardID: Int] = [:]
     var refusalOfSplitLevel: String?
     var leaders: [GroupID: NodeID] = [:]
     var followsHandovers = true
-    /// In each round, a pending change finishes with a probability of 1 in `slowness`.
+    /// In each cycle, a pending change finishes with a probability of 1 in `slowness`.
     var slowness: UInt64 = 2
     var dice: Dice
     /// The steps since the last call of `settle`.
@@ -150,21 +150,21 @@ struct ModelCluster {
 
     // MARK: Time
 
-    /// Runs rounds until the driver has nothing left to do.
+    /// Runs cycles until the driver has nothing left to do.
     mutating func settle(
         every interval: UInt64 = second,
-        rounds: Int = 500,
+        cycles: Int = 500,
         sourceLocation: SourceLocation = #_sourceLocation
     ) {
         steps = []
-        for _ in 0..<rounds {
-            round(after: interval)
+        for _ in 0..<cycles {
+            cycle(after: interval)
             if status.isAtRest { return }
         }
         Issue.record("no rest: \(status.steps.map(\.text)) \(explanations)", sourceLocation: sourceLocation)
     }
 
-    mutating func round(after interval: UInt64 = second) {
+    mutating func cycle(after interval: UInt64 = second) {
         now += interval
         for (shard, load) in shardLoads {
             servedCosts[group(of: shard), default: 0] += UInt64(load * Double(interval / second))
@@ -186,7 +186,7 @@ struct ModelCluster {
         let upperBytes = (shardBytes[lower] - large(in: split.slots)) / 2 + large(in: split.upperSlots)
         shardBytes[lower] -= upperBytes
         shardBytes.append(upperBytes)
-        for half in [split.shard, split.upper] where cleaningRounds > 0 { cleaning[half] = cleaningRounds }
+        for half in [split.shard, split.upper] where cleaningCycles > 0 { cleaning[half] = cleaningCycles }
         apply(.shardSplit(cut: split.cut))
     }
 

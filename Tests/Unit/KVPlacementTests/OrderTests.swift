@@ -93,7 +93,7 @@ import Testing
         var cluster = try ModelCluster("---", shards: 16)
         try cluster.order(.pause)
         cluster.add("---")
-        for _ in 0..<5 { cluster.round() }
+        for _ in 0..<5 { cluster.cycle() }
         #expect(cluster.steps.isEmpty && cluster.status.groups.count == 1)
         #expect(cluster.explanations.contains("kvctl placement resume"))
         let plan = cluster.driver.forecast(cluster.situation)

@@ -39,13 +39,13 @@ import Testing
 
     @Test func `leaders return only to a node that has been healthy for a while`() throws {
         var cluster = try preferring(["c"], of: "abc")
-        for round in 0..<40 {
-            cluster.down = round % 6 == 0 ? [NodeID(3)] : []
-            cluster.round()
+        for cycle in 0..<40 {
+            cluster.down = cycle % 6 == 0 ? [NodeID(3)] : []
+            cluster.cycle()
             #expect(cluster.leaderCounts[2] == 0)
         }
         cluster[3].hasSteppedAway = true
-        for _ in 0..<20 { cluster.round() }
+        for _ in 0..<20 { cluster.cycle() }
         #expect(cluster.leaderCounts[2] == 0)
         cluster[3].hasSteppedAway = false
         cluster.settle()
@@ -56,7 +56,7 @@ import Testing
         var cluster = try preferring(["c"], of: "abc")
         for shard in 0..<48 { cluster.shardLoads[ShardID(UInt32(shard))] = 1_000 }
         cluster.steps = []
-        for _ in 0..<30 { cluster.round(after: 10 * second) }
+        for _ in 0..<30 { cluster.cycle(after: 10 * second) }
         #expect(cluster.steps.isEmpty && cluster.status.isAtRest)
     }
 

@@ -27,7 +27,7 @@ import Testing
             case 8: try cluster.order(.turnOn(replicas: dice.next() % 3 == 0 ? 5 : 3))
             default: break
             }
-            cluster.round()
+            cluster.cycle()
         }
         cluster.down = []
         for node in cluster.state.voters { try cluster.order(.cancelDrain(node)) }
@@ -50,7 +50,7 @@ import Testing
         #expect(Set(status.groups.map(\.nodes.count)) == [min(status.replicas, nodes.count)])
         cluster.restartDriver()
         for _ in 0..<2 {
-            cluster.round(after: 600 * second)
+            cluster.cycle(after: 600 * second)
             #expect(cluster.status.isAtRest)
         }
     }
@@ -67,7 +67,7 @@ import Testing
             // A lagging compaction briefly doubles one shard's size.
             cluster.shardBytes[Int(dice.next() % 48)] *= 2
             if minute % 180 == 0 { cluster.restartDriver() }
-            cluster.round(after: 120 * second)
+            cluster.cycle(after: 120 * second)
         }
         #expect(cluster.steps.isEmpty)
     }

@@ -8,8 +8,8 @@ import Testing
     @Test func `a dead node is repaired after the delay, in its zone, and filled again when it returns`() throws {
         var cluster = try ModelCluster.settled("abcabc")
         cluster.down = [NodeID(1)]
-        cluster.round()
-        cluster.round(after: 599 * second)
+        cluster.cycle()
+        cluster.cycle(after: 599 * second)
         #expect(cluster.sentBytes == 0 && !cluster.status.isAtRest)
         #expect(cluster.explanations.contains("node 1 has been unreachable for 9 min; the repair begins after 10 min"))
         #expect(cluster.last.underReplicatedCount == 12)
@@ -33,9 +33,9 @@ import Testing
     @Test func `a move whose target dies is cancelled`() throws {
         var cluster = try ModelCluster.settled("------")
         cluster.add("-")
-        cluster.round()
+        cluster.cycle()
         cluster.down = [NodeID(7)]
-        for _ in 0..<12 { cluster.round(after: 10 * second) }
+        for _ in 0..<12 { cluster.cycle(after: 10 * second) }
         #expect(cluster.steps.map(\.kind).filter { $0 != .lead } == [.move, .cancel])
         #expect(cluster.replicaCounts == [12, 12, 12, 12, 12, 12, 0])
     }
@@ -44,7 +44,7 @@ import Testing
         var cluster = try ModelCluster("-----", shards: 1)
         cluster.settle()
         cluster.down = [NodeID(1)]
-        for _ in 0..<2 { cluster.round(after: 600 * second) }
+        for _ in 0..<2 { cluster.cycle(after: 600 * second) }
         #expect(cluster.last.steps.map(\.target) == [NodeID(4)])
         cluster.down.insert(NodeID(4))
         cluster.settle(every: 10 * second)
@@ -72,9 +72,9 @@ import Testing
     @Test func `replicas that are being dropped do not hide the loss of the others`() throws {
         var cluster = try ModelCluster("-----", shards: 1)
         cluster.slowness = .max
-        cluster.round()
+        cluster.cycle()
         cluster.down = [NodeID(1), NodeID(2)]
-        for _ in 0..<2 { cluster.round(after: 10 * second) }
+        for _ in 0..<2 { cluster.cycle(after: 10 * second) }
         #expect(cluster.last.problems[.underReplicated] != nil)
     }
 

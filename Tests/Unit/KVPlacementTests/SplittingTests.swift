@@ -30,14 +30,14 @@ import Testing
     }
 
     @Test(arguments: ["---", "abc"], [(0, 1_024), (3, 1_024), (20, gibibyte), (0, gibibyte)] as [(Int, UInt64)])
-    func `a default cluster grows to twelve even nodes`(zones: String, pace: (rounds: Int, bytes: UInt64)) throws {
+    func `a default cluster grows to twelve even nodes`(zones: String, pace: (cycles: Int, bytes: UInt64)) throws {
         var cluster = try ModelCluster(zones, shards: 16)
         cluster.shardBytes = cluster.shardBytes.map { _ in pace.bytes }
         for zone in zones + zones + zones {
             cluster.add(String(zone))
-            for _ in 0..<pace.rounds { cluster.round() }
+            for _ in 0..<pace.cycles { cluster.cycle() }
         }
-        cluster.settle(rounds: 150)
+        cluster.settle(cycles: 150)
         #expect(cluster.shardBytes.count == 32)
         #expect(cluster.status.nodes.allSatisfy { $0.bytes == 4 * pace.bytes && $0.leaders <= 3 })
     }
@@ -73,7 +73,7 @@ import Testing
         if variant == 1 { cluster.settings.splitBytes = 0 }
         if variant == 2 { cluster.settings.divide = .never }
         if variant == 3 { try cluster.order(.pause) }
-        cluster.round()
+        cluster.cycle()
         #expect(cluster.last.commands.isEmpty)
     }
 
@@ -91,19 +91,19 @@ import Testing
 
     @Test func `a node cleans one split at a time, and the halves stay until they are clean`() throws {
         var cluster = try oversized()
-        cluster.cleaningRounds = .max
-        for _ in 0..<5 { cluster.round() }
+        cluster.cleaningCycles = .max
+        for _ in 0..<5 { cluster.cycle() }
         try #require(cluster.splitCount == 1)
         #expect(cluster.situation.refusalOfSplit(ShardID(16))?.contains("still being cleaned") == true)
         cluster.add("--")
-        for _ in 0..<30 { cluster.round() }
+        for _ in 0..<30 { cluster.cycle() }
         #expect(cluster.sentBytes > 0)
         #expect(cluster.steps.count { $0.group == cluster.steps[0].group && $0.kind != .lead } == 1)
     }
 
     @Test func `reports from before a split do not count as clean`() throws {
         var cluster = try oversized()
-        cluster.round()
+        cluster.cycle()
         cluster.apply(.shardSplit(cut: try #require(cluster.state.plannedSplit).cut))
         #expect(cluster.driver.status(cluster.situation).steps.isEmpty)
     }
@@ -156,10 +156,10 @@ import Testing
 
     @Test func `the alarm names a split whose group is down`() throws {
         var cluster = try oversized()
-        cluster.round()
+        cluster.cycle()
         cluster.down = Set(cluster.state.nodes(of: cluster.group(of: ShardID(0))).prefix(2))
         cluster.observe()
-        for _ in 0..<11 { cluster.round() }
+        for _ in 0..<11 { cluster.cycle() }
         #expect(cluster.last.problems[.stuck]?.hasPrefix("the split of shard 0 cannot finish") == true)
     }
 }

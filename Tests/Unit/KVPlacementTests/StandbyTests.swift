@@ -68,7 +68,7 @@ extension ModelCluster {
         cluster.settle()
         cluster.add("abc")
         for _ in 0..<60 {
-            cluster.round()
+            cluster.cycle()
             for (shard, move) in cluster.state.moves {
                 let nodes = [cluster.group(of: shard), move.target].map(cluster.state.nodes(of:))
                 #expect(nodes[0] == nodes[1])
@@ -81,13 +81,13 @@ extension ModelCluster {
     @Test func `a dead node's standby replicas are rebuilt after the delay, or when it is removed`() throws {
         var cluster = try ModelCluster.withStandby("abc", "sss")
         cluster.down = [NodeID(4)]
-        for _ in 0..<9 { cluster.round(after: 60 * second) }
+        for _ in 0..<9 { cluster.cycle(after: 60 * second) }
         #expect(cluster.replicaCounts.suffix(3) == [4, 4, 4])
         cluster.settle(every: 60 * second)
         #expect(cluster.replicaCounts.suffix(3) == [0, 6, 6])
         cluster.down.insert(NodeID(5))
         cluster.apply(.nodeRemoved(NodeID(5)))
-        cluster.settle(rounds: 100)
+        cluster.settle(cycles: 100)
         #expect(cluster.replicaCounts.suffix(2) == [0, 12])
     }
 
@@ -95,7 +95,7 @@ extension ModelCluster {
         var cluster = try ModelCluster.withStandby()
         cluster.apply(.nodeRemoved(NodeID(4)))
         (cluster.down, cluster.steps) = ([NodeID(4), NodeID(5)], [])
-        for _ in 0..<20 { cluster.round() }
+        for _ in 0..<20 { cluster.cycle() }
         #expect(cluster.steps.isEmpty)
         cluster.settle()
         #expect(cluster.state.nodes[NodeID(4)] == nil)
@@ -108,7 +108,7 @@ extension ModelCluster {
         cluster[4].capacityBytes = 10 * gibibyte
         cluster.add("abc")
         for _ in 0..<60 {
-            cluster.round()
+            cluster.cycle()
             for step in cluster.last.steps where step.goal == .standby {
                 #expect(cluster.state.shardMap?.shards(of: step.group).isEmpty == false)
             }
@@ -120,7 +120,7 @@ extension ModelCluster {
         var cluster = try ModelCluster.withStandby()
         cluster.down = [NodeID(4)]
         cluster.add("a")
-        for _ in 0..<100 { cluster.round() }
+        for _ in 0..<100 { cluster.cycle() }
         #expect(!cluster.status.isAtRest && cluster.replicaCounts == [6, 12, 12, 6, 6, 6])
         #expect(cluster.driver.memory.restingSince.count == 6)
     }
@@ -133,7 +133,7 @@ extension ModelCluster {
         #expect(cluster.replicaCounts == [6, 12, 12, 6, 6, 6])
         #expect(cluster.explanations.contains("no node of the standby answers"))
         (cluster.down, cluster.steps) = ([NodeID(5)], [])
-        for _ in 0..<5 { cluster.round(after: 60 * second) }
+        for _ in 0..<5 { cluster.cycle(after: 60 * second) }
         #expect(cluster.steps.isEmpty)
     }
 
@@ -141,7 +141,7 @@ extension ModelCluster {
         var cluster = try ModelCluster.withStandby()
         try cluster.order(.drain(NodeID(4)))
         for _ in 0..<80 {
-            cluster.round()
+            cluster.cycle()
             #expect(cluster.zoneList.remaining.isEmpty)
         }
         #expect(cluster.replicaCounts.suffix(2) == [0, 12])
@@ -164,9 +164,9 @@ extension ModelCluster {
         try cluster.order(.zones(.prefer(["a"])))
         try cluster.switchSites(to: "s")
         cluster.steps = []
-        for round in 0..<120 {
-            if round == 5 { cluster.restartDriver() }
-            cluster.round()
+        for cycle in 0..<120 {
+            if cycle == 5 { cluster.restartDriver() }
+            cluster.cycle()
             #expect(cluster.state.groups.keys.allSatisfy { cluster.state.voterNodes(of: $0).count >= 3 })
         }
         #expect(Set(cluster.layouts.map { $0.prefix(4) }) == ["sss+"] && cluster.status.controllers == ["4", "5", "6"])
@@ -177,10 +177,10 @@ extension ModelCluster {
         #expect(cluster.state.zoneRoles == ZoneRoles(standby: ["a", "b", "c"]))
     }
 
-    @Test(arguments: [1, 3, 6, 12]) func `a switch can be reversed half way`(rounds: Int) throws {
+    @Test(arguments: [1, 3, 6, 12]) func `a switch can be reversed half way`(cycles: Int) throws {
         var cluster = try ModelCluster.withStandby("abc", "sss")
         try cluster.switchSites(to: "s")
-        for _ in 0..<rounds { cluster.round() }
+        for _ in 0..<cycles { cluster.cycle() }
         try cluster.switchSites(to: "abc")
         cluster.settle()
         #expect(cluster.layouts == ["abc+s"] && cluster.status.controllers == ["1", "2", "3"])
@@ -288,7 +288,7 @@ extension ModelCluster {
             case 12: try? cluster.order(.zones(.prefer([zone])))
             default: break
             }
-            cluster.round()
+            cluster.cycle()
         }
         cluster.down = []
         for node in cluster.state.nodes.keys.sorted() { try? cluster.order(.cancelDrain(node)) }
@@ -303,7 +303,7 @@ extension ModelCluster {
         }
         cluster.restartDriver()
         for _ in 0..<2 {
-            cluster.round(after: 600 * second)
+            cluster.cycle(after: 600 * second)
             #expect(cluster.status.isAtRest)
         }
     }

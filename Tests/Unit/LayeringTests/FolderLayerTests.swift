@@ -11,7 +11,7 @@ import Testing
             "Basics", "Table", "Manifest", "Memtable", "Iteration", "Compaction", "Engine", "Inspection",
         ],
         "Sources/Cluster/KVNodeCore": [
-            "Settings", "Running", "Groups", "Peers", "View", "Calls", "Leaders", "Opening", "Storage",
+            "Settings", "Running", "Groups", "Peers", "Directory", "Calls", "Leaders", "Opening", "Storage",
             "Health", "Core", "Services",
         ],
         "Sources/Cluster/KVRouting": [

@@ -26,14 +26,15 @@ package final class PeerCalls: @unchecked Sendable {
     private let turnEnd: TurnEnd
     private let outbox: Outbox
     private let lifecycle: Lifecycle
-    private let cluster: ClusterView
+    private let cluster: ClusterDirectory
 
     /// Serves an incoming question or notice.
     package var handler: (PeerTopic, [UInt8], NodeID, @escaping CallCompletion) throws -> Void = { _, _, _, _ in }
     private(set) var openCalls: OpenCalls
     private var unsentWaits = UnsentWaits()
 
-    init(_ context: NodeContext, _ outbox: Outbox, _ lifecycle: Lifecycle, _ cluster: ClusterView, firstID: UInt64) {
+    init(_ context: NodeContext, _ outbox: Outbox, _ lifecycle: Lifecycle, _ cluster: ClusterDirectory, firstID: UInt64)
+    {
         settings = context.settings
         home = context.home
         log = context.log

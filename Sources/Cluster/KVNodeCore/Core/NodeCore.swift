@@ -3,7 +3,7 @@ package import KVReplication
 package import KVService
 package import Logging
 
-/// The parts of a node that most components need: its resources, its replicas, and its view of the cluster.
+/// The parts of a node that most components need: its resources, its replicas, and its copy of the cluster.
 ///
 /// Nothing in the core refers to a component, except through a handler that the node sets.
 ///
@@ -40,7 +40,7 @@ package final class NodeCore: @unchecked Sendable {
     package let controller: ControllerStateMachine
     package let peers: Peers
     package let outbox: Outbox
-    package let cluster: ClusterView
+    package let cluster: ClusterDirectory
     package let calls: PeerCalls
     package let leaders: LeaderDirectory
     package let controllerClient: ControllerClient
@@ -80,7 +80,7 @@ package final class NodeCore: @unchecked Sendable {
         let hasSeenElection = parts.groups.contains { $0.id == .controller && $0.core.term > 0 }
         lifecycle = Lifecycle(context, participation: Participation(identity, hasSeenElection: hasSeenElection))
         peers = Peers(idleNanoseconds: settings.peerIdleNanoseconds)
-        cluster = ClusterView(context, controller, groups, peers, initialShardMap: parts.initialShardMap)
+        cluster = ClusterDirectory(context, controller, groups, peers, initialShardMap: parts.initialShardMap)
         calls = PeerCalls(context, outbox, lifecycle, cluster, firstID: firstID)
         leaders = LeaderDirectory(context, controller, groups, cluster, calls)
         controllerClient = ControllerClient(context, controller, groups, lifecycle, cluster, calls)

@@ -13,7 +13,7 @@ package final class ControllerClient: @unchecked Sendable {
     private let controller: ControllerStateMachine
     private let groups: HostedGroups
     let lifecycle: Lifecycle
-    let cluster: ClusterView
+    let cluster: ClusterDirectory
     let calls: PeerCalls
 
     private var sentFacts = RepeatFilter()
@@ -24,7 +24,7 @@ package final class ControllerClient: @unchecked Sendable {
         _ controller: ControllerStateMachine,
         _ groups: HostedGroups,
         _ lifecycle: Lifecycle,
-        _ cluster: ClusterView,
+        _ cluster: ClusterDirectory,
         _ calls: PeerCalls
     ) {
         settings = context.settings

@@ -12,7 +12,7 @@ package final class LeaderDirectory: @unchecked Sendable {
     private let settings: NodeSettings
     private let controller: ControllerStateMachine
     private let groups: HostedGroups
-    private let cluster: ClusterView
+    private let cluster: ClusterDirectory
     private let calls: PeerCalls
 
     private var leaderTable = LeaderTable()
@@ -24,7 +24,7 @@ package final class LeaderDirectory: @unchecked Sendable {
         _ context: NodeContext,
         _ controller: ControllerStateMachine,
         _ groups: HostedGroups,
-        _ cluster: ClusterView,
+        _ cluster: ClusterDirectory,
         _ calls: PeerCalls
     ) {
         settings = context.settings

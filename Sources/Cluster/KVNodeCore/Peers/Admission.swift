@@ -37,7 +37,7 @@ package enum Admission: Equatable {
         var isConnected: Bool
         /// The peer's incarnation, if another member has vouched for the peer.
         ///
-        /// That member has a newer view of group 0, so this value overrides the local view.
+        /// That member has a newer copy of group 0, so this value overrides the local copy.
         var introduced: Incarnation?
         var plantedBugs: PlantedBugs
 

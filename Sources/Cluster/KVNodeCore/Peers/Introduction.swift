@@ -13,13 +13,13 @@ package struct Introduction: Equatable {
     }
 
     /// The sender's applied index in group 0's log.
-    package private(set) var viewIndex: LogIndex = 0
+    package private(set) var controllerIndex: LogIndex = 0
     package private(set) var members: [NodeID: Member] = [:]
 
     init() {}
 
-    package init(_ state: ControllerState, viewIndex: LogIndex) {
-        self.viewIndex = viewIndex
+    package init(_ state: ControllerState, controllerIndex: LogIndex) {
+        self.controllerIndex = controllerIndex
         // Include voters that are leaving or being demoted, because one of them may still be the leader.
         for placement in (state.groups[.controller] ?? [:]).values
         where placement.isVoter || placement.isArriving || state.isStandby(placement.node) {
@@ -33,7 +33,7 @@ package struct Introduction: Equatable {
     package init(decoding payload: [UInt8]) throws(DecodingError) {
         self = try ByteReader.decode(payload) { (reader) throws(DecodingError) in
             var read = Introduction()
-            read.viewIndex = try reader.readVarint()
+            read.controllerIndex = try reader.readVarint()
             while !reader.isAtEnd {
                 guard read.members.count < ControllerFormat.nodesMax else {
                     throw .invalid(offset: reader.offset, what: "more than \(ControllerFormat.nodesMax) members")
@@ -46,7 +46,7 @@ package struct Introduction: Equatable {
     }
 
     package var encoded: [UInt8] {
-        var bytes = [UInt8](fields: viewIndex)
+        var bytes = [UInt8](fields: controllerIndex)
         for (node, member) in members.ordered(by: { $0.key < $1.key }) {
             bytes.append(fields: node, member.incarnation.rawValue, member.address)
         }

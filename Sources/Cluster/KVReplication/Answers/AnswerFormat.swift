@@ -4,7 +4,7 @@ package import KVBase
 
 /// Divides a cursor into the id of its answer and a position in that answer.
 ///
-/// A view's cursor is negative, and its low 24 bits are the position of the next read. Any other cursor is positive, and
+/// A group read's cursor is negative, and its low 24 bits are the position of the next read. Any other cursor is positive, and
 /// its low 8 bits count the parts, wrapping around.
 enum AnswerCursor {
     private static func mask(of cursor: Int64) -> Int64 { cursor < 0 ? 0xff_ffff : 0xff }
@@ -13,8 +13,8 @@ enum AnswerCursor {
     static func position(of cursor: Int64) -> Int { Int(cursor & mask(of: cursor)) }
     static func make(_ id: Int64, position: Int) -> Int64 { id | (Int64(position) & mask(of: id)) }
 
-    static func makeID(random: UInt64, isOfView: Bool) -> Int64 {
-        id(of: isOfView ? Int64(bitPattern: random) | .min : Int64(random >> 1))
+    static func makeID(random: UInt64, isOfGroupRead: Bool) -> Int64 {
+        id(of: isOfGroupRead ? Int64(bitPattern: random) | .min : Int64(random >> 1))
     }
 }
 

@@ -9,7 +9,7 @@ package struct AnswerLimits: Sendable {
     /// The size of the first part of a collection's elements.
     package var listingPartBytes = Limit.listingPartBytes.value
     /// The size of each part of a read of several keys.
-    package var viewPartBytes = Limit.viewPartBytes.value
+    package var groupReadPartBytes = Limit.groupReadPartBytes.value
     /// The size of each part of a message; parts are small, so that they do not hold up heartbeats on the same link.
     package var messagePartBytes = Limit.messagePartBytes.value
     /// A longer reply to a forwarded write stays at the leader until the client's node has room for it.

@@ -115,7 +115,10 @@ package final class OpenAnswers: @unchecked Sendable {
     // MARK: Opening
 
     func open(_ snapshot: SnapshotAnswer) -> AnswerHandle {
-        add(Entry(content: .snapshot(snapshot), bytes: snapshot.byteCount), as: makeID(isOfView: snapshot.isView))
+        add(
+            Entry(content: .snapshot(snapshot), bytes: snapshot.byteCount),
+            as: makeID(isOfGroupRead: snapshot.isGroupRead)
+        )
     }
 
     package func open(message: [UInt8], in share: Share, connection: UInt32? = nil) -> AnswerHandle {
@@ -139,9 +142,9 @@ package final class OpenAnswers: @unchecked Sendable {
         return add(Entry(content: .remote(node)), as: id)
     }
 
-    private func makeID(isOfView: Bool = false) -> Int64 {
+    private func makeID(isOfGroupRead: Bool = false) -> Int64 {
         while true {
-            let id = AnswerCursor.makeID(random: randomness.next(), isOfView: isOfView)
+            let id = AnswerCursor.makeID(random: randomness.next(), isOfGroupRead: isOfGroupRead)
             if id != 0, entries[id] == nil { return id }
         }
     }

@@ -22,7 +22,7 @@ final class SnapshotAnswer: @unchecked Sendable {
     /// The start of a part; any thread may read from it.
     enum Place: Sendable {
         case listing(Rest)
-        case view(GroupView, next: Int)
+        case groupRead(GroupRead, next: Int)
 
         /// Reads one part; `next` is nil after the last one.
         func read() throws -> (reply: Result<OwnedReply, ServiceError>, next: Place?) {
@@ -35,12 +35,12 @@ final class SnapshotAnswer: @unchecked Sendable {
                 guard let listing else { return (part, nil) }
                 rest.listing = listing
                 return (part, .listing(rest))
-            case .view(let view, let next):
-                guard let part = try view.read(continuing: GroupView.Part(next: next), now: nil) else {
+            case .groupRead(let groupRead, let next):
+                guard let part = try groupRead.read(continuing: GroupRead.Part(next: next), now: nil) else {
                     return (.failure(SnapshotAnswer.unreadable), nil)
                 }
                 let reply = OwnedReply(.done, value: part.replies)
-                return (.success(reply), part.next < view.count ? .view(view, next: part.next) : nil)
+                return (.success(reply), part.next < groupRead.count ? .groupRead(groupRead, next: part.next) : nil)
             }
         }
     }
@@ -52,12 +52,12 @@ final class SnapshotAnswer: @unchecked Sendable {
     /// Used only to learn of damage, and to report it.
     private(set) weak var group: GroupReplica?
     private let shift: MomentShift
-    private let view: GroupView?
+    private let groupRead: GroupRead?
     /// The next part and the one before it, which is read again if its reply was lost.
     private var places: [(cursor: Int64, place: Place)] = []
 
-    private init(view: GroupView?, in group: GroupReplica) {
-        (self.view, shift) = (view, group.momentShift)
+    private init(groupRead: GroupRead?, in group: GroupReplica) {
+        (self.groupRead, shift) = (groupRead, group.momentShift)
         self.group = group
     }
 
@@ -69,19 +69,19 @@ final class SnapshotAnswer: @unchecked Sendable {
         to origin: Origin,
         in group: GroupReplica
     ) {
-        let view: GroupView? = if case .view(let view, _) = next { view } else { nil }
-        let answer = SnapshotAnswer(view: view, in: group)
+        let groupRead: GroupRead? = if case .groupRead(let groupRead, _) = next { groupRead } else { nil }
+        let answer = SnapshotAnswer(groupRead: groupRead, in: group)
         let handle = group.host.answers.open(answer)
         answer.send(reply, at: handle.id, next: next, handle, readAt: position, to: origin)
     }
 
-    var isView: Bool { view != nil }
-    var byteCount: Int { Self.overheadBytes + (view?.byteCount ?? 0) }
-    var mayReadManyRows: Bool { view?.hasManyReads ?? true }
+    var isGroupRead: Bool { groupRead != nil }
+    var byteCount: Int { Self.overheadBytes + (groupRead?.byteCount ?? 0) }
+    var mayReadManyRows: Bool { groupRead?.hasManyReads ?? true }
 
     func reads(_ tablet: Tablet) -> Bool {
         if case .listing(let rest) = places.last?.place { return rest.reader.store === tablet }
-        return view?.reads(from: tablet) == true
+        return groupRead?.reads(from: tablet) == true
     }
 
     func place(at cursor: Int64) -> Place? { places.first { $0.cursor == cursor }?.place }
@@ -97,12 +97,12 @@ final class SnapshotAnswer: @unchecked Sendable {
     ) {
         var part = part
         if let next {
-            let step = if case .view(_, let read) = next { read } else { AnswerCursor.position(of: cursor) + 1 }
+            let step = if case .groupRead(_, let read) = next { read } else { AnswerCursor.position(of: cursor) + 1 }
             (part.integer, part.handle) = (AnswerCursor.make(handle.id, position: step), handle)
             // A repeated part must not move the answer back.
             if places.last?.cursor ?? cursor == cursor { places = places.suffix(1) + [(part.integer, next)] }
         }
-        part.lend { shift.complete(origin, $0, readAt: position ?? view?.position, isOfTransaction: isView) }
+        part.lend { shift.complete(origin, $0, readAt: position ?? groupRead?.position, isOfTransaction: isGroupRead) }
     }
 }
 

@@ -65,8 +65,8 @@ package final class GroupHost: @unchecked Sendable {
 
     /// The standby nodes that hold no voter; leaders do not wait for the replicas on these nodes.
     package var standbyNodes: Set<NodeID> = []
-    /// Whether this node's view of group 0 is recent enough for its replicas to serve.
-    package var viewLease = ViewLease()
+    /// Whether this node's copy of group 0 is recent enough for its replicas to serve.
+    package var controllerLease = ControllerLease()
     /// Whether a replica's configuration includes all replicas that group 0 lists for its group.
     ///
     /// After a loss of quorum, a recovery could rebuild the group from any listed replica.

@@ -8,19 +8,19 @@ package struct GroupMembership: Sendable, Equatable {
     /// Records which version of group 0's state a configuration change was based on.
     package struct Stamp: Sendable, Equatable {
         /// The proposing node's applied index in group 0.
-        package var viewIndex: LogIndex
+        package var controllerIndex: LogIndex
         /// Whether the configuration entry only confirms the previous configuration, without changing it.
         package var isSeal: Bool
 
-        package init(viewIndex: LogIndex, isSeal: Bool = false) {
-            self.viewIndex = viewIndex
+        package init(controllerIndex: LogIndex, isSeal: Bool = false) {
+            self.controllerIndex = controllerIndex
             self.isSeal = isSeal
         }
 
-        /// Whether a leader's view of group 0 is older than this stamp.
+        /// Whether a leader's copy of group 0 is older than this stamp.
         ///
         /// Such a leader must not change the configuration, because it could bring back a deleted replica.
-        package func fences(_ otherViewIndex: LogIndex) -> Bool { otherViewIndex < viewIndex }
+        package func fences(_ otherControllerIndex: LogIndex) -> Bool { otherControllerIndex < controllerIndex }
     }
 
     /// Extra data attached to a configuration change; it is opaque to the Raft core.
@@ -76,7 +76,7 @@ package struct GroupMembership: Sendable, Equatable {
     package func changed(to configuration: Configuration, _ context: Context) -> GroupMembership {
         let known = nodes.merging(context.newcomers) { _, new in new }
         var next = GroupMembership(configuration: configuration, nodes: known.filter { configuration.contains($0.key) })
-        next.stamp = context.stamp ?? stamp.map { Stamp(viewIndex: $0.viewIndex) }
+        next.stamp = context.stamp ?? stamp.map { Stamp(controllerIndex: $0.controllerIndex) }
         return next
     }
 
@@ -88,7 +88,7 @@ package struct GroupMembership: Sendable, Equatable {
         }
         guard let stamp else { return }
         bytes.append(stampVersion)
-        bytes.append(varint: stamp.viewIndex)
+        bytes.append(varint: stamp.controllerIndex)
         bytes.append(stamp.isSeal ? 1 : 0)
     }
 
@@ -98,10 +98,10 @@ package struct GroupMembership: Sendable, Equatable {
         guard version == stampVersion else {
             throw .invalid(offset: reader.offset - 1, what: "stamp version \(version), expected \(stampVersion)")
         }
-        let (viewIndex, flag) = (try reader.readVarint(), try reader.readByte())
+        let (controllerIndex, flag) = (try reader.readVarint(), try reader.readByte())
         guard flag <= 1 else { throw .invalid(offset: reader.offset - 1, what: "seal flag \(flag)") }
         guard reader.isAtEnd else { throw .invalid(offset: reader.offset, what: "\(reader.remaining) bytes left over") }
-        return Stamp(viewIndex: viewIndex, isSeal: flag == 1)
+        return Stamp(controllerIndex: controllerIndex, isSeal: flag == 1)
     }
 
     private static func readNodes(_ reader: inout ByteReader) throws(DecodingError) -> [ReplicaID: NodeID] {

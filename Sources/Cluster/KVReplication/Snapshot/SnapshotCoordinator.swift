@@ -29,8 +29,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     private var changedSettings: GroupSettings?
     /// The checkpoints being created, with their indexes.
     private var preparing: [Target: LogIndex] = [:]
-    /// The rounds of each outgoing transfer; they outlast a sender only while the next round is due.
-    private var rounds: [Target: SnapshotRounds] = [:]
+    /// The stages of each outgoing transfer; they outlast a sender only while the next stage is due.
+    private var stages: [Target: SnapshotStages] = [:]
     private let incoming: IncomingSnapshots
     private var groups: [GroupID: GroupReplica] = [:]
     private var lastTransfer: UInt64
@@ -40,7 +40,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     package private(set) var sentCount: UInt64 = 0
     /// How many outgoing transfers were aborted or refused.
     package private(set) var failedCount: UInt64 = 0
-    /// How often an outgoing transfer went into a further round.
+    /// How often an outgoing transfer went into a further stage.
     package private(set) var extendedCount: UInt64 = 0
     package var sentBytes: UInt64 { outgoing.values.reduce(sentBefore) { $0 + $1.sentBytes } }
     private var sentBefore: UInt64 = 0
@@ -95,7 +95,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         incoming.forget(id)
         damages[id] = nil
         lingering = lingering.filter { $0.key.group != id }
-        rounds = rounds.filter { $0.key.group != id }
+        stages = stages.filter { $0.key.group != id }
     }
 
     /// Whether `name` is a temporary folder of a snapshot or backup, which may be deleted after a restart.
@@ -141,10 +141,10 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             return false
         }
         guard outgoing[target] == nil else { return false }
-        if rounds[target]?.canContinue(group) != true {
-            rounds[target] = nil
+        if stages[target]?.canContinue(group) != true {
+            stages[target] = nil
         }
-        guard rounds[target] != nil || hasRoomToSend(group, to: request.replica) else {
+        guard stages[target] != nil || hasRoomToSend(group, to: request.replica) else {
             // Too many transfers are running. The Raft core requests the snapshot again after the next heartbeat.
             group.snapshotFailed(to: request.replica)
             return false
@@ -157,8 +157,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         preparing[target] = group.appliedIndex
         lastTransfer += 1
         let transfer = lastTransfer
-        let continued = rounds[target] ?? SnapshotRounds(of: group)
-        rounds[target] = continued
+        let continued = stages[target] ?? SnapshotStages(of: group)
+        stages[target] = continued
         GroupCheckpoint.create(of: group, named: "outgoing-\(transfer)", following: continued.trails, on: workers) {
             [weak self] result in
             guard let self else { return }
@@ -166,7 +166,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             guard self.groups[group.id] === group else { return }
             switch result {
             case .failure(let error):
-                if self.rounds[target]?.count == 0 { self.rounds[target] = nil }
+                if self.stages[target]?.count == 0 { self.stages[target] = nil }
                 self.note(Self.setback(error), target)
                 group.snapshotFailed(to: request.replica)
             case .success(let checkpoint): self.begin(transfer, checkpoint, group, request.replica, target)
@@ -209,7 +209,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     /// The size of the log above which it no longer keeps entries for a transfer.
     ///
     /// All groups share the log. During a repair, a transfer to the standby lets go early, so that the entries that it
-    /// retains do not cost the repair a round too.
+    /// retains do not cost the repair a stage too.
     private func logBytesMax(for target: Target, _ group: GroupReplica) -> UInt64 {
         let (usual, most) = (settings(of: group).retainedLogBytes, settings(of: group).snapshotLogBytesMax)
         return isStandby(target) && isRepairing ? min(most, usual / 2 + most / 2) : most
@@ -273,7 +273,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
             home: host.home,
             now: host.clock.monotonicNanoseconds,
             send: { [host] chunk in host.outbox.sendNow(.snapshotChunk(chunk), to: target.node) },
-            delivered: { [weak self] in self?.finishRound(target, group, replica) },
+            delivered: { [weak self] in self?.finishStage(target, group, replica) },
             failed: { [weak self] error in
                 self?.end(target, succeeded: false)
                 guard case StorageError.corruption = error else { return }
@@ -291,12 +291,12 @@ package final class SnapshotCoordinator: @unchecked Sendable {
     private var replicas: [Target: ReplicaID] = [:]
 
     /// Has the snapshot installed once all its files have arrived, unless the log has moved on too far.
-    private func finishRound(_ target: Target, _ group: GroupReplica, _ replica: ReplicaID) {
+    private func finishStage(_ target: Target, _ group: GroupReplica, _ replica: ReplicaID) {
         guard let sender = outgoing[target] else { return }
         let (usual, most) = (settings(of: group).retainedLogBytes, logBytesMax(for: target, group))
-        if rounds[target]?.canContinue(group) != true { rounds[target] = nil }
+        if stages[target]?.canContinue(group) != true { stages[target] = nil }
         let hasLog = group.core.firstIndex <= sender.manifest.index + 1
-        let next = rounds[target]?.arrived(
+        let next = stages[target]?.arrived(
             sentBytes: sender.totalBytes - sender.heldBytes,
             hasLog: hasLog,
             isLogLong: !sender.retainsLog || host.log.retainedBytes > usual / 2 + most / 2,
@@ -304,9 +304,9 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         )
         switch next ?? (hasLog ? .install : .giveUp) {
         case .install:
-            (sender.retainsLog, rounds[target]) = (true, nil)
+            (sender.retainsLog, stages[target]) = (true, nil)
             group.snapshotDelivered(to: replica, sender.manifest)
-        case .anotherRound:
+        case .anotherStage:
             extendedCount += 1
             stop(target)
             // The Raft core requests the snapshot again after the next heartbeat.
@@ -317,7 +317,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
 
     private func giveUp(_ sender: SnapshotSender, to target: Target, _ group: GroupReplica) {
         let left =
-            sender.totalBytes - min(sender.arrivedBytes, sender.totalBytes) + (rounds[target]?.addedBytes(group) ?? 0)
+            sender.totalBytes - min(sender.arrivedBytes, sender.totalBytes) + (stages[target]?.addedBytes(group) ?? 0)
         note(.outgrown(bytesLeft: left, outrunText), target)
         end(target, succeeded: false)
     }
@@ -334,8 +334,8 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         guard let sender = outgoing[target] else { return }
         let replica = replicas[target]
         stop(target)
-        // A receiver that was busy with another transfer still has the earlier rounds.
-        if sender.wasAnswered || rounds[target]?.count == 0 { rounds[target] = nil }
+        // A receiver that was busy with another transfer still has the earlier stages.
+        if sender.wasAnswered || stages[target]?.count == 0 { stages[target] = nil }
         if succeeded {
             sentCount += 1
             let until = host.clock.monotonicNanoseconds + Self.lingerNanoseconds
@@ -463,7 +463,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
                 end(target, succeeded: false)
             } else if let group = groups[target.group] {
                 if host.log.retainedBytes > logBytesMax(for: target, group) { sender.retainsLog = false }
-                guard sender.retainsLog || rounds[target] != nil else {
+                guard sender.retainsLog || stages[target] != nil else {
                     giveUp(sender, to: target, group)
                     continue
                 }
@@ -471,7 +471,7 @@ package final class SnapshotCoordinator: @unchecked Sendable {
                 sender.tick(now: now)
             }
         }
-        if !rounds.isEmpty { rounds = rounds.filter { isWorthKeeping($0.value, for: $0.key, now: now) } }
+        if !stages.isEmpty { stages = stages.filter { isWorthKeeping($0.value, for: $0.key, now: now) } }
         if !lingering.isEmpty { lingering = lingering.filter { $0.value.until > now } }
         if !retries.isEmpty { retries = retries.filter { isOwed($0.key) && !isOver($0, now) } }
         for group in damages.keys.ordered() {
@@ -483,11 +483,11 @@ package final class SnapshotCoordinator: @unchecked Sendable {
         incoming.tick(now: now)
     }
 
-    private func isWorthKeeping(_ rounds: SnapshotRounds, for target: Target, now: UInt64) -> Bool {
-        guard let group = groups[target.group], rounds.canContinue(group)
+    private func isWorthKeeping(_ stages: SnapshotStages, for target: Target, now: UInt64) -> Bool {
+        guard let group = groups[target.group], stages.canContinue(group)
         else { return false }
         return outgoing[target] != nil || preparing[target] != nil
-            || isOwed(target) && !rounds.hasWaitedTooLong(now: now)
+            || isOwed(target) && !stages.hasWaitedTooLong(now: now)
     }
 
     /// The lowest log index that any receiver of the group's snapshots will need.

@@ -1,6 +1,6 @@
 /// Decides when to retry a failed snapshot to a follower, and when to raise an alarm.
 ///
-/// - A transfer is aborted if the log grows past its limit, and `SnapshotRounds` cannot make up for that. The receiver
+/// - A transfer is aborted if the log grows past its limit, and `SnapshotStages` cannot make up for that. The receiver
 ///   keeps its tables, so each attempt should have less to send. If it does, the retry is prompt; otherwise it is delayed and an alarm is raised.
 /// - The first refusal is retried immediately. Further refusals cause a backoff and an alarm, since each attempt costs
 ///   a flush.

@@ -7,7 +7,7 @@ import KVRequests
 /// See docs/design/changes.md.
 final class ChangeFeed {
     /// The repeated read that fetches one group's new changes for this node.
-    struct FetchRound {
+    struct FetchPoll {
         let id: UInt64
         let shards: [ShardID]
     }
@@ -18,7 +18,7 @@ final class ChangeFeed {
     /// The queries that have caught up and wait for new changes.
     var waiting = WatchIndex()
     var tails: [ShardID: ChangeTail] = [:]
-    var rounds: [GroupID: FetchRound] = [:]
+    var polls: [GroupID: FetchPoll] = [:]
     /// The last time at which a long-polling query was open, in monotonic nanoseconds.
     var wantedAt: UInt64 = 0
     var counts = ChangeCounts()

@@ -4,7 +4,7 @@ import KVRequests
 
 /// Runs a `ChangeRead` on replicas of its shards, wherever they are, until every shard has answered.
 ///
-/// Any replica can answer, because all have the same history. Each round asks one node for each group. If one of
+/// Any replica can answer, because all have the same history. Each poll asks one node for each group. If one of
 /// the shards is split before it has answered, the fetch fails with `shardsChanged`.
 ///
 /// SENDABLE: touched on the home scheduler only.
@@ -21,12 +21,12 @@ final class ChangeFetch: @unchecked Sendable {
     private var found: [ShardID: ShardChanges] = [:]
     private var openAnswers = 0
     private var failure: ServiceError?
-    /// The time at which to stop retrying; set after the first round.
+    /// The time at which to stop retrying; set after the first poll.
     private var deadline: UInt64?
 
     /// Starts a fetch on the home scheduler; `completion` runs there, and never before this call returns.
     static func run(_ read: ChangeRead, at changeReader: ChangeReader, _ completion: @escaping Completion) {
-        ChangeFetch(read, at: changeReader, completion).beginRound()
+        ChangeFetch(read, at: changeReader, completion).beginPoll()
     }
 
     private init(_ read: ChangeRead, at changeReader: ChangeReader, _ completion: @escaping Completion) {
@@ -41,7 +41,7 @@ final class ChangeFetch: @unchecked Sendable {
         }
     }
 
-    private func beginRound() {
+    private func beginPoll() {
         guard !isOutdated else {
             return changeReader.core.home.execute { [self] in completion(.failure(.shardsChanged)) }
         }
@@ -99,10 +99,10 @@ final class ChangeFetch: @unchecked Sendable {
             changeReader.noteSource(source, of: group, hasFailed: hasFailed)
         }
         openAnswers -= 1
-        if openAnswers == 0 { endRound() }
+        if openAnswers == 0 { endPoll() }
     }
 
-    private func endRound() {
+    private func endPoll() {
         read.starts.removeAll { found[$0.shard] != nil }
         guard let shard = read.starts.first?.shard else { return completion(.success(found)) }
         guard !isOutdated else { return completion(.failure(.shardsChanged)) }
@@ -114,6 +114,6 @@ final class ChangeFetch: @unchecked Sendable {
         }
         // Retries must not wait for new changes, because that would delay the results already found.
         read.holdMilliseconds = 0
-        _ = changeReader.core.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in beginRound() }
+        _ = changeReader.core.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in beginPoll() }
     }
 }

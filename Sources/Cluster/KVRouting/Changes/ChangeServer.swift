@@ -19,7 +19,7 @@ package final class ChangeServer: @unchecked Sendable {
     /// How often a group is polled with a linearizable read, which detects a replica that is cut off.
     private static let confirmNanoseconds: UInt64 = 1_000_000_000
     /// The pause between two reads of a group, so that a busy group's changes are fetched in batches.
-    private static let roundPauseNanoseconds: UInt64 = 1_000_000
+    private static let pollPauseNanoseconds: UInt64 = 1_000_000
 
     let core: NodeCore
     let memory: MemoryGate?
@@ -115,44 +115,43 @@ package final class ChangeServer: @unchecked Sendable {
         if let retirement = core.lifecycle.retirement { return endWatches(with: retirement) }
         guard now - changeFeed.wantedAt < Self.lingerNanoseconds else { return stopFollowing() }
         let owned = Dictionary(grouping: core.cluster.allShards) { core.cluster.shardMap.owner(of: $0).group }
-        changeFeed.rounds = changeFeed.rounds.filter { owned[$0.key] == $0.value.shards }
-        for (group, shards) in owned.ordered(by: { $0.key < $1.key }) where changeFeed.rounds[group] == nil {
+        changeFeed.polls = changeFeed.polls.filter { owned[$0.key] == $0.value.shards }
+        for (group, shards) in owned.ordered(by: { $0.key < $1.key }) where changeFeed.polls[group] == nil {
             let id = changeReader.makeID()
-            changeFeed.rounds[group] = ChangeFeed.FetchRound(id: id, shards: shards)
-            var read = nextRead(of: shards, round: id, now: now)
+            changeFeed.polls[group] = ChangeFeed.FetchPoll(id: id, shards: shards)
+            var read = nextRead(of: shards, poll: id, now: now)
             read.shardCount = changeFeed.ranges.countAfterSplits
             ChangeFetch.run(read, at: changeReader) { [self, read] result in
-                guard changeFeed.rounds[group]?.id == id else { return }
-                endRound(read, begunAt: now, result)
-                _ = core.home.schedule(afterNanoseconds: Self.roundPauseNanoseconds) { [weak self] in
-                    guard let self, changeFeed.rounds[group]?.id == id else { return }
-                    changeFeed.rounds[group] = nil
+                guard changeFeed.polls[group]?.id == id else { return }
+                endPoll(read, begunAt: now, result)
+                _ = core.home.schedule(afterNanoseconds: Self.pollPauseNanoseconds) { [weak self] in
+                    guard let self, changeFeed.polls[group]?.id == id else { return }
+                    changeFeed.polls[group] = nil
                     followChanges()
                 }
             }
         }
     }
 
-    private func stopFollowing() { (changeFeed.rounds, changeFeed.tails) = ([:], [:]) }
+    private func stopFollowing() { (changeFeed.polls, changeFeed.tails) = ([:], [:]) }
 
-    private func nextRead(of shards: [ShardID], round: UInt64, now: UInt64) -> ChangeRead {
+    private func nextRead(of shards: [ShardID], poll: UInt64, now: UInt64) -> ChangeRead {
         let tails = shards.compactMap { changeFeed.tails[$0] }
         guard tails.count == shards.count else {
             return ChangeRead(starts: shards.map { .init(shard: $0) }, isLinearizable: true)
         }
         let starts = zip(shards, tails).map { ChangeRead.Start(shard: $0, after: $1.head, reached: $1.head) }
         return ChangeRead(
-            starts: starts.rotated(by: round),
+            starts: starts.rotated(by: poll),
             eventsMax: ChangeLimits.pageEventsMax,
             isLinearizable: tails.contains { now - $0.confirmedAt >= Self.confirmNanoseconds },
             holdMilliseconds: ChangeRead.holdMillisecondsMax
         )
     }
 
-    private func endRound(_ read: ChangeRead, begunAt: UInt64, _ result: Result<[ShardID: ShardChanges], ServiceError>)
-    {
+    private func endPoll(_ read: ChangeRead, begunAt: UInt64, _ result: Result<[ShardID: ShardChanges], ServiceError>) {
         let found: [ShardID: ShardChanges]
-        do throws(ServiceError) { found = try result.get() } catch { return failRound(of: read.shards, error) }
+        do throws(ServiceError) { found = try result.get() } catch { return failPoll(of: read.shards, error) }
         let parts = read.shards.compactMap { found[$0] }
         func continues(_ part: ShardChanges) -> Bool {
             read.eventsMax > 0 && !part.isCompacted && changeFeed.tails[part.shard] != nil
@@ -194,7 +193,7 @@ package final class ChangeServer: @unchecked Sendable {
     }
 
     /// Fails the queries that wait for these shards.
-    private func failRound(of shards: [ShardID], _ error: ServiceError) {
+    private func failPoll(of shards: [ShardID], _ error: ServiceError) {
         guard error != .shardsChanged else { return }
         // If the change stream is off, end all watches, which also stops polling the groups. The next query that waits
         // restarts the polling.

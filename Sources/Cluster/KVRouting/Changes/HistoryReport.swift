@@ -17,7 +17,7 @@ package struct HistoryReport: Sendable, Equatable {
         var oldestTime: UInt64
     }
 
-    /// The generation of the retention setting in this node's view of group 0.
+    /// The generation of the retention setting in this node's copy of group 0.
     var generation: UInt64
     var shards: [Shard]
 

@@ -124,7 +124,7 @@ final class OpenChangeQuery: @unchecked Sendable {
         guard behind.isEmpty else { return read(behind) }
         (phase, reserved) = (.waiting, nil)
         feed.waiting.add(id, filter)
-        if feed.rounds.isEmpty { changeServer.followChanges() }
+        if feed.polls.isEmpty { changeServer.followChanges() }
     }
 
     func fail(_ failure: ChangeFailure) { finish(.failure(failure)) }

@@ -3,14 +3,14 @@ import KVNodeCore
 import KVReplication
 import KVRequests
 
-/// Combines several reads of one group, such as the reads of an MGET, into a single `GroupView` request.
+/// Combines several reads of one group, such as the reads of an MGET, into a single `GroupRead` request.
 ///
 /// This keeps the reads together during queueing, retries and leader changes. Each read still gets its own reply.
 /// A long sequence is divided and answered in slices, each of which is a job of its own.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class JoinedReads: ReplySink, @unchecked Sendable {
-    /// The lowest feature level that supports `GroupView` requests.
+    /// The lowest feature level that supports `GroupRead` requests.
     ///
     /// Older nodes would mistake such a request for a write, or fail to decode it.
     private static let supportedLevelMin = UInt32(FeatureLevel.largeWrites)
@@ -19,7 +19,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
     private static let incomplete = ServiceError(.internalError, "the answer to a read of several keys is incomplete")
 
     /// How many reads one job handles.
-    private static var sliceCount: Int { 4 * Limit.homeViewKeys.value }
+    private static var sliceCount: Int { 4 * Limit.homeGroupReadKeys.value }
 
     private let weakRouter: WeakRouter
     /// The batch that holds the encoded bytes of the joined reads.
@@ -28,7 +28,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
     private let sink: any ReplySink
     private let deadline: UInt64
     private var unanswered: ArraySlice<RequestBatch.Item>
-    /// Keeps the view open between its parts.
+    /// Keeps the group read open between its parts.
     private var handle: AnswerHandle?
 
     /// Routes a sequence of joined reads, sending one request to each group involved.
@@ -58,7 +58,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
                 send(first, of: batch, to: sink, deadline: deadline, at: router)
             } else {
                 JoinedReads(rest[..<end], batch, sink, deadline, router).begin(
-                    batch.groupView(of: rest[..<end]),
+                    batch.groupRead(of: rest[..<end]),
                     at: router
                 )
             }
@@ -87,8 +87,8 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
             guard division.reads.isComplete else { return divide(division, to: sink, deadline: deadline, at: router) }
             for part in division.reads.parts {
                 router.core.home.execute { [batch = division.reads.batch] in
-                    let view = RequestBatch.groupView(like: part.reads[0], body: part.body)
-                    JoinedReads(part.reads[...], batch, sink, deadline, router).begin(view, at: router)
+                    let groupRead = RequestBatch.groupRead(like: part.reads[0], body: part.body)
+                    JoinedReads(part.reads[...], batch, sink, deadline, router).begin(groupRead, at: router)
                 }
             }
         }
@@ -117,8 +117,8 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
         weakRouter = router.weakSelf
     }
 
-    private func begin(_ view: RequestBatch, at router: Router) {
-        Self.send(view.items[0], of: view, to: self, deadline: deadline, at: router)
+    private func begin(_ groupRead: RequestBatch, at router: Router) {
+        Self.send(groupRead.items[0], of: groupRead, to: self, deadline: deadline, at: router)
     }
 
     /// The destination of the next reply: the client's sink, and the tag of the first unanswered read.

@@ -3,7 +3,7 @@ import KVRequests
 
 /// Divides many joined reads among their groups, a slice at a time.
 struct ReadDivision: Sendable {
-    /// The reads of one group, and their encoding for `RequestBatch.groupView`.
+    /// The reads of one group, and their encoding for `RequestBatch.groupRead`.
     struct Part: Sendable {
         let group: GroupID
         var reads: [RequestBatch.Item] = []

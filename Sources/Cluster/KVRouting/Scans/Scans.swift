@@ -144,7 +144,7 @@ package final class Scans: @unchecked Sendable {
                     finish
                 )
             }
-            ScatteredQuery(query, at: self, finish).beginRound()
+            ScatteredQuery(query, at: self, finish).beginPoll()
         }
     }
 
@@ -157,7 +157,7 @@ package final class Scans: @unchecked Sendable {
             guard case .failure(let error) = result else { return completion(result) }
             core.home.perform { [self] in
                 if core.groups.data.contains(where: { $0.avoidDisk() }) {
-                    return ScatteredQuery(query, at: self, completion).beginRound()
+                    return ScatteredQuery(query, at: self, completion).beginPoll()
                 }
                 guard error.code == .noLeader, core.clock.monotonicNanoseconds < deadline else {
                     return completion(result)

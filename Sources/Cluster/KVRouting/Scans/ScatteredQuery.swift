@@ -4,7 +4,7 @@ import KVRequests
 
 /// Runs a scan or a count on the nodes that hold its shards, and combines their findings.
 ///
-/// Each round asks all needed nodes in parallel. An answer names the shards that it covers, and the next round asks for
+/// Each poll asks all needed nodes in parallel. An answer names the shards that it covers, and the next poll asks for
 /// the rest. So each shard is read exactly once, and the query finishes even if some shard is moving at every moment.
 ///
 /// SENDABLE: touched on the home scheduler only.
@@ -23,7 +23,7 @@ final class ScatteredQuery: @unchecked Sendable {
     private var parts: [ShardFindings] = []
     private var openAnswers = 0
     private var failure: ServiceError?
-    /// The time at which to stop retrying; set only after the first round, which has no time limit.
+    /// The time at which to stop retrying; set only after the first poll, which has no time limit.
     private var deadline: UInt64?
 
     init(
@@ -40,13 +40,13 @@ final class ScatteredQuery: @unchecked Sendable {
     }
 
     /// Asks for the shards that have not been read yet.
-    func beginRound() {
+    func beginPoll() {
         if let retirement = scans.core.lifecycle.retirement { return completion(.failure(retirement)) }
         var assigned: [NodeID: [ShardID]] = [:]
         for shard in missing.ordered() {
             if let source = source(of: shard) { assigned[source, default: []].append(shard) }
         }
-        guard !assigned.isEmpty else { return endRound() }
+        guard !assigned.isEmpty else { return endPoll() }
         openAnswers = assigned.count
         for (source, shards) in assigned.ordered(by: { $0.key < $1.key }) {
             ask(source, query.part(shards, isShortened: isShortened)) { [self] result in
@@ -96,10 +96,10 @@ final class ScatteredQuery: @unchecked Sendable {
         case .failure(let error): failure = error
         }
         openAnswers -= 1
-        if openAnswers == 0 { endRound() }
+        if openAnswers == 0 { endPoll() }
     }
 
-    private func endRound() {
+    private func endPoll() {
         guard let shard = missing.min() else { return finish() }
         guard missing.allSatisfy({ scans.core.cluster.shardMap.ranges.matches(query.markedSlots[$0], of: $0) }) else {
             return completion(.failure(.shardIsMoving(shard)))
@@ -114,7 +114,7 @@ final class ScatteredQuery: @unchecked Sendable {
                 .failure(hasLeader ? failure ?? .shardIsMoving(shard) : scans.core.leaders.noLeaderError(of: group))
             )
         }
-        _ = scans.core.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in beginRound() }
+        _ = scans.core.home.schedule(afterNanoseconds: Self.retryNanoseconds) { [self] in beginPoll() }
     }
 
     private func finish() {
@@ -124,7 +124,7 @@ final class ScatteredQuery: @unchecked Sendable {
             guard isCutShort, isShortened else { return completion(.success(findings)) }
             // Retry with the full row limit, because the keys are spread unevenly (for example, they share a hash tag).
             scans.core.home.perform { [self] in
-                ScatteredQuery(query, at: scans, isShortened: false, completion).beginRound()
+                ScatteredQuery(query, at: scans, isShortened: false, completion).beginPoll()
             }
         }
     }

@@ -199,7 +199,7 @@ package final class WaitServer: @unchecked Sendable {
     package var hasWaiters: Bool { !waitQueues.isEmpty }
 }
 
-extension ClusterView {
+extension ClusterDirectory {
     /// Whether a blocked client's command moves its element to another group.
     func spansGroups(take: [UInt8]) -> Bool {
         guard take.first == Operation.across.rawValue, shardLayout.isDivided else { return false }

@@ -49,7 +49,7 @@ final class Director: Sendable {
         }
     }
 
-    /// Confirms with a majority that this node still leads; its view of group 0 is then up to date.
+    /// Confirms with a majority that this node still leads; its copy of group 0 is then up to date.
     ///
     /// - Returns: the current users and settings.
     @discardableResult

@@ -18,7 +18,7 @@ package final class ControlPlane {
     package let users: UserAdministration
     package let ruleChanges: RuleChanges
     package let reports: Reports
-    package let leadership: Leadership
+    package let leadership: LeaderTransfers
     package let reconciliation: Reconciliation
     package let placementRunner: PlacementRunner
     package let administration: Administration
@@ -57,7 +57,7 @@ package final class ControlPlane {
         ruleChanges = RuleChanges(core, users)
         reports = Reports(core, requests.router)
         let quorumCheck = QuorumCheck(core, requests.cursors, reports)
-        leadership = Leadership(core, reports, quorumCheck)
+        leadership = LeaderTransfers(core, reports, quorumCheck)
         reconciliation = Reconciliation(core, handshakes, leadership)
         let memberList = MemberList(core, reports)
         placementRunner = PlacementRunner(core, reports, memberList)

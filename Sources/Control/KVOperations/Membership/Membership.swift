@@ -133,7 +133,7 @@ package final class Membership: @unchecked Sendable {
 
     /// Group 0's voters and the standby, as reported by a more up-to-date peer; empty once this node has caught up.
     var introducedMembers: [NodeID: Introduction.Member] {
-        core.peers.receivedIntroduction.viewIndex > core.controller.appliedIndex
+        core.peers.receivedIntroduction.controllerIndex > core.controller.appliedIndex
             ? core.peers.receivedIntroduction.members : [:]
     }
 
@@ -141,7 +141,7 @@ package final class Membership: @unchecked Sendable {
     package func introduceMembers(to peer: NodeID? = nil) {
         assert(core.home.isCurrentOrIdle)
         guard core.cluster.isPlaced else { return }
-        let introduction = Introduction(core.controller.state, viewIndex: core.controller.appliedIndex)
+        let introduction = Introduction(core.controller.state, controllerIndex: core.controller.appliedIndex)
         let isNews = introduction.members != core.peers.sentIntroduction.members
         core.peers.sentIntroduction = introduction
         for node in core.cluster.connected.keys.ordered() where isNews || node == peer {
@@ -152,7 +152,9 @@ package final class Membership: @unchecked Sendable {
     /// Connects to the nodes listed in `introduction`, unless this node's own information is at least as new.
     package func meet(_ introduction: Introduction) {
         assert(core.home.isCurrentOrIdle)
-        guard introduction.viewIndex > max(core.controller.appliedIndex, core.peers.receivedIntroduction.viewIndex),
+        guard
+            introduction.controllerIndex
+                > max(core.controller.appliedIndex, core.peers.receivedIntroduction.controllerIndex),
             !core.lifecycle.isStopping, !core.lifecycle.participation.isExcluded
         else { return }
         core.peers.receivedIntroduction = introduction

@@ -15,19 +15,19 @@ package final class Reconciliation: @unchecked Sendable {
     /// How long a data group's leader may lag behind in applying group 0's log.
     ///
     /// If the leader lags for longer while its group needs the current state, a follower asks to take over.
-    private static let viewLagNanosecondsMax: UInt64 = 5_000_000_000
+    private static let copyLagNanosecondsMax: UInt64 = 5_000_000_000
 
     private let core: NodeCore
     private let handshakes: Handshakes
-    private let leadership: Leadership
+    private let leadership: LeaderTransfers
 
     private var removalDelays = RemovalDelays()
     private var seals = Seals()
     private var catchUpMarks = CatchUpMarks()
-    private var notedView: (index: LogIndex, until: UInt64) = (0, 0)
+    private var notedCopy: (index: LogIndex, until: UInt64) = (0, 0)
     private var isCheckingDepartures = false
 
-    init(_ core: NodeCore, _ handshakes: Handshakes, _ leadership: Leadership) {
+    init(_ core: NodeCore, _ handshakes: Handshakes, _ leadership: LeaderTransfers) {
         self.core = core
         self.handshakes = handshakes
         self.leadership = leadership
@@ -75,7 +75,7 @@ package final class Reconciliation: @unchecked Sendable {
     /// This applies only to groups that need group 0 in order to make progress.
     private func relieveStaleLeaders() {
         let now = core.clock.monotonicNanoseconds
-        guard let index = takeOverdueView(current: core.controller.appliedIndex, now: now),
+        guard let index = takeOverdueIndex(current: core.controller.appliedIndex, now: now),
             core.cluster.reachesController
         else {
             return
@@ -87,15 +87,15 @@ package final class Reconciliation: @unchecked Sendable {
             core.calls.tell(
                 leader,
                 .leadership,
-                LeadershipRequest(group: group.id, target: core.settings.node, viewIndex: index).encoded
+                LeadershipRequest(group: group.id, target: core.settings.node, controllerIndex: index).encoded
             )
         }
     }
 
-    /// Whether the group's leader needs contact with group 0, to move replicas or shards or to renew its `viewLease`.
+    /// Whether the group's leader needs contact with group 0, to move replicas or shards or to renew its `controllerLease`.
     private func needsController(_ group: GroupReplica) -> Bool {
         core.controller.state.isChanging(group.id) || core.groups.mayHaveMovingShards
-            || (core.host.viewLease.isRequired && group.shortfalls?.contains(where: \.isSilent) == true)
+            || (core.host.controllerLease.isRequired && group.shortfalls?.contains(where: \.isSilent) == true)
     }
 
     /// With placement on, takes the next steps without waiting for the periodic check.
@@ -161,16 +161,16 @@ package final class Reconciliation: @unchecked Sendable {
                 .replicasConfirmed(ready: [], gone: removed, reversals: core.controller.state.reversals)
             )
         }
-        let stamp = core.cluster.isPlaced ? GroupMembership.Stamp(viewIndex: core.controller.appliedIndex) : nil
+        let stamp = core.cluster.isPlaced ? GroupMembership.Stamp(controllerIndex: core.controller.appliedIndex) : nil
         return group.change(items, .init(newcomers: newcomers, stamp: stamp))
     }
 
     private func sealAndReport(_ fact: ControllerCommand, of group: GroupReplica) {
-        let viewIndex = core.controller.appliedIndex
-        if seals.proves(fact, of: group.id, by: group.membershipStamp, viewIndex: viewIndex) {
+        let controllerIndex = core.controller.appliedIndex
+        if seals.proves(fact, of: group.id, by: group.membershipStamp, controllerIndex: controllerIndex) {
             core.controllerClient.tellController(fact)
         } else {
-            group.seal(viewIndex: viewIndex)
+            group.seal(controllerIndex: controllerIndex)
         }
     }
 
@@ -204,12 +204,12 @@ package final class Reconciliation: @unchecked Sendable {
 
     /// Returns an index in group 0's log that every leader should have applied by now.
     ///
-    /// This node applied that index at least `viewLagNanosecondsMax` ago. After returning an index, the method returns
+    /// This node applied that index at least `copyLagNanosecondsMax` ago. After returning an index, the method returns
     /// nil until that much time has passed again.
-    private func takeOverdueView(current: LogIndex, now: UInt64) -> LogIndex? {
-        guard now >= notedView.until else { return nil }
-        defer { notedView = (current, now + Self.viewLagNanosecondsMax) }
-        return notedView.index > 0 ? notedView.index : nil
+    private func takeOverdueIndex(current: LogIndex, now: UInt64) -> LogIndex? {
+        guard now >= notedCopy.until else { return nil }
+        defer { notedCopy = (current, now + Self.copyLagNanosecondsMax) }
+        return notedCopy.index > 0 ? notedCopy.index : nil
     }
 
     // MARK: As leader of group 0

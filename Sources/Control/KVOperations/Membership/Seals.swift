@@ -19,12 +19,12 @@ struct Seals {
         _ fact: ControllerCommand,
         of group: GroupID,
         by stamp: GroupMembership.Stamp?,
-        viewIndex: LogIndex
+        controllerIndex: LogIndex
     ) -> Bool {
-        let since = due[group].flatMap { $0.fact == fact ? $0.since : nil } ?? viewIndex
+        let since = due[group].flatMap { $0.fact == fact ? $0.since : nil } ?? controllerIndex
         due[group] = (fact, since)
         guard let stamp else { return false }
-        return stamp.isSeal && stamp.viewIndex >= since
+        return stamp.isSeal && stamp.controllerIndex >= since
     }
 
     /// Forgets the groups for which `isNeeded` is false.

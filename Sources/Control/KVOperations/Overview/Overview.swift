@@ -22,7 +22,7 @@ package final class Overview: @unchecked Sendable {
     private let statusReporter: StatusReporter
     private let standby: StandbyKeeper
 
-    private var summaries = SummaryRounds()
+    private var summaries = SummaryPolls()
     private var readProcess: (@Sendable () -> NodeSummary.Process)?
 
     init(
@@ -51,7 +51,7 @@ package final class Overview: @unchecked Sendable {
             summaries.keep(where: ids.contains)
             let peers = ids.filter { $0 != core.settings.node && core.calls.canCall($0) }
             askForSummaries(summaries.begin(among: Array(peers), now: core.clock.monotonicNanoseconds))
-            let answer: SummaryRounds.Waiter = { [self] in completion(describeCluster(knownLayout: knownLayout)) }
+            let answer: SummaryPolls.Waiter = { [self] in completion(describeCluster(knownLayout: knownLayout)) }
             if !summaries.hold(answer) { answer() }
         }
     }

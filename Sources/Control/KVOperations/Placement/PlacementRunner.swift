@@ -11,13 +11,13 @@ import Logging
 
 /// Runs the placement driver at the leader of group 0, and answers administrators' requests about placement.
 ///
-/// Each run and each request begins with a new round of reports.
+/// Each run and each request begins with a new cycle of reports.
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class PlacementRunner: @unchecked Sendable {
     /// The timeout of a request for the placement status.
     ///
-    /// It is long enough for the leader to finish the current round of reports and then collect a new one.
+    /// It is long enough for the leader to finish the current cycle of reports and then collect a new one.
     private static let statusTimeoutNanoseconds: UInt64 = 2_500_000_000
 
     private let core: NodeCore

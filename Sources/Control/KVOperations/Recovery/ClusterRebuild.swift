@@ -56,7 +56,7 @@ struct ClusterRebuild {
             }
             let losesNothing = describe(group, from: survivor, at: end)
             kept[group] = (survivor.survey, end.index)
-            guard !losesNothing || !mayContinue(group, viewIndex: control.survey.end.index) else { continue }
+            guard !losesNothing || !mayContinue(group, controllerIndex: control.survey.end.index) else { continue }
             layout.groups[group] = RecoveredLayout.Survivor(survivor.id, on: survivor.node)
             try restart(group, from: survivor, at: end)
         }
@@ -142,13 +142,13 @@ struct ClusterRebuild {
     /// Whether a group with a majority can keep its replicas and elect a leader as usual.
     ///
     /// Otherwise it continues from its newest replica, which loses nothing but makes the others take a snapshot.
-    private func mayContinue(_ group: GroupID, viewIndex: LogIndex) -> Bool {
+    private func mayContinue(_ group: GroupID, controllerIndex: LogIndex) -> Bool {
         guard state.placement != nil, state.groups[group] != nil, state.recoveringReplica(of: group) == nil else {
             return false
         }
         // A frozen shard may return to this group, whose key versions must then skip those of the lost group.
         return members.replicas(of: group, in: state).map(\.survey).allSatisfy { replica in
-            replica.viewIndex <= viewIndex && !replica.isChangingMembers && replica.orders.isEmpty
+            replica.controllerIndex <= controllerIndex && !replica.isChangingMembers && replica.orders.isEmpty
                 && !replica.tablets.values.contains { $0.isFrozen && !$0.isReleased }
         }
     }

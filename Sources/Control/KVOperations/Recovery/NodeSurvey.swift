@@ -59,7 +59,7 @@ struct ReplicaSurvey: Sendable, Equatable {
     var heldIndex: LogIndex = 0
     var commitIndex: LogIndex = 0
     /// The highest index of group 0 on which the replica's configuration depends.
-    var viewIndex: LogIndex = 0
+    var controllerIndex: LogIndex = 0
     var lowestPeerReplica: UInt64 = 0
     /// Whether the replica runs, and its data is not known to be damaged.
     var isIntact = true

@@ -103,7 +103,7 @@ package final class OfflineRecovery: @unchecked Sendable {
     ///
     /// The `index` argument is the last index of the recovered log.
     private func checkKnowsNoMore(than index: LogIndex, _ control: GroupReplica) throws(NodeError) {
-        let known = core.groups.data.compactMap(\.membershipStamp?.viewIndex).reduce(control.commitIndex, max)
+        let known = core.groups.data.compactMap(\.membershipStamp?.controllerIndex).reduce(control.commitIndex, max)
         guard known > index else { return }
         throw NodeError(
             "node \(core.settings.node) depends on entry \(known) of group 0, but the recovered log ends at \(index). Recover from the"

@@ -41,7 +41,7 @@ struct PlanExecution {
         if getsNewReplicas { group.ignoreReplicas(below: plan.firstNewReplica) }
         group.standAlone(
             on: core.settings.node,
-            viewIndex: getsNewReplicas ? plan.lastCommandIndex : nil,
+            controllerIndex: getsNewReplicas ? plan.lastCommandIndex : nil,
             term: plan.term == 0 ? nil : plan.term,
             end: end,
             completion: completion

@@ -45,7 +45,7 @@ extension NodeSurvey {
 
 extension ReplicaSurvey {
     fileprivate func write(to bytes: inout [UInt8]) {
-        bytes.append(fields: summary.encoded, term, heldIndex, commitIndex, viewIndex, lowestPeerReplica)
+        bytes.append(fields: summary.encoded, term, heldIndex, commitIndex, controllerIndex, lowestPeerReplica)
         bytes.append(bits: isIntact, isServing, isChangingMembers)
         bytes.append(bits: standbyIndex != nil)
         if let standbyIndex { bytes.append(fields: standbyIndex) }
@@ -62,7 +62,7 @@ extension ReplicaSurvey {
     fileprivate init(_ reader: inout ByteReader) throws(DecodingError) {
         self.init(summary: try SurvivingReplica(decoding: Array(try reader.readLengthPrefixed())))
         (term, heldIndex, commitIndex) = (try reader.readVarint(), try reader.readVarint(), try reader.readVarint())
-        (viewIndex, lowestPeerReplica) = (try reader.readVarint(), try reader.readVarint())
+        (controllerIndex, lowestPeerReplica) = (try reader.readVarint(), try reader.readVarint())
         (isIntact, isServing, isChangingMembers) = try reader.readBits()
         if try reader.readFlag() { standbyIndex = try reader.readVarint() }
         for _ in 0..<(try reader.readListCount()) {

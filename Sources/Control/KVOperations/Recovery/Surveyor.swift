@@ -73,7 +73,7 @@ final class Surveyor: @unchecked Sendable {
             milliseconds: core.groups.shardMachine(of: group.id)?.loggedTime ?? core.controller.loggedTime
         )
         (survey.term, survey.heldIndex, survey.commitIndex) = (group.term, group.heldIndex, group.commitIndex)
-        survey.viewIndex = group.membershipStamp?.viewIndex ?? 0
+        survey.controllerIndex = group.membershipStamp?.controllerIndex ?? 0
         survey.lowestPeerReplica = group.lowestPeerReplica
         survey.isIntact = group.stopReason == nil && !group.isQuarantined
         survey.isServing = group.hasAppliedItsTerm && !group.mayBeReplaced

@@ -4,14 +4,14 @@ import KVNodeCore
 import KVReplication
 import Logging
 
-/// Lets the surviving replica take over a recovered group, after each lost node's `ViewLease` has expired.
+/// Lets the surviving replica take over a recovered group, after each lost node's `ControllerLease` has expired.
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class Takeovers: @unchecked Sendable {
     /// How long the surviving replica waits before it takes over a recovered group.
     ///
-    /// The wait lets any `ViewLease` expire. One second is added, because clocks may run at different rates.
-    private static let takeoverNanoseconds = ViewLease.nanoseconds + 1_000_000_000
+    /// The wait lets any `ControllerLease` expire. One second is added, because clocks may run at different rates.
+    private static let takeoverNanoseconds = ControllerLease.nanoseconds + 1_000_000_000
 
     private let core: NodeCore
 
@@ -27,7 +27,9 @@ package final class Takeovers: @unchecked Sendable {
         // A recovery may choose any replica that group 0 lists. If the local copy of group 0's state is older than the
         // configuration, the list may be incomplete, so the closure returns false.
         core.host.includesPossibleSurvivors = { [weak controller = core.controller] group in
-            guard let controller, controller.appliedIndex >= group.membershipStamp?.viewIndex ?? 0 else { return false }
+            guard let controller, controller.appliedIndex >= group.membershipStamp?.controllerIndex ?? 0 else {
+                return false
+            }
             return controller.state.groups[group.id]?.keys.allSatisfy(group.configuration.contains) == true
         }
         noteRecoveries()
@@ -37,7 +39,7 @@ package final class Takeovers: @unchecked Sendable {
     package func noteRecoveries() {
         assert(core.home.isCurrentOrIdle)
         let state = core.controller.state
-        core.host.viewLease.isRequired = state.mayRecoverGroups
+        core.host.controllerLease.isRequired = state.mayRecoverGroups
         for (id, firstNew) in state.recoveries where pendingTakeovers[id]?.firstNewReplica != firstNew {
             guard let group = survivor(of: id, firstNew) else { continue }
             group.ignoreReplicas(below: firstNew)
@@ -46,13 +48,13 @@ package final class Takeovers: @unchecked Sendable {
         }
     }
 
-    /// Renews this node's `ViewLease`, and lets surviving replicas take over their groups once their waiting time is
+    /// Renews this node's `ControllerLease`, and lets surviving replicas take over their groups once their waiting time is
     /// over.
     package func tickRecoveries(now: UInt64) {
-        if let control = core.groups[.controller], core.host.viewLease.tick(now: now) {
+        if let control = core.groups[.controller], core.host.controllerLease.tick(now: now) {
             control.barrier { [self] error in
                 // Renew the lease in a separate job, so that any replica deletion that is already queued runs first.
-                core.home.execute { self.core.host.viewLease.barrierEnded(askedAt: now, hasPassed: error == nil) }
+                core.home.execute { self.core.host.controllerLease.barrierEnded(askedAt: now, hasPassed: error == nil) }
             }
         }
         guard !pendingTakeovers.isEmpty, !core.lifecycle.isStopping, !core.lifecycle.isRecovering else { return }
@@ -80,7 +82,8 @@ package final class Takeovers: @unchecked Sendable {
             metadata: ["group": "\(group.id)", "index": "\(group.lastIndex)"]
         )
         let term = RecoveryTerms.first(after: group.term)
-        group.standAlone(on: core.settings.node, viewIndex: core.controller.appliedIndex, term: term) { [self] error in
+        group.standAlone(on: core.settings.node, controllerIndex: core.controller.appliedIndex, term: term) {
+            [self] error in
             if let error { group.stop("its manifest cannot be written: \(error)") }
             core.turnEnd.ask()
         }

@@ -22,15 +22,15 @@ struct ReplicaDeletion {
     /// Returns the steps that can start now.
     ///
     /// - Parameters:
-    ///   - isViewDurable: Whether this node has durably stored a state of group 0 that no longer lists the replica.
+    ///   - isRemovalDurable: Whether this node has durably stored a state of group 0 that no longer lists the replica.
     ///   - isInUse: Whether a reader or a job still uses the files.
     /// - Returns: Steps for which the caller must report the outcome to `end`.
-    mutating func begin(isViewDurable: Bool, isInUse: Bool) -> [Step] {
+    mutating func begin(isRemovalDurable: Bool, isInUse: Bool) -> [Step] {
         let due = Step.allCases.filter { step in
             guard !running.contains(step), !done.contains(step) else { return false }
             return switch step {
             case .close: true
-            case .mark: done.contains(.close) && isViewDurable
+            case .mark: done.contains(.close) && isRemovalDurable
             case .forgetLog: done.contains(.mark)
             case .removeData: done.contains(.mark) && !isInUse
             case .removeMark: done.isSuperset(of: [.forgetLog, .removeData])

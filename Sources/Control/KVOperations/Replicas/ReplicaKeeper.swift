@@ -143,8 +143,12 @@ package final class ReplicaKeeper: @unchecked Sendable {
         unopened.remove(id)
         // A leftover directory can be deleted without waiting for group 0. Either its replica never ran, or the
         // replica's removal is already durable.
-        let viewIndex = replica == nil ? 0 : core.controller.appliedIndex
-        deletions[id] = ReplicaDeleter(replica: replica, lease: replica?.directoryLease, viewIndex: viewIndex)
+        let controllerIndex = replica == nil ? 0 : core.controller.appliedIndex
+        deletions[id] = ReplicaDeleter(
+            replica: replica,
+            lease: replica?.directoryLease,
+            controllerIndex: controllerIndex
+        )
         continueDeletion(of: id)
     }
 
@@ -167,9 +171,9 @@ package final class ReplicaKeeper: @unchecked Sendable {
             // In the meantime, the controller may have assigned the group to this node again.
             return syncGroups()
         }
-        let isViewDurable = control.durableTruncatedIndex >= deleter.viewIndex
-        if !isViewDurable { control.flush(through: deleter.viewIndex) }
-        let steps = deleter.steps.begin(isViewDurable: isViewDurable, isInUse: deleter.lease != nil)
+        let isRemovalDurable = control.durableTruncatedIndex >= deleter.controllerIndex
+        if !isRemovalDurable { control.flush(through: deleter.controllerIndex) }
+        let steps = deleter.steps.begin(isRemovalDurable: isRemovalDurable, isInUse: deleter.lease != nil)
         let replica = deleter.replica.take()
         deletions[id] = deleter
         for step in steps { run(step, of: id, replica) }
@@ -218,5 +222,5 @@ struct ReplicaDeleter {
     /// An index in group 0's log by which the replica had been removed.
     ///
     /// The replica's files are deleted only after group 0's state has been flushed up to this index.
-    let viewIndex: LogIndex
+    let controllerIndex: LogIndex
 }

@@ -74,7 +74,7 @@ package final class SleepWatch: @unchecked Sendable {
     private func isHealthy(at now: UInt64) -> Bool {
         core.lifecycle.shutdown.phase == .running && !core.host.log.isDiskFull
             && !core.host.wrongClocks.contains(core.settings.node)
-            && core.host.viewLease.permits(now: now, isGroupComplete: false)
+            && core.host.controllerLease.permits(now: now, isGroupComplete: false)
     }
 
     private func watchFollowers(of control: GroupReplica, _ count: Int) {

@@ -24,7 +24,7 @@ package final class Reports: @unchecked Sendable {
 
     /// The `placement.*` settings, which can change while the node runs.
     var placementSettings: PlacementSettings
-    private var rounds = ReportRounds()
+    private var polls = ReportPolls()
     private var standbyReports = StandbyReports()
     /// When an operator last chose each group's leader.
     private var handedAt: [GroupID: UInt64] = [:]
@@ -41,7 +41,7 @@ package final class Reports: @unchecked Sendable {
     func report(of id: GroupID) -> GroupReport? {
         assert(core.home.isCurrentOrIdle)
         if let group = core.groups[id], group.isLeader { return report(asLeaderOf: group) }
-        return rounds.observations(now: core.clock.monotonicNanoseconds).groups[id]
+        return polls.observations(now: core.clock.monotonicNanoseconds).groups[id]
     }
 
     /// Collects new reports if placement is on, and then calls `completion`.
@@ -52,18 +52,18 @@ package final class Reports: @unchecked Sendable {
 
     /// Asks every member for its report, and calls `completion` when all have answered or timed out.
     ///
-    /// The standby's reports may be those of the previous round.
+    /// The standby's reports may be those of the previous poll.
     func collectReports(then completion: @escaping @Sendable () -> Void) {
         assert(core.home.isCurrentOrIdle)
         // A full queue means that reports are being collected continuously. The latest reports are then recent enough,
         // so call `completion` without waiting.
-        guard rounds.enqueue(completion) else { return completion() }
-        beginRoundOfReports()
+        guard polls.enqueue(completion) else { return completion() }
+        beginPollOfReports()
     }
 
-    private func beginRoundOfReports() {
+    private func beginPollOfReports() {
         let asked = Set(core.controller.state.nodes.keys).union([core.settings.node]).ordered()
-        guard rounds.begin() else { return }
+        guard polls.begin() else { return }
         let optional = core.cluster.sites.standby.filter { !core.cluster.mayDepend(on: $0) }
         let known = standbyReports.known(among: optional, now: core.clock.monotonicNanoseconds)
         let unawaited = core.cluster.silentStandbyNodes.union(known).ordered()
@@ -79,10 +79,10 @@ package final class Reports: @unchecked Sendable {
             }
             for node in unawaited where core.cluster.isConnected(node) { reports[node] = standbyReports[node] }
             let standby = core.controller.state.standbyNodes
-            for waiter in rounds.end(with: reports, asked: asked, standby: standby, ranges: ranges, now: now) {
+            for waiter in polls.end(with: reports, asked: asked, standby: standby, ranges: ranges, now: now) {
                 waiter()
             }
-            beginRoundOfReports()
+            beginPollOfReports()
         }
     }
 
@@ -218,7 +218,7 @@ package final class Reports: @unchecked Sendable {
     private func multiSlotAgeSeconds(now: UInt64) -> UInt64? { multiSlot.map { (now - $0.at) / 1_000_000_000 } }
 
     /// The members' latest reports, unless they are too old.
-    func observations(now: UInt64) -> Observations { rounds.observations(now: now) }
+    func observations(now: UInt64) -> Observations { polls.observations(now: now) }
 
-    func forgetReports() { rounds.forget() }
+    func forgetReports() { polls.forget() }
 }

@@ -27,11 +27,11 @@ package final class SentinelRunner: SentinelService, @unchecked Sendable {
     private var own: OwnAvailability
     private var choice: MasterChoice
     private var hasClients = false
-    private var currentView: SentinelView
+    private var currentPicture: SentinelPicture
     private var sentNotice = SentinelNotice()
     private var isUpdateDue = false
     /// The queries that wait for the next master; the listener's limit on commands in flight bounds their number.
-    private var waiters: [@Sendable (SentinelView) -> Void] = []
+    private var waiters: [@Sendable (SentinelPicture) -> Void] = []
 
     init(_ core: NodeCore, _ contactWatch: ContactWatch, _ readinessWatch: ReadinessWatch) {
         self.core = core
@@ -43,8 +43,8 @@ package final class SentinelRunner: SentinelService, @unchecked Sendable {
         let patience = max(500_000_000, 2 * election) + 3 * Self.tickNanoseconds
         own = OwnAvailability(patienceNanoseconds: patience)
         choice = MasterChoice(own: core.settings.node, patienceNanoseconds: patience)
-        currentView = SentinelView(cluster: core.identity.cluster)
-        currentView.patienceMilliseconds = patience / 1_000_000
+        currentPicture = SentinelPicture(cluster: core.identity.cluster)
+        currentPicture.patienceMilliseconds = patience / 1_000_000
     }
 
     package func start(_ observer: any SentinelObserver) {
@@ -54,7 +54,7 @@ package final class SentinelRunner: SentinelService, @unchecked Sendable {
         }
     }
 
-    package func view(isForClient: Bool, completion: @escaping @Sendable (SentinelView) -> Void) {
+    package func picture(isForClient: Bool, completion: @escaping @Sendable (SentinelPicture) -> Void) {
         core.home.perform { [self] in
             if isForClient { hasClients = true }
             waiters.append(completion)
@@ -103,20 +103,20 @@ package final class SentinelRunner: SentinelService, @unchecked Sendable {
                 core.calls.tell(member.id, .sentinel, payload)
             }
         }
-        publishView(of: addresses.filter { core.cluster.mayDepend(on: $0.id) })
+        publishPicture(of: addresses.filter { core.cluster.mayDepend(on: $0.id) })
         if !choice.isChoosing || core.lifecycle.isStopping {
-            for waiter in exchange(&waiters, with: []) { waiter(currentView) }
+            for waiter in exchange(&waiters, with: []) { waiter(currentPicture) }
         }
         if let dismissal = own.takeDismissal(knowsMaster: choice.master != nil, now: now), hasClients {
             observer?.dismissClients(dismissal)
         }
     }
 
-    private func publishView(of addresses: [Addresses]) {
-        var view = currentView
-        (view.masterID, view.switchCount) = (choice.master, choice.switchCount)
-        view.members = addresses.map {
-            SentinelView.Member(
+    private func publishPicture(of addresses: [Addresses]) {
+        var picture = currentPicture
+        (picture.masterID, picture.switchCount) = (choice.master, choice.switchCount)
+        picture.members = addresses.map {
+            SentinelPicture.Member(
                 id: $0.id,
                 address: $0.resp,
                 sentinelAddress: $0.sentinel,
@@ -124,15 +124,15 @@ package final class SentinelRunner: SentinelService, @unchecked Sendable {
                 isHeard: choice.isHeard($0.id)
             )
         }
-        guard view != currentView else { return }
-        if view.masterID != currentView.masterID {
+        guard picture != currentPicture else { return }
+        if picture.masterID != currentPicture.masterID {
             core.log.info(
                 "the sentinel's master changed",
-                metadata: ["master": "\(view.masterID?.description ?? "none")"]
+                metadata: ["master": "\(picture.masterID?.description ?? "none")"]
             )
         }
-        currentView = view
-        observer?.viewChanged(to: view)
+        currentPicture = picture
+        observer?.pictureChanged(to: picture)
     }
 
     // MARK: Inputs

@@ -1,7 +1,7 @@
 import KVBase
 import KVService
 
-/// The state that the driver keeps between rounds.
+/// The state that the driver keeps between cycles.
 ///
 /// It holds only timers, measurements and explanations, so a new leader of group 0 can start without it.
 struct DriverMemory: Sendable {
@@ -53,7 +53,7 @@ struct DriverMemory: Sendable {
     /// Removes expired entries.
     ///
     /// If the set of live nodes has changed, this also ends all cooldowns and retry delays.
-    mutating func beginRound(liveHolders: [NodeID], restNanoseconds: UInt64, now: UInt64) {
+    mutating func beginCycle(liveHolders: [NodeID], restNanoseconds: UInt64, now: UInt64) {
         if liveHolders != self.liveHolders {
             endRests()
             grain = Grain()

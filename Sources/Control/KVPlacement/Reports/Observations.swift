@@ -10,9 +10,9 @@ package struct Observations: Sendable {
         let node: NodeID
     }
 
-    /// The reports of the nodes that answered in the last round.
+    /// The reports of the nodes that answered in the last cycle.
     package private(set) var nodes: [NodeID: NodeReport] = [:]
-    /// The report of each group's leader from the last round.
+    /// The report of each group's leader from the last cycle.
     package internal(set) var groups: [GroupID: GroupReport] = [:]
     var sizes = ShardSizes()
     private(set) var loads = GroupLoads()
@@ -22,7 +22,7 @@ package struct Observations: Sendable {
 
     package init() {}
 
-    /// Records one round of reports; a member without a report counts as unreachable.
+    /// Records one cycle of reports; a member without a report counts as unreachable.
     ///
     /// The cleaning on the `standby` nodes is ignored, so that no step waits for it.
     package mutating func note(

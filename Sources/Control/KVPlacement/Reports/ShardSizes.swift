@@ -111,7 +111,7 @@ struct ShardSizes: Sendable {
         }
     }
 
-    /// Records one round of reports, which may be older or newer than the shard map.
+    /// Records one cycle of reports, which may be older or newer than the shard map.
     mutating func note(
         bytes: [ShardID: UInt64],
         foreignBytes: [ShardID: UInt64],

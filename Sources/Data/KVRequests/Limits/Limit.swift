@@ -69,9 +69,9 @@ package enum Limit: UInt8, CaseIterable, Sendable {
     // MARK: Thresholds, above which work is divided, delayed or moved to a worker
 
     /// The values of a read of several keys that the home scheduler copies.
-    case homeViewBytes
+    case homeGroupReadBytes
     /// The keys of such a read.
-    case homeViewKeys
+    case homeGroupReadKeys
     /// A reply that the connection's thread reads itself; the replica paces longer ones.
     case directReplyBytes
     /// The keys of one read on the connection's thread.
@@ -106,7 +106,7 @@ package enum Limit: UInt8, CaseIterable, Sendable {
     case answerLeaseMilliseconds
     case answerShareBytes
     case listingPartBytes
-    case viewPartBytes
+    case groupReadPartBytes
     case messagePartBytes
     case pushedReplyBytes
 
@@ -169,8 +169,8 @@ package enum Limit: UInt8, CaseIterable, Sendable {
         case .uncommittedBytes: 64 << 20
         case .parkedRequests: 10_000
         case .forwardedRequests: 100_000
-        case .homeViewBytes: 256 << 10
-        case .homeViewKeys: 2_048
+        case .homeGroupReadBytes: 256 << 10
+        case .homeGroupReadKeys: 2_048
         case .directReplyBytes: 256 << 10
         case .directViewKeys: 2_048
         case .homeRowBytes: 12 << 20
@@ -191,7 +191,7 @@ package enum Limit: UInt8, CaseIterable, Sendable {
         case .answerLeaseMilliseconds: 60_000
         case .answerShareBytes: 64 << 20
         case .listingPartBytes: 1 << 20
-        case .viewPartBytes: 4 << 20
+        case .groupReadPartBytes: 4 << 20
         case .messagePartBytes: 1 << 20
         case .pushedReplyBytes: 512 << 10
         case .requestsInFlight: 1_024

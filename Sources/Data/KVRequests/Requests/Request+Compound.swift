@@ -174,15 +174,16 @@ extension Request {
         }
     }
 
-    /// Whether this is a view: a read-only transaction, possibly with conditions, that bypasses the log.
+    /// Whether this is a read-only transaction, possibly with conditions, that bypasses the log.
     ///
     /// The caller opts in by setting the `allOrNothing` flag, if the reads need not be ordered after writes in flight.
     /// A leader that runs an older release logs the transaction anyway, and gives the same reply.
-    package var isView: Bool {
+    package var isUnloggedTransaction: Bool {
         guard case .transaction(let bytes) = body, flags.contains(.allOrNothing) else { return false }
         var reader = ByteReader(bytes)
         while !reader.isAtEnd {
-            guard let number = (try? reader.readLengthPrefixed())?.first, Operation(rawValue: number)?.isOfViews == true
+            guard let number = (try? reader.readLengthPrefixed())?.first,
+                Operation(rawValue: number)?.mayBeInUnloggedTransaction == true
             else { return false }
         }
         return true
@@ -202,8 +203,10 @@ extension Request {
 }
 
 extension Operation {
-    /// Whether the operation is allowed in a view, which is a read-only transaction.
-    package var isOfViews: Bool { self == .get || self == .head || self == .check || self == .collectionRead }
+    /// Whether the operation is allowed in a transaction that bypasses the log.
+    package var mayBeInUnloggedTransaction: Bool {
+        self == .get || self == .head || self == .check || self == .collectionRead
+    }
 
     package var mayBeInTransaction: Bool {
         (rawValue <= Self.check.rawValue && !isKeyless) || self == .collectionWrite

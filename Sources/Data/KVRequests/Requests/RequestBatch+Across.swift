@@ -34,20 +34,20 @@ extension RequestBatch {
     }
 
     /// Combines `get` and `head` requests into one request that reads a consistent snapshot of their group.
-    package func groupView(of reads: ArraySlice<Item>) -> RequestBatch {
-        Self.groupView(like: reads[reads.startIndex], body: transactionBody(reads))
+    package func groupRead(of reads: ArraySlice<Item>) -> RequestBatch {
+        Self.groupRead(like: reads[reads.startIndex], body: transactionBody(reads))
     }
 
-    /// Like `groupView(of:)`; `body` has each read after its length, and `first` is the first of them.
-    package static func groupView(like first: Item, body: [UInt8]) -> RequestBatch {
-        var view = RequestBatch()
-        view.redirects = first.redirects
-        view.add(.transaction, .allOrNothing, .empty, first.slot, tag: 0) { $0 += body }
-        view.wrapLast(.across, tag: nil) { _ in }
-        view.items[0].isWrite = false
-        view.items[0].consistency = first.consistency
-        view.items[0].isCounted = first.isCounted
-        return view
+    /// Like `groupRead(of:)`; `body` has each read after its length, and `first` is the first of them.
+    package static func groupRead(like first: Item, body: [UInt8]) -> RequestBatch {
+        var batch = RequestBatch()
+        batch.redirects = first.redirects
+        batch.add(.transaction, .allOrNothing, .empty, first.slot, tag: 0) { $0 += body }
+        batch.wrapLast(.across, tag: nil) { _ in }
+        batch.items[0].isWrite = false
+        batch.items[0].consistency = first.consistency
+        batch.items[0].isCounted = first.isCounted
+        return batch
     }
 
     /// Removes the last `count` requests, and returns them as a batch of their own.
@@ -85,10 +85,10 @@ extension RequestBatch {
 }
 
 extension Request {
-    /// If this request was built by `groupView`, the read requests that it contains; otherwise nil.
+    /// If this request was built by `groupRead`, the read requests that it contains; otherwise nil.
     ///
     /// Each read request is prefixed with its length.
-    package var readsOfGroupView: UnsafeRawBufferPointer? {
+    package var readsOfGroupRead: UnsafeRawBufferPointer? {
         guard case .across(let bytes) = body, let inner = try? Request(bytes, from: .logged),
             case .transaction(let reads) = inner.body, inner.flags.contains(.allOrNothing)
         else { return nil }

@@ -69,11 +69,13 @@ extension RequestBatch {
     }
 
     /// Whether all of `items[first...]` are read-only.
-    package func onlyReads(from first: Int) -> Bool { items[first...].allSatisfy(\.operation.isOfViews) }
+    package func onlyReads(from first: Int) -> Bool {
+        items[first...].allSatisfy(\.operation.mayBeInUnloggedTransaction)
+    }
 
     /// Joins `items[first...]` into one transaction.
     ///
-    /// With the `.allOrNothing` flag, a read-only transaction becomes a *view*, which is served as a read without a log
+    /// With the `.allOrNothing` flag, a read-only transaction is served as a read without a log
     /// entry. Omit the flag if the transaction must be ordered after writes in flight.
     ///
     /// - Returns: false, without changing the batch, if the keys have different slots.
@@ -87,11 +89,11 @@ extension RequestBatch {
     }
 
     mutating func join(from first: Int, in slot: Slot, flags: RequestFlags, tag: UInt64) {
-        let isView = flags.contains(.allOrNothing) && onlyReads(from: first)
+        let isUnloggedTransaction = flags.contains(.allOrNothing) && onlyReads(from: first)
         let needs = Needs(items[first...])
         prefixWithLengths(from: first)
         enclose(from: first, in: .transaction, flags, slot, tag: tag) { _ in }
-        items[items.count - 1].isWrite = !isView
+        items[items.count - 1].isWrite = !isUnloggedTransaction
         pass(needs)
     }
 

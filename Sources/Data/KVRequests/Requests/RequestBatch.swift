@@ -24,7 +24,7 @@ package struct RequestBatch: Sendable {
         package var operation: Operation
         /// Whether the request goes through the log.
         ///
-        /// This is true for writes, and for all transactions except read-only views (see `Request.isView`).
+        /// This is true for writes, and for all transactions except unlogged ones (see `Request.isUnloggedTransaction`).
         package var isWrite: Bool
         /// How fresh a read must be; writes ignore it.
         package var consistency: Consistency
@@ -233,7 +233,7 @@ package struct RequestBatch: Sendable {
             tag: tag,
             slot: decoded.slot,
             operation: decoded.operation,
-            isWrite: decoded.operation.isWrite && !decoded.isView && decoded.readsOfGroupView == nil,
+            isWrite: decoded.operation.isWrite && !decoded.isUnloggedTransaction && decoded.readsOfGroupRead == nil,
             consistency: consistency,
             joinsPrevious: joinsPrevious
         )

@@ -18,7 +18,7 @@ package struct Collector: Sendable {
         package let pages: [PageKey]?
     }
 
-    /// The work that one round may still do, in all shards of its group together.
+    /// The work that one step may still do, in all shards of its group together.
     package struct Budget: Sendable {
         fileprivate var heads = Collector.headsMax
         /// The number of pages to delete one by one.
@@ -36,9 +36,9 @@ package struct Collector: Sendable {
     private static let idleHeadsMax = 32
     /// A value with more pages than this is removed with a range deletion.
     private static var singlePagesMax: Int { min(1_024, halfEntryPages) }
-    /// The deletions that fill half a log entry; an order that overfills its entry would fail in every round.
+    /// The deletions that fill half a log entry; an order that overfills its entry would fail in every step.
     private static var halfEntryPages: Int { Limit.entryPageBytes.value / CollectionFormat.rowOverheadBytes / 2 }
-    /// The maximum numbers of range deletions in one round and shard, for collections and for strings.
+    /// The maximum numbers of range deletions in one step and shard, for collections and for strings.
     ///
     /// Range deletions are costly: each one slows down scans, and 128 of them force a memtable flush. The range of a
     /// string frees over 8 MiB, and writing those bytes has already cost more.
@@ -51,36 +51,36 @@ package struct Collector: Sendable {
     private var waiting = Suspects.all
     /// The applied index up to which the suspects include all changes.
     private var notedIndex: LogIndex?
-    /// Whether the last round stopped at a limit, and more orphans are likely to be waiting.
+    /// Whether the last step stopped at a limit, and more orphans are likely to be waiting.
     package private(set) var hasBacklog = false
 
     package init() {}
 
-    /// Whether the next round begins a pass over the shard.
+    /// Whether the next step begins a pass over the shard.
     package var isAtStart: Bool { position.count == 1 }
 
-    /// Whether the shard has no orphans, as far as the rounds so far show.
+    /// Whether the shard has no orphans, as far as the steps so far show.
     package func isClean(at mark: TabletMark) -> Bool {
         !mark.flags.contains(.holdsCollections)
             || (notedIndex == mark.appliedIndex && checking.isEmpty && waiting.isEmpty)
     }
 
-    /// Takes the shard's changes from the last call up to `mark`; without them, a round checks every head.
+    /// Takes the shard's changes from the last call up to `mark`; without them, a step checks every head.
     package mutating func note(_ changes: ChangedKeys, through mark: TabletMark) {
         changes.add(to: &waiting)
         notedIndex = mark.appliedIndex
     }
 
     /// Checks the shard's next head rows for orphans, with a budget of its own.
-    package mutating func round<Store: RowStore>(_ shard: PinnedShard<Store>) throws(ApplyError) -> [Orphan] {
+    package mutating func step<Store: RowStore>(_ shard: PinnedShard<Store>) throws(ApplyError) -> [Orphan] {
         var budget = Budget()
-        return try round(shard, &budget)
+        return try step(shard, &budget)
     }
 
     /// Checks the shard's next head rows for orphans.
     ///
     /// Runs on a worker thread.
-    package mutating func round<Store: RowStore>(
+    package mutating func step<Store: RowStore>(
         _ shard: PinnedShard<Store>,
         _ budget: inout Budget
     ) throws(ApplyError) -> [Orphan] {
@@ -163,7 +163,7 @@ package struct Collector: Sendable {
         while walk.isInside, pages.count < singlePagesMax, let page = PageKey(rowKey: walk.rowKey) {
             if page.part == .bytes {
                 let maps = try StringMaps(of: head, shard.reader)
-                // Damaged maps could omit pages, which no later round would find.
+                // Damaged maps could omit pages, which no later step would find.
                 let isListed = maps.pageCount <= singlePagesMax && maps.pages.first == page
                 return (isListed ? pages + maps.pages : nil, true)
             }

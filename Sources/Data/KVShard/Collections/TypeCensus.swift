@@ -27,7 +27,7 @@ package struct KeyCounts: Sendable, Equatable {
 /// that never stored a collection is not read at all. Beyond the first few megabytes, the census reads only as fast as
 /// the group is written to.
 package struct TypeCensus: Sendable {
-    /// How many more rows and bytes one call of `afterRound` may read.
+    /// How many more rows and bytes one call of `afterStep` may read.
     package struct Budget {
         var rows: Int
         var bytes: Int
@@ -37,12 +37,12 @@ package struct TypeCensus: Sendable {
         var isSpent: Bool { rows <= 0 || bytes <= 0 }
     }
 
-    /// The number of rounds for which the census pauses after it has counted all shards.
-    static let restingRounds = 10
+    /// The number of steps for which the census pauses after it has counted all shards.
+    static let restingSteps = 10
 
     /// The bytes that the census may read are saved up to this limit.
     private static let creditMax = 8 << 20
-    private static let creditPerRound = 128 << 10
+    private static let creditPerStep = 128 << 10
     private static let creditPerWrite = 4 << 10
 
     /// The result of the last complete pass.
@@ -50,11 +50,11 @@ package struct TypeCensus: Sendable {
     /// The number of complete passes, including those that had no collections to count.
     package private(set) var passCount = 0
     private var finished: [ShardID: ShardCount] = [:]
-    /// The shard in which the last round stopped.
+    /// The shard in which the last step stopped.
     private var current: ShardCount?
-    private var roundsToRest = 0
+    private var stepsToRest = 0
     private var credit = creditMax
-    /// The sum of the shards' revisions in the last round.
+    /// The sum of the shards' revisions in the last step.
     private var revisions: UInt64 = 0
 
     package init() {}
@@ -64,7 +64,7 @@ package struct TypeCensus: Sendable {
     /// Call it on a worker thread.
     ///
     /// - Precondition: the shards are in ascending order.
-    package func afterRound<Store: RowStore>(
+    package func afterStep<Store: RowStore>(
         over shards: [PinnedShard<Store>],
         budget: Budget = Budget()
     ) throws(ApplyError) -> Self {
@@ -76,13 +76,13 @@ package struct TypeCensus: Sendable {
     private mutating func advance<Store: RowStore>(_ shards: [PinnedShard<Store>], _ budget: Budget) throws(ApplyError)
     {
         guard shards.contains(where: { $0.mark.flags.contains(.holdsCollections) }) else {
-            (counts, finished, current, roundsToRest) = (nil, [:], nil, 0)
+            (counts, finished, current, stepsToRest) = (nil, [:], nil, 0)
             passCount += 1
             return
         }
         earnCredit(shards.reduce(0) { $0 &+ $1.mark.revision })
-        guard roundsToRest == 0 else {
-            roundsToRest -= 1
+        guard stepsToRest == 0 else {
+            stepsToRest -= 1
             return
         }
         let granted = min(budget.bytes, credit)
@@ -107,13 +107,13 @@ package struct TypeCensus: Sendable {
         // missed.
         guard finished.count == own.count else { return }
         counts = finished.values.reduce(into: KeyCounts()) { $0.add($1.counts) }
-        roundsToRest = Self.restingRounds
+        stepsToRest = Self.restingSteps
         passCount += 1
     }
 
     private mutating func earnCredit(_ revisionsNow: UInt64) {
         let writes = revisionsNow - min(revisionsNow, exchange(&revisions, with: revisionsNow))
-        let earned = Self.creditPerRound + Int(min(writes, UInt64(Self.creditMax))) * Self.creditPerWrite
+        let earned = Self.creditPerStep + Int(min(writes, UInt64(Self.creditMax))) * Self.creditPerWrite
         credit = min(Self.creditMax, credit + earned)
     }
 }

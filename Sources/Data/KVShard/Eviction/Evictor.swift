@@ -1,13 +1,13 @@
 package import KVBase
 package import KVStorage
 
-/// Measures a group's keys and chooses those to evict, in bounded rounds on a worker.
+/// Measures a group's keys and chooses those to evict, in bounded steps on a worker.
 ///
 /// It only proposes: replicas remove a key when they apply the logged eviction. See docs/design/eviction.md.
 ///
-/// SENDABLE: the leader runs one round at a time, and does not touch the evictor meanwhile.
+/// SENDABLE: the leader runs one step at a time, and does not touch the evictor meanwhile.
 package final class Evictor: @unchecked Sendable {
-    package struct EvictionRound: Sendable {
+    package struct EvictionStep: Sendable {
         package var rules: EvictionRules
         /// Snapshots of the served shards in ascending order, taken right after the last of `changes` was applied.
         package var shards: [PinnedShard<Tablet>]
@@ -30,7 +30,7 @@ package final class Evictor: @unchecked Sendable {
         /// They exclude keys whose eviction is in flight, so that no other group evicts for the same excess.
         package var sizes: [ShardSize] = []
         package var removals: [EvictionScope: Removals] = [:]
-        /// Whether another round should follow immediately.
+        /// Whether another step should follow immediately.
         package var hasWorkLeft = false
     }
 
@@ -57,16 +57,16 @@ package final class Evictor: @unchecked Sendable {
     }
 
     @export(interface)
-    package func run(_ round: EvictionRound) -> Outcome {
-        follow(round.shards)
-        follow(round.rules)
-        note(round.changes, round.rules)
-        var (outcome, budget) = (Outcome(), WorkBudget(rows: round.workMax))
-        for (id, _) in round.rules.measured {
+    package func run(_ step: EvictionStep) -> Outcome {
+        follow(step.shards)
+        follow(step.rules)
+        note(step.changes, step.rules)
+        var (outcome, budget) = (Outcome(), WorkBudget(rows: step.workMax))
+        for (id, _) in step.rules.measured {
             guard var scope = scopes[id] else { continue }
-            let sizes = measure(id, scope, round, &budget, &outcome)
-            evict(from: id, &scope, own: sizes.reduce(ScopeSize()) { $0 + $1.size }, round, &outcome)
-            var leaving = (round.evictingBytes[id] ?? 0) + (outcome.removals[id]?.freedBytes ?? 0)
+            let sizes = measure(id, scope, step, &budget, &outcome)
+            evict(from: id, &scope, own: sizes.reduce(ScopeSize()) { $0 + $1.size }, step, &outcome)
+            var leaving = (step.evictingBytes[id] ?? 0) + (outcome.removals[id]?.freedBytes ?? 0)
             outcome.sizes += sizes.map { ShardSize($0.shard, id, $0.size.evicting(&leaving)) }
             scopes[id] = scope
         }
@@ -127,14 +127,14 @@ package final class Evictor: @unchecked Sendable {
     private func measure(
         _ id: EvictionScope,
         _ scope: Scope,
-        _ round: EvictionRound,
+        _ step: EvictionStep,
         _ budget: inout WorkBudget,
         _ outcome: inout Outcome
     ) -> [ShardSize] {
         var sizes: [ShardSize] = []
-        for shard in round.shards {
+        for shard in step.shards {
             guard let meter = scope.meters[shard.shard] else { continue }
-            // After a read error, the next round tries again; the tablet reports permanent damage.
+            // After a read error, the next step tries again; the tablet reports permanent damage.
             if (try? meter.measure(shard, &budget)) != nil, !meter.isComplete { outcome.hasWorkLeft = true }
             let (policy, bytes) = (scope.rule.policy, meter.sample.bytes)
             let evictable = policy.isVolatile ? meter.sample.volatileBytes : policy.evicts ? bytes : 0
@@ -147,15 +147,15 @@ package final class Evictor: @unchecked Sendable {
         from id: EvictionScope,
         _ scope: inout Scope,
         own: ScopeSize,
-        _ round: EvictionRound,
+        _ step: EvictionStep,
         _ outcome: inout Outcome
     ) {
         // Until all shards are measured, the samples could lack the very keys that should go first.
-        guard let quota = round.quotas[id], scope.meters.values.allSatisfy(\.hasMeasuredOnce) else { return }
-        let (excess, evicting) = (quota.excessBytes(own: own, scope.rule), round.evictingBytes[id] ?? 0)
+        guard let quota = step.quotas[id], scope.meters.values.allSatisfy(\.hasMeasuredOnce) else { return }
+        let (excess, evicting) = (quota.excessBytes(own: own, scope.rule), step.evictingBytes[id] ?? 0)
         let wanted = quota.allowing(excess - min(excess, evicting))
         guard wanted > 0 else { return scope.hand.rest() }
-        let seen = round.shards.compactMap { pinned -> EvictionHand.Shard? in
+        let seen = step.shards.compactMap { pinned -> EvictionHand.Shard? in
             guard let meter = scope.meters[pinned.shard], let writes = shards[pinned.shard]?.writes else { return nil }
             return EvictionHand.Shard(pinned: pinned, meter: meter, writes: writes)
         }
@@ -167,7 +167,7 @@ package final class Evictor: @unchecked Sendable {
         let ranking = { [accesses, plantedBugs, rule = scope.rule, now = accesses.now] salt in
             KeyRanking(rule: rule, accesses: accesses, now: now, salt: salt, plantedBugs: plantedBugs)
         }
-        var (removals, budget) = (Removals(), WorkBudget(rows: round.workMax))
+        var (removals, budget) = (Removals(), WorkBudget(rows: step.workMax))
         if scope.hand.advance(over: seen, need, ranking, &budget, into: &removals) { outcome.hasWorkLeft = true }
         outcome.removals[id] = removals
     }

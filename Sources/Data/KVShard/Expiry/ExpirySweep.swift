@@ -3,11 +3,11 @@ package import KVStorage
 
 /// Paces a leader's removal of expired rows during one term.
 ///
-/// A worker searches for expired rows in *rounds*. The removals are queued here until proposed, and count as in flight
+/// A worker searches for expired rows in *steps*. The removals are queued here until proposed, and count as in flight
 /// until applied. A leader never loses entries of its own term, so each row needs to be found only once.
 package struct ExpirySweep {
     /// One bounded step of the search for expired rows, which runs on a worker.
-    package struct SweepRound: Sendable {
+    package struct SweepStep: Sendable {
         /// The budget in row lookups; the forward search and the backward search each get this much.
         package static let workMax = 8_192
 
@@ -16,7 +16,7 @@ package struct ExpirySweep {
         var purged: [Removals.Hash] = []
         var removals = Removals()
         var isComplete = true
-        /// As an input, whether to look for rows that expire soon; as an output, whether the round found none.
+        /// As an input, whether to look for rows that expire soon; as an output, whether the step found none.
         var isClearAhead = false
 
         @export(interface)
@@ -42,10 +42,10 @@ package struct ExpirySweep {
     /// A search that is stalled for this long is restarted, because its open scans pin memtables and files.
     private static let stallMillisecondsMax: UInt64 = 5_000
 
-    /// How far an idle leader looks ahead; this exceeds the interval between a sleeping leader's rounds.
+    /// How far an idle leader looks ahead; this exceeds the interval between a sleeping leader's steps.
     static let lookAheadMilliseconds: UInt64 = 5_000
 
-    /// Whether the last round found that no row expires soon, and nothing was written since.
+    /// Whether the last step found that no row expires soon, and nothing was written since.
     package private(set) var isClearAhead = false
     /// The term in which this replica leads; nil if it does not.
     package private(set) var term: Term?
@@ -53,13 +53,13 @@ package struct ExpirySweep {
     ///
     /// Only `tick` advances the cutoff. Between ticks it is fixed, so the search can reach it and go idle.
     package private(set) var time: UInt64 = 0
-    /// The number of the current search round.
+    /// The number of the current search step.
     ///
-    /// It is used to ignore the result of a round that started before a reset.
-    package private(set) var roundNumber = 0
+    /// It is used to ignore the result of a step that started before a reset.
+    package private(set) var stepNumber = 0
     private var isRunning = false
-    private var isRoundDue = false
-    private var lastRoundTime: UInt64 = 0
+    private var isStepDue = false
+    private var lastStepTime: UInt64 = 0
     private var sweptThrough: UInt64?
     private var sweepers: [ShardID: Sweeper] = [:]
     private var queue = RemovalQueue()
@@ -69,7 +69,7 @@ package struct ExpirySweep {
 
     package init() {}
 
-    package var hasWork: Bool { isRoundDue || queue.cost > 0 }
+    package var hasWork: Bool { isStepDue || queue.cost > 0 }
 
     /// How far the search for expired rows lags behind the time that was last passed to `tick`.
     package var delayMilliseconds: UInt64 { time - min(time, sweptThrough ?? time) }
@@ -78,15 +78,15 @@ package struct ExpirySweep {
     ///
     /// Nothing is lost, because the next search finds the remaining expired rows again.
     package mutating func reset() {
-        let number = roundNumber + 1
+        let number = stepNumber + 1
         self = ExpirySweep()
-        roundNumber = number
+        stepNumber = number
     }
 
     package mutating func tick(term: Term, time: UInt64) {
         if term != self.term || time < self.time { reset() }
-        if !isRunning, time - lastRoundTime > Self.stallMillisecondsMax { sweepers = [:] }
-        (self.term, self.time, isRoundDue) = (term, time, true)
+        if !isRunning, time - lastStepTime > Self.stallMillisecondsMax { sweepers = [:] }
+        (self.term, self.time, isStepDue) = (term, time, true)
         clientBytes /= 2
     }
 
@@ -96,40 +96,40 @@ package struct ExpirySweep {
     /// faster than the sweep can remove them.
     package mutating func noteWrites(bytes: Int) { (clientBytes, isClearAhead) = (max(clientBytes, bytes), false) }
 
-    package var wantsRound: Bool {
-        isRoundDue && !isRunning && queue.cost < min(Self.windowMin + 2 * clientBytes, Self.windowMax)
+    package var wantsStep: Bool {
+        isStepDue && !isRunning && queue.cost < min(Self.windowMin + 2 * clientBytes, Self.windowMax)
     }
 
     /// Starts a sweep of the shards that contain expiring data; returns nil if there are no such shards.
-    package mutating func beginRound(
+    package mutating func beginStep(
         over shards: [ShardStateMachine<Tablet>.Seed],
         looksAhead: Bool = false
-    ) -> SweepRound? {
+    ) -> SweepStep? {
         let (known, purged) = (exchange(&sweepers, with: [:]), exchange(&self.purged, with: []))
-        (isRoundDue, lastRoundTime) = (false, time)
+        (isStepDue, lastStepTime) = (false, time)
         guard !shards.isEmpty else {
             (sweptThrough, isClearAhead) = (nil, true)
             return nil
         }
         isRunning = true
-        roundNumber += 1
+        stepNumber += 1
         // Rotate the starting shard, so that no shard always uses up the budget first.
-        let first = roundNumber % shards.count
+        let first = stepNumber % shards.count
         let sweepers = (shards[first...] + shards[..<first]).map { seed in
             if let old = known[seed.shard], old.tablet === seed.store, old.epoch == seed.mark.epoch { return old }
             return Sweeper(seed.store, shard: seed.shard, epoch: seed.mark.epoch, time: time)
         }
-        return SweepRound(sweepers: sweepers, time: time, purged: purged, isClearAhead: looksAhead)
+        return SweepStep(sweepers: sweepers, time: time, purged: purged, isClearAhead: looksAhead)
     }
 
-    package mutating func endRound(_ round: SweepRound, number: Int) {
-        guard number == roundNumber else { return }
-        (isRunning, lastRoundTime) = (false, time)
-        isClearAhead = round.isClearAhead
-        if !round.isComplete { isRoundDue = true }
-        for sweeper in round.sweepers { sweepers[sweeper.shard] = sweeper }
-        sweptThrough = round.sweepers.map(\.sweptThrough).min()
-        queue.append(round.removals)
+    package mutating func endStep(_ step: SweepStep, number: Int) {
+        guard number == stepNumber else { return }
+        (isRunning, lastStepTime) = (false, time)
+        isClearAhead = step.isClearAhead
+        if !step.isComplete { isStepDue = true }
+        for sweeper in step.sweepers { sweepers[sweeper.shard] = sweeper }
+        sweptThrough = step.sweepers.map(\.sweptThrough).min()
+        queue.append(step.removals)
     }
 
     package var nextPayload: [UInt8]? { queue.nextPayload }
@@ -140,7 +140,7 @@ package struct ExpirySweep {
     package mutating func applied(through index: LogIndex) {
         while let batch = queue.takeApplied(through: index) {
             purged += batch.hashes
-            if batch.hashes.contains(where: { !$0.isStuck }) { isRoundDue = true }
+            if batch.hashes.contains(where: { !$0.isStuck }) { isStepDue = true }
         }
     }
 }

@@ -4,7 +4,7 @@ import KVStorage
 
 /// Scans one tablet's expiry index, so that the leader can log the removal of expired rows.
 ///
-/// There are two searches. The forward search starts at the time of the sweeper's first round, and follows the clock.
+/// There are two searches. The forward search starts at the time of the sweeper's first step, and follows the clock.
 /// The backward search runs once, to find expired rows that the previous leader did not remove. It has its own budget
 /// and starts with the latest times, because older index entries are mostly stale.
 ///

@@ -35,13 +35,13 @@ package final class Participant {
     /// The number of the last job that used this shard, counted over all passes.
     var lastJob = 0
     private(set) var rows = RowTable()
-    private var lockedSlots = SlotSet()
+    private var lockedSlots = SlotBitmap()
     /// For each collection or key listing, the fetched row ranges and the number of passes that missed a row in it.
     ///
     /// The dictionary's key is the lower bound of the collection's or listing's row keys.
     private var ranges: [[UInt8]: (fetched: [Fetched], misses: Int)] = [:]
 
-    private var wantedSlots = SlotSet()
+    private var wantedSlots = SlotBitmap()
     /// The wanted commands and ranges; the wanted row keys are in `rows`.
     private var wanted = RowQuery()
     /// Whether the shard must log its time again, even if no slot is wanted.
@@ -149,7 +149,7 @@ package final class Participant {
     }
 
     func forgetMisses() {
-        (wantedSlots, wanted, missed, carriedBytes) = (SlotSet(), RowQuery(), [], 0)
+        (wantedSlots, wanted, missed, carriedBytes) = (SlotBitmap(), RowQuery(), [], 0)
         rows.forgetWanted()
     }
 
@@ -175,7 +175,7 @@ package final class Participant {
         if exchange(&wantsTime, with: false) || locksSlots {
             clock.note(grant.stamp, during: span, locksSlots: locksSlots)
         }
-        for slot in exchange(&wantedSlots, with: SlotSet()).slots { lockedSlots.insert(slot) }
+        for slot in exchange(&wantedSlots, with: SlotBitmap()).slots { lockedSlots.insert(slot) }
         _ = keep(grant.rows)
         wanted.requests = []
         for (position, (end, found)) in zip(wanted.stretches.indices, grant.stretches) {

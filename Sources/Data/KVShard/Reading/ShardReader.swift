@@ -68,7 +68,7 @@ package struct ShardReader<Store: RowStore>: Sendable {
             let time = max(loggedTime, wallTime)
             if memoryOnly, try answerPacked(collection, request.key, at: time, body) { return .answered }
             return try run(collection, request, clocks, memoryOnly: memoryOnly, isInParts: false, body).progress
-        case .transaction(let requests): return try view(requests, clocks, memoryOnly: memoryOnly, body)
+        case .transaction(let requests): return try transaction(requests, clocks, memoryOnly: memoryOnly, body)
         case .etcd(_, let command): return try readEtcd(command, in: request.slot, memoryOnly: memoryOnly, body)
         default:
             body(.failed(ServiceError(.badRequest, "operation \(request.operation) is not a read")))

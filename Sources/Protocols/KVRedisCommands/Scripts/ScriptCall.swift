@@ -13,7 +13,7 @@ import Synchronization
 /// A script that writes is normally sent to the leader (`ScriptRunner`). A script that runs at this node takes three steps:
 ///
 /// 1. The named keys are read from one snapshot. Other keys of their slot are assumed to be absent.
-/// 2. The script runs on that copy: `redis.call` changes a `KeyView`, and nothing is sent.
+/// 2. The script runs on that copy: `redis.call` changes `OptimisticKeys`, and nothing is sent.
 /// 3. The changes are committed in one transaction if no key has changed. Otherwise the script starts again.
 ///
 /// That works for short scripts on the strings of one slot, and others move to the leader. With a
@@ -104,7 +104,7 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
 
     private func start(at place: ScriptPlacement.Place) {
         switch place {
-        case .hereWithoutKeys: run(emptyView())
+        case .hereWithoutKeys: run(emptyKeys())
         case .here(let slot): if placement.writesHere { enterGate(of: slot) } else { read(Array(Set(keys))) }
         case .leader: sendToLeader(of: nil)
         }
@@ -175,16 +175,16 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
 
     // MARK: At this node
 
-    private func emptyView() -> KeyView {
-        var view = KeyView(
+    private func emptyKeys() -> OptimisticKeys {
+        var known = OptimisticKeys(
             time: session.shared.settings.now(),
             slot: slot,
             countMax: ScriptPlacement.keysMax,
             strings: session.service.stringPolicy
         )
         // Such a script moves to the leader anyway, so a long run here would only hold up the event loop.
-        if !placement.writesHere { view.writingBytesMax = 4 << 20 }
-        return view
+        if !placement.writesHere { known.writingBytesMax = 4 << 20 }
+        return known
     }
 
     /// Runs the script on the current values of these keys.
@@ -201,30 +201,36 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
         // memory, because it runs one script at a time and reads keys on demand.
         let budget = session.shared.settings.replies
         let bytesMax = isUpgraded ? budget.map { $0.bytesMax / 4 } : nil
-        submit(batch, bytesMax: bytesMax ?? .max) { [self, empty = emptyView()] replies in
+        submit(batch, bytesMax: bytesMax ?? .max) { [self, empty = emptyKeys()] replies in
             if replies.contains(where: empty.isTooLong) { return moveToLeader(placement.moveForLongString()) }
-            var view = empty
-            for (key, reply) in zip(keys, replies) { view.learn(key, reply) }
-            run(view, charge: budget?.charge(for: replies))
+            var known = empty
+            for (key, reply) in zip(keys, replies) { known.learn(key, reply) }
+            run(known, charge: budget?.charge(for: replies))
         }
     }
 
     /// Runs the script as soon as `ScriptPace` allows.
     ///
-    /// While the script waits, the `charge` argument keeps memory reserved for the values in the key view.
-    private func run(_ view: KeyView, charge: ReplyCharge? = nil) {
+    /// While the script waits, the `charge` argument keeps memory reserved for the values in `known`.
+    private func run(_ known: OptimisticKeys, charge: ReplyCharge? = nil) {
         session.loop.scripts.run { [self] in
             charge?.end()
-            let host = ScriptHost(order, session, session.loop.scriptBuffers, view, session.shared.scriptSettings.brief)
-            conclude(host.run(engine, seed: seed), of: host, on: view)
+            let host = ScriptHost(
+                order,
+                session,
+                session.loop.scriptBuffers,
+                known,
+                session.shared.scriptSettings.brief
+            )
+            conclude(host.run(engine, seed: seed), of: host, on: known)
         }
     }
 
-    /// Handles the outcome of a run; `view` holds the keys as they were before the run.
+    /// Handles the outcome of a run; `known` holds the keys as they were before the run.
     private func conclude(
         _ outcome: ScriptOutcome,
-        of host: ScriptHost<KeyView>,
-        on view: KeyView,
+        of host: ScriptHost<OptimisticKeys>,
+        on known: OptimisticKeys,
         isLast: Bool = false
     ) {
         tally = host.tally
@@ -234,7 +240,7 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
         case .answer(let bytes, let afterCommit):
             (answer, actions) = (bytes, afterCommit)
             end = .answered(hasRoom: room.admits(bytes: answer.count))
-        case .interrupted where host.keys.handledBytes > view.writingBytesMax:
+        case .interrupted where host.keys.handledBytes > known.writingBytesMax:
             return moveToLeader(placement.moveByPreference())
         case .interrupted(let interruption): end = .interrupted(interruption)
         case .failure(let line), .refused(let line): end = .failed(line)
@@ -248,7 +254,7 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
             leaveGate()
             reserve(answer.count) { [self] in start(at: place) }
         case .readAgain: read(host.keys.keys)
-        case .runOnThread: if !runOnThread(view) { moveToLeader(placement.moveByPreference()) }
+        case .runOnThread: if !runOnThread(known) { moveToLeader(placement.moveByPreference()) }
         case .move(let move): moveToLeader(move)
         case .fail(let line): if case .refused = outcome { failAtLimit(line) } else { fail(line) }
         case .failAtLimit(let line):
@@ -257,25 +263,25 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
         }
     }
 
-    private func commit(_ view: KeyView, _ answer: [UInt8], _ actions: [@Sendable () -> Void]) {
+    private func commit(_ known: OptimisticKeys, _ answer: [UInt8], _ actions: [@Sendable () -> Void]) {
         let succeed: @Sendable () -> Void = { [self] in
             for action in actions { action() }
             end(answer)
         }
-        guard let count = view.changedBytes else { return succeed() }
+        guard let count = known.changedBytes else { return succeed() }
         if let move = placement.move(forChangedBytes: count) { return moveToLeader(move) }
         var batch = RequestBatch()
-        view.commit(to: &batch)
+        known.commit(to: &batch)
         // Combining the requests into a transaction cannot fail, because all keys are in one slot.
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
-        if session.subscriber.isListening { session.tracking.trackWrites(to: view.keysSet) }
+        if session.subscriber.isListening { session.tracking.trackWrites(to: known.keysSet) }
         submit(batch) { [self] replies in
             guard replies.first?.outcome == .conditionFailed else { return succeed() }
             session.tracking.distrustOwnWrites()
             if let line = placement.failureAfterConflict() { return fail(line) }
             // The answer is discarded. If its memory stayed reserved, the read could wait for that memory forever.
             room.release()
-            read(view.keys)
+            read(known.keys)
         }
     }
 
@@ -295,12 +301,12 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
     // MARK: Long runs
 
     /// Restarts the script on the long-script thread; returns false if that thread is unavailable.
-    private func runOnThread(_ start: KeyView) -> Bool {
+    private func runOnThread(_ start: OptimisticKeys) -> Bool {
         guard let script = beginWatch() else { return false }
 
-        var view = start
+        var known = start
         // Stop treating unread keys as absent, because a wrong guess could make the script loop forever.
-        view.stopGuessing()
+        known.stopGuessing()
         let (shared, eventLoop) = (session.shared, session.loop.eventLoop)
         let translator = RedisSession(
             detachedFrom: shared,
@@ -313,11 +319,11 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
             order,
             translator,
             ScriptBuffers(),
-            view,
+            known,
             shared.scriptSettings.cancellable,
             watched: script
         )
-        let isStarted = busy.runOnThread(script) { [self, engine, seed, view] in
+        let isStarted = busy.runOnThread(script) { [self, engine, seed, known] in
             let outcome = host.run(engine, seed: seed)
             eventLoop.execute { [self] in
                 endWatch()
@@ -326,7 +332,7 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
                 if let line = script.cancellationLine { return fail(line) }
                 // A script that timed out is not retried. A script that hit any other limit may still succeed on the
                 // leader, which counts bytes differently.
-                conclude(outcome, of: host, on: view, isLast: host.isOutOfTime)
+                conclude(outcome, of: host, on: known, isLast: host.isOutOfTime)
             }
         }
         if !isStarted { endWatch() }

@@ -234,7 +234,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         if refusesGrowth, entry.flags.contains(.write) {
             if session.admission.mayGrow(index, arguments) {
                 trace { $0.dataLimitRefusals += 1 }
-                throw RESPError.own(Admission.shortDataLimitLine)
+                throw RESPError.own(CommandGate.shortDataLimitLine)
             }
             // As in Redis, `maxmemory` no longer applies after a script's first write. A job queue's script can
             // therefore pop a job and store it under another key, even when the limit is exceeded.

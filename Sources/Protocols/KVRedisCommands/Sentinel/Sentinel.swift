@@ -23,11 +23,11 @@ package final class Sentinel: Sendable {
         switches = metrics.counter(.sentinelSwitchesTotal)
     }
 
-    /// Updates the metrics, and tells subscribers what has changed since the previous view.
-    package func announce(_ view: SentinelView) {
-        masterID.set(Double(view.masterID?.rawValue ?? 0))
-        switches.set(view.switchCount)
-        for event in events.withLock({ $0.advance(to: view) }) {
+    /// Updates the metrics, and tells subscribers what has changed since the previous picture.
+    package func announce(_ picture: SentinelPicture) {
+        masterID.set(Double(picture.masterID?.rawValue ?? 0))
+        switches.set(picture.switchCount)
+        for event in events.withLock({ $0.advance(to: picture) }) {
             Array(event.channel.utf8).withUnsafeBytes { channel in
                 Array(event.message.utf8).withUnsafeBytes { _ = hub.publish($0, on: channel, .channel) }
             }
@@ -35,7 +35,7 @@ package final class Sentinel: Sendable {
     }
 }
 
-/// Turns a series of views into the messages that Redis Sentinel publishes.
+/// Turns a series of pictures into the messages that Redis Sentinel publishes.
 struct SentinelEvents {
     struct Event: Equatable {
         let channel: String
@@ -43,14 +43,14 @@ struct SentinelEvents {
     }
 
     private let masterName: String
-    /// The last view that had a master; views without one are skipped, because clients act only on a new master.
-    private var announced: SentinelView?
+    /// The last picture that had a master; pictures without one are skipped, because clients act only on a new master.
+    private var announced: SentinelPicture?
 
     init(masterName: String) { self.masterName = masterName }
 
-    mutating func advance(to view: SentinelView) -> [Event] {
-        guard let master = view.master.map({ ClientAddress(orHost: $0.address) }) else { return [] }
-        let before = exchange(&announced, with: view)
+    mutating func advance(to picture: SentinelPicture) -> [Event] {
+        guard let master = picture.master.map({ ClientAddress(orHost: $0.address) }) else { return [] }
+        let before = exchange(&announced, with: picture)
         let former = before?.master.map { ClientAddress(orHost: $0.address) }
         var events: [Event] = []
         // The first master is announced too, because a client may have subscribed while this sentinel knew none.
@@ -59,7 +59,7 @@ struct SentinelEvents {
             events.append(Event(channel: "+switch-master", message: message))
         }
         guard let before else { return events }
-        for replica in view.replicas
+        for replica in picture.replicas
         where replica.isUsable != before.members.contains(where: { $0.id == replica.id && $0.isUsable }) {
             let address = ClientAddress(orHost: replica.address)
             let message = "slave \(address) \(address.words) @ \(masterName) \(master.words)"

@@ -101,19 +101,19 @@ private struct SentinelCommands: CommandHandlers {
         }
     }
 
-    /// Replies once the node has reported its view; if there is no master, an error with `vacancyCode` is sent instead.
+    /// Replies once the node has reported its picture; if there is no master, an error with `vacancyCode` is sent instead.
     private func answer(
         isForClient: Bool = true,
         vacancyCode: String? = nil,
         _ write: @escaping @Sendable (SentinelReport, inout ByteBuffer, _ isRESP3: Bool) -> Void
     ) {
         let sequence = expectCustom()
-        sentinel.service.view(isForClient: isForClient) { view in
-            if let vacancyCode, view.master == nil {
+        sentinel.service.picture(isForClient: isForClient) { picture in
+            if let vacancyCode, picture.master == nil {
                 let line = "\(vacancyCode) this sentinel knows no ready node; ask another, or see 'kvctl status'"
                 return finish(sequence, .failed) { output, _ in output.writeError(line) }
             }
-            let report = SentinelReport(view: view, masterName: sentinel.masterName, node: shared.settings.node)
+            let report = SentinelReport(picture: picture, masterName: sentinel.masterName, node: shared.settings.node)
             finish(sequence) { write(report, &$0, $1) }
         }
     }
@@ -146,7 +146,7 @@ private struct SentinelCommands: CommandHandlers {
 
     private func checkQuorum() {
         answer(isForClient: false, vacancyCode: "NOQUORUM") { report, output, _ in
-            let count = report.view.members.count { $0.isHeard }
+            let count = report.picture.members.count { $0.isHeard }
             output.writeString("+OK \(count) usable Sentinels. Quorum and failover authorization can be reached\r\n")
         }
     }

@@ -1,35 +1,35 @@
 import KVBase
 import KVService
 
-/// Describes a view with the fields of Redis Sentinel.
+/// Describes a picture with the fields of Redis Sentinel.
 ///
 /// Client libraries parse many fields as numbers and fail if one is missing, so a field without a meaning here is 0.
 struct SentinelReport {
     typealias Fields = [(name: String, value: String)]
 
-    let view: SentinelView
+    let picture: SentinelPicture
     let masterName: String
     /// The node whose sentinel is answering.
     let node: NodeID
 
-    var masterAddress: ClientAddress? { view.master.map { ClientAddress(orHost: $0.address) } }
+    var masterAddress: ClientAddress? { picture.master.map { ClientAddress(orHost: $0.address) } }
 
     /// The fields of the master; nil if the sentinel knows no ready node.
     var master: Fields? {
-        guard let master = view.master else { return nil }
+        guard let master = picture.master else { return nil }
         let own: Fields = [
             ("role-reported", "master"), ("role-reported-time", "0"), ("info-refresh", "0"),
-            ("config-epoch", String(view.switchCount)), ("num-slaves", String(view.replicas.count)),
+            ("config-epoch", String(picture.switchCount)), ("num-slaves", String(picture.replicas.count)),
             // As in Redis, count the sentinels that are down too. A client's `min_other_sentinels` is then still met
             // during a failure.
             ("num-other-sentinels", String(otherSentinels.count)), ("quorum", "1"),
-            ("failover-timeout", String(view.patienceMilliseconds)), ("parallel-syncs", "1"),
+            ("failover-timeout", String(picture.patienceMilliseconds)), ("parallel-syncs", "1"),
         ]
         return fields(of: master.id, named: masterName, at: master.address, flags: "master") + own
     }
 
     var replicas: [Fields] {
-        view.replicas.map { replica -> Fields in
+        picture.replicas.map { replica -> Fields in
             let flags = Self.flags("slave", isUp: replica.isUsable)
             let own: Fields = [
                 ("role-reported", "slave"), ("role-reported-time", "0"), ("info-refresh", "0"),
@@ -43,7 +43,7 @@ struct SentinelReport {
     }
 
     var otherSentinels: [Fields] {
-        view.members.filter { $0.id != node }.map { member -> Fields in
+        picture.members.filter { $0.id != node }.map { member -> Fields in
             let flags = Self.flags("sentinel", isUp: member.isHeard)
             let own: Fields = [("last-hello-message", "0"), ("voted-leader", "?"), ("voted-leader-epoch", "0")]
             return fields(of: member.id, named: runID(of: member.id), at: member.sentinelAddress, flags: flags) + own
@@ -56,12 +56,15 @@ struct SentinelReport {
         return [
             ("sentinel_masters", "1"), ("sentinel_tilt", "0"), ("sentinel_running_scripts", "0"),
             ("sentinel_scripts_queue_length", "0"), ("sentinel_simulate_failure_flags", "0"),
-            ("master0", "name=\(masterName),\(state),slaves=\(view.replicas.count),sentinels=\(view.members.count)"),
+            (
+                "master0",
+                "name=\(masterName),\(state),slaves=\(picture.replicas.count),sentinels=\(picture.members.count)"
+            ),
         ]
     }
 
     /// An id of 40 hexadecimal digits, as in Redis, which ends with the node's id.
-    func runID(of id: NodeID) -> String { String(view.cluster.description.prefix(24)) + hexadecimal(id.rawValue) }
+    func runID(of id: NodeID) -> String { String(picture.cluster.description.prefix(24)) + hexadecimal(id.rawValue) }
 
     /// The flags of a node; some clients check only for `s_down`, and others only for `disconnected`.
     private static func flags(_ role: String, isUp: Bool) -> String { isUp ? role : "s_down,\(role),disconnected" }
@@ -72,7 +75,7 @@ struct SentinelReport {
             ("name", name), ("ip", address.host), ("port", String(address.port)), ("runid", runID(of: id)),
             ("flags", flags), ("link-pending-commands", "0"), ("link-refcount", "1"), ("last-ping-sent", "0"),
             ("last-ok-ping-reply", "0"), ("last-ping-reply", "0"),
-            ("down-after-milliseconds", String(view.patienceMilliseconds)),
+            ("down-after-milliseconds", String(picture.patienceMilliseconds)),
         ]
     }
 }

@@ -46,7 +46,7 @@ extension RedisSession {
     var tracking: Tracking { Tracking(session: self) }
     var databases: Databases { Databases(session: self) }
     var monitoring: Monitoring { Monitoring(session: self) }
-    var admission: Admission { Admission(session: self) }
+    var admission: CommandGate { CommandGate(session: self) }
     var scripts: ScriptLauncher { ScriptLauncher(session: self) }
     var catalog: CatalogStore { CatalogStore(session: self) }
 }

@@ -138,8 +138,8 @@ struct Transaction: CommandHandlers {
             (batch.redirects, capture.checks) = (false, 1)
             home.key.withUnsafeBytes { batch.head($0, tag: 0) }
         }
-        let mayBeView = queue.onlyReads && stamp == nil
-        try session.destination.submitCapture(capture, from: first, in: stamp, mayBeView: mayBeView)
+        let mayBeUnlogged = queue.onlyReads && stamp == nil
+        try session.destination.submitCapture(capture, from: first, in: stamp, mayBeUnlogged: mayBeUnlogged)
         // A command such as SUBSCRIBE takes effect with the reply, and changes how later commands are dispatched.
         if !capture.actions.isEmpty, !session.pipeline.holdsCommands,
             queue.commands.contains(where: { !session.table.entries[$0.index].mayBeDispatchedEarly })

@@ -18,7 +18,7 @@ final class ClusterLocator {
 
     func layout() throws -> SourceLayout {
         let (asked, view) = try firstAnswer(of: &candidates) { ($0, try self.view(of: $0)) }
-        func endpoint(_ node: ClusterView.Node) -> Endpoint {
+        func endpoint(_ node: RedisClusterLayout.Node) -> Endpoint {
             // Certificates usually have names instead of addresses.
             if usesTLS, let hostname = node.hostname { return Endpoint(host: hostname, port: node.address.port) }
             return Endpoint(node.address, from: asked)
@@ -33,7 +33,7 @@ final class ClusterLocator {
                 aliases[Endpoint(host: host, port: node.address.port)] = endpoint
             }
         }
-        var ownViews: [ClusterView] = []
+        var ownViews: [RedisClusterLayout] = []
         for node in view.nodes where node.isMaster && !node.slots.isEmpty {
             ownViews.append(node.isMyself ? view : try ownView(of: node.id, at: endpoint(node)))
         }
@@ -50,7 +50,7 @@ final class ClusterLocator {
         return aliases[named] ?? named
     }
 
-    private func ownView(of id: String, at master: Endpoint) throws -> ClusterView {
+    private func ownView(of id: String, at master: Endpoint) throws -> RedisClusterLayout {
         do {
             let view = try self.view(of: master)
             guard view.myself.id == id else { throw CtlFailure.outage("another node than \(id) answers at \(master)") }
@@ -61,9 +61,12 @@ final class ClusterLocator {
         }
     }
 
-    private func view(of endpoint: Endpoint) throws -> ClusterView {
+    private func view(of endpoint: Endpoint) throws -> RedisClusterLayout {
         try links.using(endpoint) { link in
-            guard let view = ClusterView(try link.accepted(link.askText("CLUSTER NODES"), "CLUSTER NODES").text ?? "")
+            guard
+                let view = RedisClusterLayout(
+                    try link.accepted(link.askText("CLUSTER NODES"), "CLUSTER NODES").text ?? ""
+                )
             else { throw link.unexpected("a malformed reply to CLUSTER NODES") }
             return view
         }

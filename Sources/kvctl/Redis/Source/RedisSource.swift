@@ -55,7 +55,7 @@ final class RedisSource {
     private static func kind(of link: RedisLink, _ connector: RedisConnector) throws -> Kind {
         if let nodes = try link.probe("CLUSTER NODES").text {
             // A cluster's only master needs no search, and its own address may be unreachable, as behind a tunnel.
-            guard let view = ClusterView(nodes), view.nodes.filter({ !$0.slots.isEmpty }) == [view.myself],
+            guard let view = RedisClusterLayout(nodes), view.nodes.filter({ !$0.slots.isEmpty }) == [view.myself],
                 Endpoint(view.myself.address, from: link.endpoint) != link.endpoint
             else { return .cluster(ClusterLocator(connector)) }
             return .server(isPartial: false)

@@ -29,7 +29,7 @@ struct SourceLayout: Equatable {
     /// Combines one node's view of a Redis Cluster with the views of the masters in it.
     ///
     /// Only a master itself knows where it is migrating keys to. The receiver may not own any slot yet.
-    init(_ view: ClusterView, ownViews: [ClusterView], endpoint: (ClusterView.Node) -> Endpoint) {
+    init(_ view: RedisClusterLayout, ownViews: [RedisClusterLayout], endpoint: (RedisClusterLayout.Node) -> Endpoint) {
         for own in ownViews { migrations.merge(own.myself.migrations) { first, _ in first } }
         let receivers = Set(migrations.values)
         let nodes = view.nodes.filter { $0.isMaster && (!$0.slots.isEmpty || receivers.contains($0.id)) }
@@ -40,7 +40,7 @@ struct SourceLayout: Equatable {
             masters.append(Master(id: node.id, endpoint: endpoint(node)))
             epochs.append((ownViews.first { $0.myself.id == node.id }?.myself ?? node).epoch)
         }
-        func claims(_ view: ClusterView) -> [String: [ClosedRange<Int>]] {
+        func claims(_ view: RedisClusterLayout) -> [String: [ClosedRange<Int>]] {
             Dictionary(view.nodes.filter { !$0.slots.isEmpty }.map { ($0.id, $0.slots) }) { first, _ in first }
         }
         isAgreed =

@@ -15,7 +15,7 @@ enum PlacementCount: String, CaseIterable {
     case driverChanged = "leaders of group 0 lost between two steps"
     case callDisordered = "reports and calls delayed or doubled"
     case learnerBehind = "learners of group 0 held back"
-    case oldView = "moves hidden from the next leader"
+    case oldCopy = "moves hidden from the next leader"
     case commitHidden = "commits hidden from followers"
     case twoPowerFailures = "double power failures during a change"
     case adoptionDisturbed = "shard adoptions disturbed"

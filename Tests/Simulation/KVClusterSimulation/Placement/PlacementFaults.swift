@@ -32,7 +32,7 @@ final class PlacementFaults: @unchecked Sendable {
     func begin(killsHost: Bool) {
         cluster.network.callDisorderProbability = [0, 0.02, 0.1][randomness.below(3)]
         if randomness.chance(0.3) { after(0..<6_000) { $0.loseZone() } }
-        if randomness.chance(0.3) { after(0..<4_000) { $0.holdBackView() } }
+        if randomness.chance(0.3) { after(0..<4_000) { $0.holdBackCopy() } }
         if randomness.chance(0.3) { after(1_000..<4_000) { $0.beginExodus() } }
         if killsHost { after(0..<8_000) { $0.killHost() } }
     }
@@ -52,7 +52,7 @@ final class PlacementFaults: @unchecked Sendable {
         guard randomness.chance(probability) else { return }
         switch event {
         case .replicaPlaced(let group, _):
-            if randomness.chance(0.5) { changeDriver() } else { electWithOldView(group) }
+            if randomness.chance(0.5) { changeDriver() } else { electWithOldCopy(group) }
         case .groupAdded: if randomness.chance(0.3) { changeDriver() }
         case .transferBegun(_, let source, let target): disturbTransfer(from: source, to: target)
         case .jointEntered(let group, let leader), .voterLeft(let group, _, let leader):
@@ -78,12 +78,12 @@ final class PlacementFaults: @unchecked Sendable {
     }
 
     /// Blocks group 0's messages to a node so that it misses a move, then makes that node the group's leader.
-    private func electWithOldView(_ group: GroupID) {
+    private func electWithOldCopy(_ group: GroupID) {
         let leaders = [group, .controller].map { cluster.leader(of: $0)?.id }
         guard let node = randomness.pick(placed.watch.voterNodes(of: group).filter { !leaders.contains($0) }) else {
             return
         }
-        count(.oldView)
+        count(.oldCopy)
         placed.deafen(node, to: .controller, for: .seconds(2))
         after(200..<1_000) { $0.cluster.leader(of: group)?.node?.transferLeadership(of: group, to: node) { _ in } }
     }
@@ -149,7 +149,7 @@ final class PlacementFaults: @unchecked Sendable {
     }
 
     /// Blocks group 0's messages to a non-voter until the faults end, so that it serves clients with stale metadata.
-    private func holdBackView() {
+    private func holdBackCopy() {
         let voters = placed.watch.voterNodes(of: .controller)
         guard let id = randomness.pick(placed.running.filter { !voters.contains($0) }) else { return }
         count(.learnerBehind)

@@ -56,7 +56,7 @@ struct AnswerStage {
             (limits.leaseNanoseconds, limits.shareBytesMax, limits.pushedReplyBytesMax) = (
                 8_000_000_000, shareBytes, 8_000
             )
-            (limits.listingPartBytes, limits.viewPartBytes, limits.messagePartBytes) = (30_000, 30_000, 8_000)
+            (limits.listingPartBytes, limits.groupReadPartBytes, limits.messagePartBytes) = (30_000, 30_000, 8_000)
             $0.group.answerLimits = limits
         }
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }

@@ -94,7 +94,7 @@ struct SecondFaultTests {
         #expect(placed.world.now - begun < 1_000_000_000)
     }
 
-    @Test func `a leader without a view lease gives its group to a follower`() throws {
+    @Test func `a leader without a controller lease gives its group to a follower`() throws {
         let placed = try ScriptedCluster(seed: 1, nodes: 5) {
             $0.placement.divide = .never
             $0.placement.repairAfterNanoseconds = 600_000_000_000

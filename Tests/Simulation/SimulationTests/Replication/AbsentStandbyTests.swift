@@ -18,7 +18,7 @@ struct AbsentStandbyTests {
     enum Fault: CaseIterable { case frozen, cutOff, far, fullDisk }
 
     private struct SilentObserver: SentinelObserver {
-        func viewChanged(to view: SentinelView) {}
+        func pictureChanged(to picture: SentinelPicture) {}
         func dismissClients(_ dismissal: ClientDismissal) {}
     }
 
@@ -237,22 +237,22 @@ struct AbsentStandbyTests {
             settings.addresses["resp"] = "host-\(settings.node):6379"
             settings.addresses["resp_sentinel"] = "host-\(settings.node):26379"
         }
-        func view(at id: NodeID) throws -> SentinelView {
-            try placed.ask(id) { $0.sentinelService.view(isForClient: true, completion: $1) }
+        func picture(at id: NodeID) throws -> SentinelPicture {
+            try placed.ask(id) { $0.sentinelService.picture(isForClient: true, completion: $1) }
         }
         for id in standby { try placed.node(id).startSentinel(SilentObserver()) }
         try placed.run(for: .seconds(1))
-        #expect(try view(at: standby[0]).masterID == nil)
+        #expect(try picture(at: standby[0]).masterID == nil)
 
         for id in main { try placed.node(id).startSentinel(SilentObserver()) }
         try placed.run(for: .seconds(1))
-        #expect(try view(at: standby[0]).masterID == placed.leader(of: GroupID(1)))
-        #expect(try view(at: main[0]).members.map(\.id) == main)
+        #expect(try picture(at: standby[0]).masterID == placed.leader(of: GroupID(1)))
+        #expect(try picture(at: main[0]).members.map(\.id) == main)
 
         try placed.change(.switchSites(to: ["far"], acceptsFewerReplicas: true))
         try placed.waitForRoles()
         try placed.run(for: .seconds(2))
-        for id in main + standby { #expect(try view(at: id).masterID.map(standby.contains) == true) }
-        #expect(try view(at: standby[0]).members.map(\.id) == standby)
+        for id in main + standby { #expect(try picture(at: id).masterID.map(standby.contains) == true) }
+        #expect(try picture(at: standby[0]).members.map(\.id) == standby)
     }
 }

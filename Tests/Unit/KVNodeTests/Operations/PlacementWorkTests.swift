@@ -9,19 +9,19 @@ import Testing
 @Suite struct PlacementWorkTests {
     private let second: UInt64 = 1_000_000_000
 
-    @Test func `a caller that arrives during a round of reports waits for the next round`() {
-        var rounds = ReportRounds()
+    @Test func `a caller that arrives during a poll of reports waits for the next poll`() {
+        var polls = ReportPolls()
         let members = [NodeID(1), NodeID(2)]
-        _ = rounds.enqueue {}
-        let first = rounds.begin()
-        let accepted = (0..<2_000).count { _ in rounds.enqueue {} }
-        let early = rounds.begin()
+        _ = polls.enqueue {}
+        let first = polls.begin()
+        let accepted = (0..<2_000).count { _ in polls.enqueue {} }
+        let early = polls.begin()
         let reports = [members[0]: NodeReport(), members[1]: NodeReport()]
-        let called = rounds.end(with: reports, asked: members, ranges: nil, now: 0)
-        let next = rounds.begin()
+        let called = polls.end(with: reports, asked: members, ranges: nil, now: 0)
+        let next = polls.begin()
         #expect([first, early, next] == [true, false, true])
         #expect(called.count == 1 && accepted == 1_024)
-        #expect([14, 15].map { rounds.observations(now: $0 * second).nodes.count } == [2, 0])
+        #expect([14, 15].map { polls.observations(now: $0 * second).nodes.count } == [2, 0])
     }
 
     @Test(arguments: [(true, 2), (false, 28)])

@@ -9,30 +9,30 @@ struct ReplicaDeletionTests {
         return deletion
     }
 
-    @Test func `nothing is marked until the view of group 0 is durable`() {
+    @Test func `nothing is marked until the copy of group 0 is durable`() {
         var deletion = deletion(after: .close)
-        #expect(deletion.begin(isViewDurable: false, isInUse: false) == [])
-        #expect(deletion.begin(isViewDurable: true, isInUse: false) == [.mark])
+        #expect(deletion.begin(isRemovalDurable: false, isInUse: false) == [])
+        #expect(deletion.begin(isRemovalDurable: true, isInUse: false) == [.mark])
     }
 
     @Test func `a reader holds the data but not the log`() {
         var deletion = deletion(after: .close, .mark)
-        #expect(deletion.begin(isViewDurable: true, isInUse: true) == [.forgetLog])
+        #expect(deletion.begin(isRemovalDurable: true, isInUse: true) == [.forgetLog])
     }
 
     @Test func `a blocked log holds the mark but not the data`() {
         var deletion = deletion(after: .close, .mark)
-        #expect(deletion.begin(isViewDurable: true, isInUse: false) == [.forgetLog, .removeData])
+        #expect(deletion.begin(isRemovalDurable: true, isInUse: false) == [.forgetLog, .removeData])
         deletion.end(.removeData, hasSucceeded: true)
-        #expect(deletion.begin(isViewDurable: true, isInUse: false) == [])
+        #expect(deletion.begin(isRemovalDurable: true, isInUse: false) == [])
         deletion.end(.forgetLog, hasSucceeded: true)
-        #expect(deletion.begin(isViewDurable: true, isInUse: false) == [.removeMark])
+        #expect(deletion.begin(isRemovalDurable: true, isInUse: false) == [.removeMark])
     }
 
     @Test func `a failed step is repeated`() {
         var deletion = deletion(after: .close)
-        _ = deletion.begin(isViewDurable: true, isInUse: false)
+        _ = deletion.begin(isRemovalDurable: true, isInUse: false)
         deletion.end(.mark, hasSucceeded: false)
-        #expect(deletion.begin(isViewDurable: true, isInUse: false) == [.mark])
+        #expect(deletion.begin(isRemovalDurable: true, isInUse: false) == [.mark])
     }
 }

@@ -53,9 +53,9 @@ import Testing
     }
 }
 
-@Suite struct `the lease on the view of group 0` {
+@Suite struct `the lease on the copy of group 0` {
     private let second: UInt64 = 1_000_000_000
-    private var lease = ViewLease()
+    private var lease = ControllerLease()
 
     init() { lease.isRequired = true }
 

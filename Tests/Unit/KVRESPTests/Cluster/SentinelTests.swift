@@ -12,10 +12,10 @@ import Testing
 @testable import KVRedisCommands
 
 private final class FixedSentinelService: SentinelService {
-    let current = Mutex(makeView(master: 2))
+    let current = Mutex(makePicture(master: 2))
     let clientQuestions = Atomic(0)
 
-    func view(isForClient: Bool, completion: @escaping @Sendable (SentinelView) -> Void) {
+    func picture(isForClient: Bool, completion: @escaping @Sendable (SentinelPicture) -> Void) {
         if isForClient { clientQuestions.add(1, ordering: .relaxed) }
         completion(current.withLock { $0 })
     }
@@ -27,11 +27,11 @@ private struct PlainHasher: PasswordHashing {
 }
 
 /// Three nodes, of which the third has an IPv6 address.
-private func makeView(master: UInt64?, down: UInt64? = nil) -> SentinelView {
-    var view = SentinelView(cluster: ClusterID(high: 1, low: 2))
-    view.masterID = master.map { NodeID($0) }
-    view.members = zip(UInt64(1)..., ["kv1", "kv2", "[::3]"]).map { id, host in
-        SentinelView.Member(
+private func makePicture(master: UInt64?, down: UInt64? = nil) -> SentinelPicture {
+    var picture = SentinelPicture(cluster: ClusterID(high: 1, low: 2))
+    picture.masterID = master.map { NodeID($0) }
+    picture.members = zip(UInt64(1)..., ["kv1", "kv2", "[::3]"]).map { id, host in
+        SentinelPicture.Member(
             id: NodeID(id),
             address: "\(host):6400",
             sentinelAddress: "\(host):26379",
@@ -39,7 +39,7 @@ private func makeView(master: UInt64?, down: UInt64? = nil) -> SentinelView {
             isHeard: id != down
         )
     }
-    return view
+    return picture
 }
 
 @Suite struct `the listener for clients of Redis Sentinel` {
@@ -80,7 +80,7 @@ private func makeView(master: UInt64?, down: UInt64? = nil) -> SentinelView {
     }
 
     @Test func `the master has the fields that clients check, as a map in RESP3`() throws {
-        service.current.withLock { $0 = makeView(master: 2, down: 3) }
+        service.current.withLock { $0 = makePicture(master: 2, down: 3) }
         let master = try ask("SENTINEL master jobs")
         #expect(master.hasPrefix("*40 name jobs ip kv2 port 6400 runid "))
         #expect(master.contains(" flags master ") && master.contains(" num-slaves 2 num-other-sentinels 2 "))
@@ -91,7 +91,7 @@ private func makeView(master: UInt64?, down: UInt64? = nil) -> SentinelView {
     }
 
     @Test func `the other nodes are replicas and sentinels, and are flagged if they are down`() throws {
-        service.current.withLock { $0 = makeView(master: 2, down: 3) }
+        service.current.withLock { $0 = makePicture(master: 2, down: 3) }
         func values(_ line: String, _ name: Substring) throws -> [String] {
             let all = try ask(line).split(separator: " ")
             return zip(all, all.dropFirst()).filter { $0.0 == name }.map { String($0.1) }
@@ -104,7 +104,7 @@ private func makeView(master: UInt64?, down: UInt64? = nil) -> SentinelView {
     }
 
     @Test func `without a ready node, it names none`() throws {
-        service.current.withLock { $0 = makeView(master: nil) }
+        service.current.withLock { $0 = makePicture(master: nil) }
         #expect(try ask("SENTINEL get-master-addr-by-name jobs") == "*-1")
         #expect(try ask("SENTINEL masters") == "*0")
         #expect(try ask("SENTINEL master jobs").hasPrefix("-MASTERDOWN "))
@@ -144,17 +144,17 @@ private func makeView(master: UInt64?, down: UInt64? = nil) -> SentinelView {
 
     @Test func `subscribers hear of each new master, and of replicas that come and go`() throws {
         _ = try ask("PSUBSCRIBE *")
-        func announce(_ view: SentinelView) throws -> String {
-            sentinel.announce(view)
+        func announce(_ picture: SentinelPicture) throws -> String {
+            sentinel.announce(picture)
             return words(try harness.received())
         }
-        #expect(try announce(makeView(master: 2)) == "*4 pmessage * +switch-master jobs kv2 6400 kv2 6400")
-        #expect(try announce(makeView(master: nil, down: 2)) == "")
+        #expect(try announce(makePicture(master: 2)) == "*4 pmessage * +switch-master jobs kv2 6400 kv2 6400")
+        #expect(try announce(makePicture(master: nil, down: 2)) == "")
         #expect(
-            try announce(makeView(master: 3, down: 2)) == "*4 pmessage * +switch-master jobs kv2 6400 ::3 6400 "
+            try announce(makePicture(master: 3, down: 2)) == "*4 pmessage * +switch-master jobs kv2 6400 ::3 6400 "
                 + "*4 pmessage * +sdown slave kv2:6400 kv2 6400 @ jobs ::3 6400"
         )
-        #expect(try announce(makeView(master: 3)) == "*4 pmessage * -sdown slave kv2:6400 kv2 6400 @ jobs ::3 6400")
+        #expect(try announce(makePicture(master: 3)) == "*4 pmessage * -sdown slave kv2:6400 kv2 6400 @ jobs ::3 6400")
         #expect(metrics.gauge(.sentinelMasterID).value == 3)
     }
 
@@ -181,7 +181,7 @@ private func makeView(master: UInt64?, down: UInt64? = nil) -> SentinelView {
         #expect(try secured.call("CLIENT", "KILL", "TYPE", "pubsub").hasPrefix("-NOPERM "))
         #expect(words(try secured.call("SUBSCRIBE", "+switch-master")) == "*3 subscribe +switch-master :1")
         #expect(words(try secured.call("PSUBSCRIBE", "+sw*")) == "*3 psubscribe +sw* :2")
-        sentinel.announce(makeView(master: 1))
+        sentinel.announce(makePicture(master: 1))
         #expect(words(try secured.received()).contains("*3 message +switch-master jobs kv1 6400 kv1 6400"))
     }
 

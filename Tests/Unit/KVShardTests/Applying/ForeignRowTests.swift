@@ -35,14 +35,14 @@ struct ForeignRowTests {
 
     private func orphans() throws -> [Collector.Orphan] {
         var collector = Collector()
-        return try collector.round(pinned)
+        return try collector.step(pinned)
     }
 
     @Test func `each kind of row has its slot`() {
         let keys: [[UInt8]] = [
             [1] + "a".utf8, [1], PageKey(slot: Slot(rawValue: 700), id: 1, part: .head).rowKey,
-            PageKey(slot: Slot(rawValue: 9), id: 1, part: .node).rowKey, RoundRows.closedRound,
-            RoundRows.decision(for: ShardID(7)), RoundRows.lock, TabletRows.internalKey("token"), [4, 0, 1], [],
+            PageKey(slot: Slot(rawValue: 9), id: 1, part: .node).rowKey, StepRows.closedStep,
+            StepRows.decision(for: ShardID(7)), StepRows.lock, TabletRows.internalKey("token"), [4, 0, 1], [],
         ]
         let slots = keys.map { $0.withUnsafeBytes { TabletRows.slots.slot(of: $0) } }
         #expect(slots == [15_495, 0, 700, 9, 0, 0, nil, nil, nil, nil])
@@ -62,11 +62,11 @@ struct ForeignRowTests {
         var sweep = ExpirySweep()
         func search() throws -> [UInt8] {
             sweep.tick(term: 3, time: 9_000)
-            let begun = sweep.beginRound(over: bench.applying.applier.shards.map(\.seed))
-            var round = try #require(begun)
-            round.run()
-            sweep.endRound(round, number: sweep.roundNumber)
-            return round.removals.batches.flatMap(\.entry.payload)
+            let begun = sweep.beginStep(over: bench.applying.applier.shards.map(\.seed))
+            var step = try #require(begun)
+            step.run()
+            sweep.endStep(step, number: sweep.stepNumber)
+            return step.removals.batches.flatMap(\.entry.payload)
         }
         bench.applying.time = 9_000
         let pending = try search()
@@ -113,9 +113,9 @@ struct ForeignRowTests {
     }
 
     @Test func `a census that a split interrupts starts the shard again`() throws {
-        let begun = try TypeCensus().afterRound(over: [pinned], budget: TypeCensus.Budget(rows: 2))
+        let begun = try TypeCensus().afterStep(over: [pinned], budget: TypeCensus.Budget(rows: 2))
         try split()
-        #expect(try begun.afterRound(over: [pinned]).counts?.keys == [.string: 2, .hash: 1])
+        #expect(try begun.afterStep(over: [pinned]).counts?.keys == [.string: 2, .hash: 1])
     }
 
     @Test func `eviction measures a half anew`() throws {

@@ -28,7 +28,7 @@ private func members(_ count: Int) -> [String] { (0..<count).map { "member\($0)"
     private func orphans() throws -> [UInt8] {
         var (collector, entry) = (Collector(), EntryBuilder())
         let shard = try #require(bench.applier[ShardID(0)]).pin()
-        for orphan in try collector.round(shard) { entry.append(orphan, shard: ShardID(0), epoch: bench.epoch) }
+        for orphan in try collector.step(shard) { entry.append(orphan, shard: ShardID(0), epoch: bench.epoch) }
         return entry.take()
     }
 

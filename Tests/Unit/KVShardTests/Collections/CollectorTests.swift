@@ -15,7 +15,7 @@ struct CollectorTests {
     init() throws {
         bench = ApplyBench([store])
         try addHashes(0..<300)
-        try #require(try round().isEmpty && isClean)
+        try #require(try step().isEmpty && isClean)
     }
 
     private var shard: ShardStateMachine<MemoryRowStore> { bench.applier.shards[0] }
@@ -35,9 +35,9 @@ struct CollectorTests {
         }
     }
 
-    private mutating func round() throws -> [Collector.Orphan] {
+    private mutating func step() throws -> [Collector.Orphan] {
         collector.note(shard.takeChangedKeys(), through: shard.mark)
-        return try collector.round(shard.pin())
+        return try collector.step(shard.pin())
     }
 
     private func remove(_ orphans: [Collector.Orphan]) throws {
@@ -49,16 +49,16 @@ struct CollectorTests {
     @Test mutating func `only the keys that were written are looked up`() throws {
         try put(["h7", "h200"] + (0..<20).map { "other\($0)" })
         store.change { $0.reads = 0 }
-        let (orphans, reads) = (try round(), store.state.withLock { $0.reads })
+        let (orphans, reads) = (try step(), store.state.withLock { $0.reads })
         #expect(orphans.count == 2 && reads == 2)
     }
 
     @Test mutating func `an orphan is found again until it is removed`() throws {
         try put(["h7"])
-        let (first, second) = (try round(), try round())
+        let (first, second) = (try step(), try step())
         #expect(first.count == 1 && second.count == 1 && !isClean)
         try remove(second)
-        let third = try round()
+        let third = try step()
         #expect(third.isEmpty && isClean)
     }
 
@@ -66,7 +66,7 @@ struct CollectorTests {
     mutating func `a change is not lost in a record that overflows`(keyBytes: Int, count: Int) throws {
         for part in 0..<2 { try put((0..<count / 2).map { "\(part)\($0)" + String(repeating: "x", count: keyBytes) }) }
         try put([String(repeating: "x", count: 60_000), "h7"])
-        let orphans = try round()
+        let orphans = try step()
         #expect(orphans.count == 1)
     }
 
@@ -82,7 +82,7 @@ struct CollectorTests {
                 try addHashes([other])
             }
             var thorough = Collector()
-            let (found, expected) = (try round(), try thorough.round(shard.pin()))
+            let (found, expected) = (try step(), try thorough.step(shard.pin()))
             #expect(found.map(\.head) == expected.map(\.head))
             if random.next() % 3 > 0 { try remove(found) }
         }

@@ -40,7 +40,7 @@ import Testing
     @discardableResult
     private func collect(with collector: inout Collector) throws -> [Collector.Orphan] {
         var entry = EntryBuilder()
-        let orphans = try collector.round(bench.pinned())
+        let orphans = try collector.step(bench.pinned())
         for orphan in orphans { entry.append(orphan, shard: ShardID(0), epoch: bench.epoch) }
         if !orphans.isEmpty { try bench.apply(entry.take()) }
         return orphans
@@ -72,20 +72,20 @@ import Testing
         #expect(pageRowCount == 0)
     }
 
-    @Test func `a round stops after sixteen ranges, and reports its backlog`() throws {
+    @Test func `a step stops after sixteen ranges, and reports its backlog`() throws {
         // A real tablet opens cursors much faster than `MemoryRowStore` does with this many rows.
         let cache = try EvictionBench()
         for _ in 0..<18 { try write(cache.applying) { $0.put("k", String(repeating: "x", count: 16 * 1_025)) } }
         var collector = Collector()
-        #expect(try collector.round(cache.applying.pinned()).count == 16 && collector.hasBacklog)
-        #expect(try collector.round(cache.applying.pinned()).count == 1 && !collector.hasBacklog)
+        #expect(try collector.step(cache.applying.pinned()).count == 16 && collector.hasBacklog)
+        #expect(try collector.step(cache.applying.pinned()).count == 1 && !collector.hasBacklog)
     }
 
     @Test func `a shard is clean only after a whole pass without orphans, and until it changes`() throws {
         var collector = Collector()
         for _ in 0..<2 { try put("k", pages: 200) }
         // The leader's proposal may be lost, so the same orphan must be found again.
-        #expect(try collector.round(bench.pinned()).count == 1 && !collector.isClean(at: store.mark))
+        #expect(try collector.step(bench.pinned()).count == 1 && !collector.isClean(at: store.mark))
         #expect(try collect(with: &collector).count == 1)
         #expect(try collect(with: &collector).isEmpty && collector.isClean(at: store.mark))
         try bench.run { $0.delete("k") }
@@ -96,11 +96,11 @@ import Testing
         try put("long", pages: 1_000)
         try upload(bytes: 4_000, to: bench)
         let budget = TypeCensus.Budget(bytes: 30_000)
-        let counts = try #require(try TypeCensus().afterRound(over: [bench.pinned()], budget: budget).counts)
+        let counts = try #require(try TypeCensus().afterStep(over: [bench.pinned()], budget: budget).counts)
         #expect(counts.keys == [.string: 1] && counts.orphanedBytes == 0)
         #expect((20_000..<20_600).contains(counts.bytes[.string] ?? 0))
         try bench.run { $0.delete("long") }
-        let after = try #require(try TypeCensus().afterRound(over: [bench.pinned()], budget: budget).counts)
+        let after = try #require(try TypeCensus().afterStep(over: [bench.pinned()], budget: budget).counts)
         #expect(after.keys.isEmpty && after.orphanedBytes >= 16_000)
     }
 
@@ -132,7 +132,7 @@ import Testing
             Array("k".utf8).withUnsafeBytes { key in reference.withUnsafeBytes { batch.put(key, $0, tag: 0) } }
         }
         cache.workMax = 1
-        cache.round()
+        cache.step()
         #expect((20_000..<20_050).contains(cache.sizes[scope]?.bytes ?? 0))
         (cache.workMax, cache.rules[scope]) = (8_192, EvictionRule(.allKeysLRU, bytesMax: 10_000))
         #expect(try cache.settle() && cache.keys().isEmpty)

@@ -16,10 +16,10 @@ import Testing
     /// Writes 1,000 keys in ten steps; later keys expire sooner.
     private func fill(_ policy: EvictionPolicy) throws {
         bench.rules[.general] = EvictionRule(policy, bytesMax: 0)
-        bench.round()
+        bench.step()
         for step in 0..<10 {
             try bench.put(keys(100 * step..<100 * step + 100), .after(milliseconds: UInt64(900_000 - 1_000 * step)))
-            bench.round()
+            bench.step()
         }
     }
 
@@ -31,7 +31,7 @@ import Testing
     }
 
     private func read(_ keys: [String]) throws {
-        bench.round()
+        bench.step()
         for key in keys { _ = try bench.applying.get(key) }
     }
 
@@ -82,7 +82,7 @@ import Testing
         try fill(.allKeysLRU)
         _ = try shrink(toShare: 1.1)
         try bench.put(["huge"], bytes: 200_000)
-        let chosen = bench.round()
+        let chosen = bench.step()
         try bench.put(["huge"], bytes: 200_001)
         try bench.apply(chosen)
         #expect(try bench.keys() == Set(keys(0..<1_000)))
@@ -113,7 +113,7 @@ import Testing
     @Test func `a key that was written after it was chosen stays`() throws {
         try bench.put(["a", "b"], .after(milliseconds: 9_000))
         bench.rules[.general] = EvictionRule(.volatileLRU, bytesMax: 1)
-        let chosen = bench.round()
+        let chosen = bench.step()
         try bench.applying.run { $0.expire("a", .none) }
         bench.applying.applier.demand = .changes
         try bench.apply(chosen)

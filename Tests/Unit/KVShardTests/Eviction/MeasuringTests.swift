@@ -49,7 +49,7 @@ import Testing
         for step in 1...120 {
             try change(bench, &chance)
             if chance.next() % 15 == 0 { bench.changeLeader() }
-            if chance.next() % 2 == 0 { bench.round() }
+            if chance.next() % 2 == 0 { bench.step() }
             guard step % 10 == 0 else { continue }
             try #require(try bench.settle())
             let exact = try bench.storedBytes(in: Self.cache)

@@ -18,12 +18,12 @@ struct ExpirySweepTests {
         shards = [ShardStateMachine(shard: ShardID(0), store: try SweepBench(store).tablet, epoch: Epoch(1)).seed]
     }
 
-    /// Runs all rounds that the sweep requests, and returns the number of bytes that it proposes.
+    /// Runs all steps that the sweep requests, and returns the number of bytes that it proposes.
     private func drive(_ sweep: inout ExpirySweep) -> Int {
         var bytes = 0
-        while sweep.wantsRound, var round = sweep.beginRound(over: shards) {
-            round.run()
-            sweep.endRound(round, number: sweep.roundNumber)
+        while sweep.wantsStep, var step = sweep.beginStep(over: shards) {
+            step.run()
+            sweep.endStep(step, number: sweep.stepNumber)
         }
         while let payload = sweep.nextPayload {
             bytes += payload.count

@@ -511,7 +511,7 @@ private final class ExecutorHarness {
         while let part = parted.nextPart(applied: harness.bench.index) {
             try harness.bench.apply(part)
             parted.partProposed()
-            if orphans.isEmpty { orphans = try collector.round(harness.bench.applier.shards[0].pin()) }
+            if orphans.isEmpty { orphans = try collector.step(harness.bench.applier.shards[0].pin()) }
         }
         func pageCount() -> Int {
             harness.stores[0].rows.keys.compactMap { $0.withUnsafeBytes(PageKey.init(rowKey:)) }.count

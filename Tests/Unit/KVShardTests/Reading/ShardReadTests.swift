@@ -4,7 +4,7 @@ import KVShard
 import KVStorage
 import Testing
 
-/// Three shards with keys assigned round-robin, and internal rows that scans must hide.
+/// Three shards with keys assigned step-robin, and internal rows that scans must hide.
 private func benchWithKeys(_ keys: [String]) throws -> (ApplyBench<MemoryRowStore>, [PinnedShard<MemoryRowStore>]) {
     let stores = (0..<3).map { _ in MemoryRowStore() }
     for store in stores {
@@ -181,10 +181,10 @@ private let keys = (0..<20).map { "k" + String($0 + 10) } + ["a", "mortal1", "mo
         $0.put("never", "v")
     }
     var sweep = try SweepBench(store)
-    let rounds = try (0..<20).map { _ in try sweep.round(at: 100_000, workMax: 1) }
-    #expect(rounds.map(\.keys).filter { !$0.isEmpty } == [["100000"], ["98000"], ["2000"]])
-    #expect(rounds.last?.isComplete == true)
-    #expect(try sweep.round(at: 100_001).keys == ["100001"])
+    let steps = try (0..<20).map { _ in try sweep.step(at: 100_000, workMax: 1) }
+    #expect(steps.map(\.keys).filter { !$0.isEmpty } == [["100000"], ["98000"], ["2000"]])
+    #expect(steps.last?.isComplete == true)
+    #expect(try sweep.step(at: 100_001).keys == ["100001"])
 }
 
 @Test func `a sweeper's piece is bounded by the bytes of the keys it finds`() throws {
@@ -193,7 +193,7 @@ private let keys = (0..<20).map { "k" + String($0 + 10) } + ["a", "mortal1", "mo
     let long = String(repeating: "x", count: 2000)
     for place in 100..<200 { try bench.run { $0.put("\(place)" + long, "v", .none, .at(milliseconds: 2000)) } }
     var sweep = try SweepBench(store)
-    let (first, second) = (try sweep.round(at: 2000, workMax: 2048), try sweep.round(at: 2000, workMax: 2048))
+    let (first, second) = (try sweep.step(at: 2000, workMax: 2048), try sweep.step(at: 2000, workMax: 2048))
     #expect(first.payload.count <= 128 << 10)
     #expect(!first.isComplete && second.isComplete)
     #expect(Set(first.keys + second.keys).count == 100)

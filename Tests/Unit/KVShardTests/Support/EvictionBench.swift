@@ -34,17 +34,17 @@ final class EvictionBench {
         evictor = Evictor(tablet.options.shared.accesses, shardCount: shardCount)
     }
 
-    /// Lets ten milliseconds pass, and runs one round without applying its evictions.
+    /// Lets ten milliseconds pass, and runs one step without applying its evictions.
     @discardableResult
-    func round() -> Evictor.Outcome {
+    func step() -> Evictor.Outcome {
         nanoseconds += 10_000_000
         tablet.options.shared.accesses.advance(toNanoseconds: nanoseconds)
-        var round = Evictor.EvictionRound(rules, applying.applier.shards.map { $0.pin() }, changes.take())
-        round.workMax = workMax
+        var step = Evictor.EvictionStep(rules, applying.applier.shards.map { $0.pin() }, changes.take())
+        step.workMax = workMax
         for (scope, rule) in rules.measured {
-            round.quotas[scope] = EvictionQuota(own: ScopeSize(), total: ScopeSize(), rule)
+            step.quotas[scope] = EvictionQuota(own: ScopeSize(), total: ScopeSize(), rule)
         }
-        let outcome = evictor.run(round)
+        let outcome = evictor.run(step)
         sizes = Dictionary(uniqueKeysWithValues: outcome.sizes.map { ($0.scope, $0.size) })
         return outcome
     }
@@ -53,11 +53,11 @@ final class EvictionBench {
         for batch in outcome.removals.values.flatMap(\.batches) { try applying.apply(batch.entry.payload) }
     }
 
-    /// Runs rounds until one has nothing to do; returns false if that never happens.
+    /// Runs steps until one has nothing to do; returns false if that never happens.
     @discardableResult
     func settle() throws -> Bool {
         for _ in 0..<5_000 {
-            let outcome = round()
+            let outcome = step()
             if !outcome.hasWorkLeft, outcome.removals.values.allSatisfy({ $0.cost == 0 }) { return true }
             try apply(outcome)
         }

@@ -95,7 +95,7 @@ final class StringBench {
         var collector = Collector()
         for _ in 0..<4 {
             var entry = EntryBuilder()
-            let orphans = try collector.round(shard.pin())
+            let orphans = try collector.step(shard.pin())
             for orphan in orphans { entry.append(orphan, shard: ShardID(0), epoch: warm.epoch) }
             if !orphans.isEmpty { _ = try apply(entry.take()) }
         }

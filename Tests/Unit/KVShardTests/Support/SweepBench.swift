@@ -34,19 +34,19 @@ struct SweepBench {
         var operations: [Operation] = []
     }
 
-    /// Runs the first sweep round, as a newly elected leader would.
+    /// Runs the first sweep step, as a newly elected leader would.
     static func sweep(_ store: MemoryRowStore, at time: UInt64) throws -> Found {
         var bench = try SweepBench(store)
-        return try bench.round(at: time)
+        return try bench.step(at: time)
     }
 
-    mutating func round(at time: UInt64, workMax: Int = 1_000) throws -> Found {
+    mutating func step(at time: UInt64, workMax: Int = 1_000) throws -> Found {
         let first = sweeper ?? Sweeper(tablet, shard: ShardID(0), epoch: Epoch(1), time: time)
-        var round = ExpirySweep.SweepRound(sweepers: [first], time: time)
-        round.run(workMax: workMax)
-        sweeper = round.sweepers[0]
-        let payload = round.removals.batches.flatMap(\.entry.payload)
-        var found = Found(payload: payload, isComplete: round.isComplete)
+        var step = ExpirySweep.SweepStep(sweepers: [first], time: time)
+        step.run(workMax: workMax)
+        sweeper = step.sweepers[0]
+        let payload = step.removals.batches.flatMap(\.entry.payload)
+        var found = Found(payload: payload, isComplete: step.isComplete)
         try payload.withUnsafeBytes { payload in
             var reader = EntryReader(payload)
             while let command = try reader.next() {

@@ -34,16 +34,16 @@ extension GroupReplica {
         }
         // The leader executor would have to wait until the removals are applied, so hold them back like other writes.
         if !executorHoldsWrites { leaderTerm?.proposeRemovals(in: self) }
-        guard expirySweep.wantsRound else { return }
+        guard expirySweep.wantsStep else { return }
         let seeds = shards.seeds.values.filter { TabletRows.expiry.applies(to: $0.mark) }.ordered {
             $0.shard < $1.shard
         }
-        guard let round = expirySweep.beginRound(over: seeds, looksAhead: isDrowsy) else { return }
-        host.sweepers.submit { [weak self, home = host.home, number = expirySweep.roundNumber] in
-            var round = round
-            round.run()
-            home.execute { [weak self, round] in
-                self?.expirySweep.endRound(round, number: number)
+        guard let step = expirySweep.beginStep(over: seeds, looksAhead: isDrowsy) else { return }
+        host.sweepers.submit { [weak self, home = host.home, number = expirySweep.stepNumber] in
+            var step = step
+            step.run()
+            home.execute { [weak self, step] in
+                self?.expirySweep.endStep(step, number: number)
                 self?.continueSweep()
             }
         }
@@ -52,7 +52,7 @@ extension GroupReplica {
     /// Searches the shards for orphaned pages, and counts keys by type; called about once a second.
     ///
     /// To work off a backlog, the node also calls this up to five times a second with `isGoingOn` set. Those calls do
-    /// nothing unless the last round found many orphans.
+    /// nothing unless the last step found many orphans.
     package func collectOrphans(on workers: any WorkerPool, isGoingOn: Bool) {
         if isGoingOn, !orphanSearch.hasBacklog { return }
         // Discard the counts, which would be stale if this replica leads again.
@@ -69,9 +69,9 @@ extension GroupReplica {
         workers.submit { [weak self, home = host.home] in
             var search = before
             for case (let shard, let keys?) in zip(pinned, changes) { search.note(keys, in: shard) }
-            let found = search.round(over: pinned, applied: applied)
-            // After an error, the next round counts the same keys again.
-            if let counted, let census = try? search.census.afterRound(over: counted) { search.census = census }
+            let found = search.step(over: pinned, applied: applied)
+            // After an error, the next step counts the same keys again.
+            if let counted, let census = try? search.census.afterStep(over: counted) { search.census = census }
             home.execute { [weak self, search] in
                 self?.orphanSearch = search
                 for (shard, epoch, orphans) in found { self?.remove(orphans, shard, epoch) }

@@ -45,7 +45,7 @@ package protocol GroupStateMachine: AnyObject {
     /// With `wantsReplies`, `reply` is called with each command's position and outcome once the entry is done.
     /// - Throws: if storage fails or the entry is malformed. The replica then retries, is quarantined or stops.
     func apply(_ entry: Entry, wantsReplies: Bool, reply: (Int, borrowing Reply) -> Void) throws -> ApplyOutcome
-    /// Serves a `get`, `head` or `view` request.
+    /// Serves a `get`, a `head` or an unlogged transaction.
     ///
     /// `now` is the leader's wall clock, or nil for a stale read, which uses the logged time.
     /// - Throws: if stored data cannot be read.

@@ -4,21 +4,21 @@ import KVStorage
 
 /// A leader's search for orphaned collections and long strings, and its position in each shard.
 ///
-/// A worker runs each round on a copy.
+/// A worker runs each step on a copy.
 struct OrphanSearch: Sendable {
     typealias Found = (shard: ShardID, epoch: Epoch, orphans: [Collector.Orphan])
 
     var isRunning = false
-    /// Whether the last round left orphans behind; if so, the next round should follow soon.
+    /// Whether the last step left orphans behind; if so, the next step should follow soon.
     private(set) var hasBacklog = false
     /// Counts keys by type.
     ///
-    /// Each round of the orphan search also counts some keys, in the same worker job.
+    /// Each step of the orphan search also counts some keys, in the same worker job.
     var census = TypeCensus()
-    /// The next round starts at this shard, or at the first one after it.
+    /// The next step starts at this shard, or at the first one after it.
     private var next = ShardID(0)
     private var collectors: [ShardID: Collector] = [:]
-    /// The group's applied index in the last round.
+    /// The group's applied index in the last step.
     private var searchedIndex: LogIndex = 0
     /// Whether no shard had an orphan at `searchedIndex`.
     private var isClean = false
@@ -39,7 +39,7 @@ struct OrphanSearch: Sendable {
     /// Searches as many shards as one budget allows, so that garbage does not wait for its shard's turn.
     ///
     /// - Precondition: the shards are in ascending order.
-    mutating func round(over shards: [PinnedShard<Tablet>], applied: LogIndex) -> [Found] {
+    mutating func step(over shards: [PinnedShard<Tablet>], applied: LogIndex) -> [Found] {
         if searchedIndex != applied { (searchedIndex, censusPasses) = (applied, census.passCount) }
         let first = shards.firstIndex { $0.shard >= next } ?? 0
         var (budget, found) = (Collector.Budget(), [Found]())
@@ -48,7 +48,7 @@ struct OrphanSearch: Sendable {
             var collector = collectors[shard.shard] ?? Collector()
             next = ShardID(shard.shard.rawValue + 1)
             // Client reads report an unreadable shard, so the search just moves on.
-            guard let orphans = try? collector.round(shard, &budget) else { continue }
+            guard let orphans = try? collector.step(shard, &budget) else { continue }
             collectors[shard.shard] = collector
             if !orphans.isEmpty { found.append((shard.shard, shard.mark.epoch, orphans)) }
             if collector.hasBacklog { (hasBacklog, next) = (true, shard.shard) }

@@ -24,7 +24,7 @@ struct UnappliedChanges {
     ///
     /// They may also raise the logged time, but not beyond the leader's time, by which the read judges expiry.
     func spare(_ read: RoutedRequest) -> Bool {
-        let readsOneSlot = read.item.operation.isOfViews || read.item.operation == .transaction
+        let readsOneSlot = read.item.operation.mayBeInUnloggedTransaction || read.item.operation == .transaction
         return readsOneSlot && !read.item.hasWaitedForTime && !shards.contains(read.shard)
             && !slots.contains(read.item.slot)
     }

@@ -10,9 +10,9 @@ package import KVStorage
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class GroupEviction: @unchecked Sendable {
-    /// A round starts once `1 / roundsPerLimit` of the smallest limit has been written, or `rowsPerRound` rows.
-    private static let roundsPerLimit: UInt64 = 256
-    private static let rowsPerRound = 16_384
+    /// A step starts once `1 / stepsPerLimit` of the smallest limit has been written, or `rowsPerStep` rows.
+    private static let stepsPerLimit: UInt64 = 256
+    private static let rowsPerStep = 16_384
     /// If more row changes than this wait for the worker, they are dropped and the group is measured from scratch.
     private static let pendingRowsMax = 1 << 20
     /// The limit on the bytes of eviction commands that are queued, or logged but not yet applied.
@@ -27,7 +27,7 @@ package final class GroupEviction: @unchecked Sendable {
     private let changes = SizeChangeLog()
     private var evictor: Evictor
     private var rules = EvictionRules()
-    private var bytesPerRound = 0
+    private var bytesPerStep = 0
     private var quotas: [EvictionScope: EvictionQuota] = [:]
     /// The shards that were counted as this group's when `quotas` was computed.
     ///
@@ -38,8 +38,8 @@ package final class GroupEviction: @unchecked Sendable {
     private var confirmedUntil: UInt64 = 0
     private var queues: [EvictionScope: RemovalQueue] = [:]
     private var isRunning = false
-    private var isRoundDue = false
-    /// The sizes of this group's shards under the present rules, as of the last round.
+    private var isStepDue = false
+    /// The sizes of this group's shards under the present rules, as of the last step.
     package private(set) var sizes: [ShardSize] = []
 
     fileprivate init(_ group: GroupReplica, _ shards: ShardGroupMachine, _ accesses: AccessTable, shardCount: Int) {
@@ -57,9 +57,9 @@ package final class GroupEviction: @unchecked Sendable {
             // Add databases to the tracked set, but remove none. The evictor still has samples of the old databases,
             // and the next rules might need those samples.
             changes.databases.formUnion(rules.measuredDatabases)
-            bytesPerRound = Int(max(1, min((rules.smallestLimit ?? .max) / Self.roundsPerLimit, 64 << 20)))
+            bytesPerStep = Int(max(1, min((rules.smallestLimit ?? .max) / Self.stepsPerLimit, 64 << 20)))
         }
-        isRoundDue = true
+        isStepDue = true
         advance()
     }
 
@@ -71,12 +71,12 @@ package final class GroupEviction: @unchecked Sendable {
             let own = reported.filter { $0.scope == scope }.reduce(ScopeSize()) { $0 + $1.size }
             let quota = EvictionQuota(own: own, total: totals[scope] ?? own, rule)
             quotas[scope] = quota
-            if quota.excessBytes(own: own, rule) > 0 { isRoundDue = true }
+            if quota.excessBytes(own: own, rule) > 0 { isStepDue = true }
         }
         advance()
     }
 
-    /// Proposes the chosen evictions, and starts the next round if one is due.
+    /// Proposes the chosen evictions, and starts the next step if one is due.
     func advance() {
         assert(group.host.home.isCurrentOrIdle)
         guard isCurrent else { return group.eviction === self ? group.endEviction() : () }
@@ -91,8 +91,8 @@ package final class GroupEviction: @unchecked Sendable {
             evictor = Evictor(accesses, shardCount: shardCount, plantedBugs: group.settings.plantedBugs)
         }
         let hasRoom = queues.values.reduce(0) { $0 + $1.cost } < Self.windowBytes
-        let isDue = hasRoom && (isRoundDue || changes.pending.bytes >= bytesPerRound)
-        if !isRunning, isDue || changes.pending.count >= Self.rowsPerRound { beginRound(mayEvict: hasRoom) }
+        let isDue = hasRoom && (isStepDue || changes.pending.bytes >= bytesPerStep)
+        if !isRunning, isDue || changes.pending.count >= Self.rowsPerStep { beginStep(mayEvict: hasRoom) }
     }
 
     private var isConfirmed: Bool { group.host.clock.monotonicNanoseconds < confirmedUntil }
@@ -109,27 +109,27 @@ package final class GroupEviction: @unchecked Sendable {
         }
     }
 
-    private func beginRound(mayEvict: Bool) {
-        (isRunning, isRoundDue) = (true, isRoundDue && !mayEvict)
+    private func beginStep(mayEvict: Bool) {
+        (isRunning, isStepDue) = (true, isStepDue && !mayEvict)
         let served = shards.pin().filter { shards.serves($0.shard, $0.mark.epoch) }
-        var round = Evictor.EvictionRound(rules, served, changes.take())
-        // In this round, the evictor forgets the databases that the rules no longer measure, so stop tracking their
+        var step = Evictor.EvictionStep(rules, served, changes.take())
+        // In this step, the evictor forgets the databases that the rules no longer measure, so stop tracking their
         // changes.
         changes.databases = rules.measuredDatabases
-        if mayEvict, isConfirmed, reportedShards.isSuperset(of: served.map(\.shard)) { round.quotas = quotas }
-        round.evictingBytes = queues.mapValues(\.freedBytes)
-        group.host.sweepers.submit { [weak group, weak self, home = group.host.home, evictor, round] in
-            let outcome = evictor.run(round)
-            home.execute { [weak group, weak self, rules = round.rules] in
+        if mayEvict, isConfirmed, reportedShards.isSuperset(of: served.map(\.shard)) { step.quotas = quotas }
+        step.evictingBytes = queues.mapValues(\.freedBytes)
+        group.host.sweepers.submit { [weak group, weak self, home = group.host.home, evictor, step] in
+            let outcome = evictor.run(step)
+            home.execute { [weak group, weak self, rules = step.rules] in
                 guard let group else { return }
-                withExtendedLifetime(group) { self?.endRound(outcome, under: rules) }
+                withExtendedLifetime(group) { self?.endStep(outcome, under: rules) }
             }
         }
     }
 
-    private func endRound(_ outcome: Evictor.Outcome, under used: EvictionRules) {
+    private func endStep(_ outcome: Evictor.Outcome, under used: EvictionRules) {
         isRunning = false
-        if outcome.hasWorkLeft { isRoundDue = true }
+        if outcome.hasWorkLeft { isStepDue = true }
         if used == rules {
             sizes = outcome.sizes
             for (scope, removals) in outcome.removals where removals.cost > 0 {

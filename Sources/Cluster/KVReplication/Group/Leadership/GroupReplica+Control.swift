@@ -73,8 +73,11 @@ extension GroupReplica {
     }
 
     /// Proposes a no-op change that confirms the current configuration, unless an earlier change is pending.
-    package func seal(viewIndex: LogIndex) {
+    package func seal(controllerIndex: LogIndex) {
         assert(host.home.isCurrentOrIdle)
-        change([.init(.update, replica)], .init(newcomers: [:], stamp: .init(viewIndex: viewIndex, isSeal: true)))
+        change(
+            [.init(.update, replica)],
+            .init(newcomers: [:], stamp: .init(controllerIndex: controllerIndex, isSeal: true))
+        )
     }
 }

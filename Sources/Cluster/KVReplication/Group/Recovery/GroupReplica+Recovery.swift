@@ -9,8 +9,8 @@ extension GroupReplica {
 
     /// Whether the group may have been recovered without this replica; if so, the replica must not serve requests.
     package var mayBeReplaced: Bool {
-        guard host.viewLease.isRequired, id != .controller else { return false }
-        return !host.viewLease.permits(
+        guard host.controllerLease.isRequired, id != .controller else { return false }
+        return !host.controllerLease.permits(
             now: host.clock.monotonicNanoseconds,
             isGroupComplete: core.hearsLeader && shortfalls?.contains(where: \.isSilent) == false
                 && host.includesPossibleSurvivors(self)
@@ -25,7 +25,7 @@ extension GroupReplica {
         )
     }
 
-    /// Fails the requests that timed out while waiting for the `ViewLease` to be renewed.
+    /// Fails the requests that timed out while waiting for the `ControllerLease` to be renewed.
     func expireHeldRequests(at now: UInt64) {
         leaderTerm?.proposals.expire(at: now, with: mayBeReplacedError)
         loggedWrites.expire(at: now)
@@ -109,7 +109,7 @@ extension GroupReplica {
     ///
     /// - Parameters:
     ///   - node: This replica's node.
-    ///   - viewIndex: An index in group 0's log. If set, only a leader that has applied this index may change the
+    ///   - controllerIndex: An index in group 0's log. If set, only a leader that has applied this index may change the
     ///     membership again.
     ///   - term: If set, the term jumps to this value, past all terms of the lost replicas (see `RecoveryTerms`).
     ///     Storing the jump needs feature level 3.
@@ -117,7 +117,7 @@ extension GroupReplica {
     ///   - completion: Called on the home scheduler once the change is durable.
     package func standAlone(
         on node: NodeID,
-        viewIndex: LogIndex? = nil,
+        controllerIndex: LogIndex? = nil,
         term: Term?,
         end: LogIndex? = nil,
         completion: @escaping @Sendable ((any Error)?) -> Void
@@ -125,7 +125,7 @@ extension GroupReplica {
         assert(host.home.isCurrentOrIdle)
         let alone = GroupMembership(configuration: Configuration(), nodes: [:]).changed(
             to: Configuration(voters: [replica]),
-            .init(newcomers: [replica: node], stamp: viewIndex.map { .init(viewIndex: $0) })
+            .init(newcomers: [replica: node], stamp: controllerIndex.map { .init(controllerIndex: $0) })
         )
         let end = end ?? lastIndex
         store.change { state in

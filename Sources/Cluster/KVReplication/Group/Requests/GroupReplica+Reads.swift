@@ -95,7 +95,7 @@ extension GroupReplica {
         let now = request.item.hasWaitedForTime ? nil : now
         var bytes = 0
         guard request.item.operation != .across else {
-            return ViewRead.serve(request, origin: origin, now: now, in: self)
+            return GroupReadServer.serve(request, origin: origin, now: now, in: self)
         }
         let (shift, position) = (momentShift, readPosition)
         do {

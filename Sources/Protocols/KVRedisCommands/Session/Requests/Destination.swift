@@ -184,13 +184,13 @@ struct Destination: SessionPart {
 
     /// Combines the batch's requests from index `first` on into one transaction.
     ///
-    /// If `mayBeView` is true, a read-only transaction may bypass the log. `reusing` is the command's reply slot, if it
+    /// If `mayBeUnlogged` is true, a read-only transaction may bypass the log. `reusing` is the command's reply slot, if it
     /// has taken one in an earlier turn.
     func submitCapture(
         _ capture: Capture,
         from first: Int,
         in stamp: SessionStamp?,
-        mayBeView: Bool,
+        mayBeUnlogged: Bool,
         reusing reserved: UInt64? = nil
     ) throws(RESPError) {
         let count = batch.items.count - first
@@ -232,13 +232,13 @@ struct Destination: SessionPart {
         let route = batch.atomicRoute(from: first, in: service.shardLayout)
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.capture = capture
-        let isView = route == .transaction && mayBeView && capture.changesNothing
-        let access: PendingReply.Access = isView ? .read : .write
+        let isUnloggedTransaction = route == .transaction && mayBeUnlogged && capture.changesNothing
+        let access: PendingReply.Access = isUnloggedTransaction ? .read : .write
         if let reserved { session.pipeline.reuse(reserved, as: .transaction, access, requestCount: 1, detail) }
         let tag = reserved.map { $0 << 20 } ?? expect(.transaction, access, detail)
         if route == .transaction || stamp != nil {
             // Joining cannot fail, because all keys are in one slot.
-            _ = batch.joinAsTransaction(from: first, flags: isView ? .allOrNothing : [], tag: tag)
+            _ = batch.joinAsTransaction(from: first, flags: isUnloggedTransaction ? .allOrNothing : [], tag: tag)
             if let stamp { batch.putLastInSession(stamp, flags: route == .tried ? .triedFirst : []) }
         } else {
             let isCoordinated = capture.spansGroups || (!hasOneSlot && spansGroups(from: first))
@@ -298,7 +298,7 @@ struct Destination: SessionPart {
             return try submitLong(whole, from: first, argumentBytes: bytes)
         }
         if (0..<arguments.count).contains(where: { session.uploads.length(ofReference: arguments[$0]) != nil }) {
-            return try submitCapture(whole, from: first, in: nil, mayBeView: false)
+            return try submitCapture(whole, from: first, in: nil, mayBeUnlogged: false)
         }
         batch.removeItems(from: first)
         add()
@@ -315,6 +315,6 @@ struct Destination: SessionPart {
             batch.removeItems(from: first)
             throw .overAtomicBytes("the command", shared.settings.argumentBytesMax)
         }
-        try submitCapture(whole, from: first, in: nil, mayBeView: false, reusing: reserved)
+        try submitCapture(whole, from: first, in: nil, mayBeUnlogged: false, reusing: reserved)
     }
 }

@@ -46,8 +46,8 @@ struct LimitFocus {
         case .entryRowBytes, .transactionReplyBytes, .homeTransactionBytes, .homeTransactionReplyBytes,
             .entryTransactions:
             (keyKind, favourite) = (.string, .transaction)
-        case .viewPartBytes, .homeViewBytes, .stepKeys: (keyKind, favourite) = (.string, .command)
-        case .linkReplyBytes, .directReplyBytes, .directViewKeys, .homeViewKeys:
+        case .groupReadPartBytes, .homeGroupReadBytes, .stepKeys: (keyKind, favourite) = (.string, .command)
+        case .linkReplyBytes, .directReplyBytes, .directViewKeys, .homeGroupReadKeys:
             (keyKind, favourite) = (.string, .reads)
         case .workingBytes: (needsGroups, keyKind) = (true, .string)
         default: break

@@ -65,10 +65,11 @@ extension Limit {
         case .uncommittedBytes: 100...5_000
         case .coordinatorBytes, .lockWaiterBytes: 10...500
         case .waitingReads, .forwardedRequests: 4...20
-        case .viewPartBytes, .homeViewBytes, .homeTransactionReplyBytes, .homeFetchBytes: 10...1_000
+        case .groupReadPartBytes, .homeGroupReadBytes, .homeTransactionReplyBytes, .homeFetchBytes: 10...1_000
         case .executorRoundBytes, .continuedTrialBytes, .coordinatorRoundBytes, .forwardedMessageBytes: 10...1_000
         case .directReplyBytes, .homeRowBytes, .homeTransactionBytes: 10...1_000
-        case .coordinatorRoundJobs, .coordinatorRoundSlots, .entryTransactions, .homeViewKeys, .directViewKeys: 1...2
+        case .coordinatorRoundJobs, .coordinatorRoundSlots, .entryTransactions, .homeGroupReadKeys, .directViewKeys:
+            1...2
         case .wholeForwardedReplyBytes, .linkReplyBytes: 2_000...8_000
         case .answerLeaseMilliseconds: 600...1_500
         case .answerShareBytes: 1_000...8_000

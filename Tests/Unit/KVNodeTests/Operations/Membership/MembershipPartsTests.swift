@@ -14,8 +14,8 @@ struct MembershipPartsTests {
         #expect(GroupMembership.Context(newcomers: [:], stamp: nil).encoded == [0])
         let sealed = plain.changed(to: configuration, try .init(decoding: [0, 1, 9, 1]))
         #expect(sealed.encoded == plain.encoded + [1, 9, 1])
-        #expect(try GroupMembership(decoding: sealed.encoded).stamp == .init(viewIndex: 9, isSeal: true))
-        #expect(sealed.changed(to: configuration, try .init(decoding: [])).stamp == .init(viewIndex: 9))
+        #expect(try GroupMembership(decoding: sealed.encoded).stamp == .init(controllerIndex: 9, isSeal: true))
+        #expect(sealed.changed(to: configuration, try .init(decoding: [])).stamp == .init(controllerIndex: 9))
     }
 
     @Test(arguments: [[0, 2, 9, 1], [0, 1, 9], [0, 1, 9, 2], [0, 1, 9, 1, 0]] as [[UInt8]])
@@ -47,12 +47,12 @@ struct MembershipPartsTests {
 
     @Test func `an introduction names a demoted voter until the demotion is confirmed`() throws {
         let demoting = try ControllerState.fiveNodes().applying([.voteChanged(NodeID(2), isVoter: false)])
-        let introduction = Introduction(demoting, viewIndex: 7)
+        let introduction = Introduction(demoting, controllerIndex: 7)
         #expect(introduction.members[NodeID(2)] == .init(incarnation: Incarnation(2), address: "n2:1"))
         #expect(try Introduction(decoding: introduction.encoded) == introduction)
         let done = demoting.applying([
             .replicasConfirmed(ready: [.init(.controller, ReplicaID(2))], gone: [], reversals: 1)
         ])
-        #expect(Introduction(done, viewIndex: 8).members.keys.map(\.rawValue).sorted() == [1, 3, 4, 5])
+        #expect(Introduction(done, controllerIndex: 8).members.keys.map(\.rawValue).sorted() == [1, 3, 4, 5])
     }
 }

@@ -69,15 +69,15 @@ struct SealModelTests {
             else { return }
             let all = Set(configuration.replicas)
             switch reconciler.step(.init(leader: ReplicaID(0), caughtUp: all, fit: all), successor: { _ in nil }) {
-            case .addLearner(let id, _): try commit([.init(.addLearner, id)], .init(viewIndex: view))
-            case .change(let items): try commit(items, .init(viewIndex: view))
+            case .addLearner(let id, _): try commit([.init(.addLearner, id)], .init(controllerIndex: view))
+            case .change(let items): try commit(items, .init(controllerIndex: view))
             case .handOver, nil:
                 guard let fact = reconciler.fact(fit: []) else { return }
                 let stamp = membership.stamp
-                if omitted == .seal || leaders[leader].seals.proves(fact, of: group, by: stamp, viewIndex: view) {
+                if omitted == .seal || leaders[leader].seals.proves(fact, of: group, by: stamp, controllerIndex: view) {
                     reports.append(fact)
                 } else {
-                    try commit([.init(.update, ReplicaID(1))], .init(viewIndex: view, isSeal: true))
+                    try commit([.init(.update, ReplicaID(1))], .init(controllerIndex: view, isSeal: true))
                 }
             }
         }

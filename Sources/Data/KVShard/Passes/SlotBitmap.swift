@@ -1,7 +1,7 @@
 import KVBase
 
 /// A set of slots that a pass can consult for every command, because it needs no hashing.
-struct SlotSet {
+struct SlotBitmap {
     /// The slots, in the order in which they were inserted.
     private(set) var slots: [Slot] = []
     /// One bit for each slot; empty until the first insertion.

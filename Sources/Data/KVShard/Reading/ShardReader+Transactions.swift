@@ -2,18 +2,18 @@ import KVBase
 import KVCollections
 import KVRequests
 
-// A view is a read-only transaction, possibly with conditions (`Request.isView`). It gets the same reply as a logged
-// transaction, but needs no log entry.
+// An unlogged transaction has only reads and conditions; see `Request.isUnloggedTransaction`. It gets the same reply as
+// a logged one, but needs no log entry.
 
-/// A worker runs a view that has more reads of collections than this.
+/// A worker runs a transaction that has more reads of collections than this.
 private let homeCollectionReadsMax = 16
 
 extension ShardReader {
     /// Checks all conditions, then runs the requests in order.
     ///
     /// The reply's value holds all their replies. With `memoryOnly`, it returns `needsDisk` if a block must be read or
-    /// the view is too large for the home scheduler.
-    func view(
+    /// the transaction is too large for the home scheduler.
+    func transaction(
         _ bytes: UnsafeRawBufferPointer,
         _ clocks: (logged: UInt64, wall: UInt64),
         memoryOnly: Bool,

@@ -2,10 +2,10 @@ import KVBase
 import KVController
 import KVService
 
-// Chooses the voters of group 0. Replacing a voter takes two rounds: a better node is promoted, and then the worst
+// Chooses the voters of group 0. Replacing a voter takes two cycles: a better node is promoted, and then the worst
 // voter is demoted.
 
-extension PlacementRound {
+extension PlacementCycle {
     mutating func chooseControllers() {
         guard let policy = state.placement, let report = situation.observations.groups[.controller] else { return }
         for (node, reason) in failedArrivals(of: .controller) where state.nodes[node]?.replaces == nil {

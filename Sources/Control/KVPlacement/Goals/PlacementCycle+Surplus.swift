@@ -4,7 +4,7 @@ import KVRequests
 // Removes replicas from groups that have too many. All groups are considered together, so that the result is balanced
 // and no data has to move afterwards.
 
-extension PlacementRound {
+extension PlacementCycle {
     mutating func dropSurplus() {
         let surplus = groups.indices.filter { index in
             groups[index].voters.count > situation.replicas && !groups[index].voters.contains { hosts[$0].isStandby }

@@ -3,7 +3,7 @@ import KVBase
 /// Holds back or refuses commands because of CLIENT PAUSE, a busy script, `min-replicas-to-write` or `maxmemory`.
 ///
 /// Above `maxmemory`, it refuses the same commands as Redis does with the policy `noeviction`.
-struct Admission: SessionPart {
+struct CommandGate: SessionPart {
     let session: RedisSession
 
     /// The error for exceeding `maxmemory`.

@@ -47,7 +47,7 @@ protocol ScriptKeys {
 /// verifies this guess, and the script runs again if it was wrong.
 ///
 /// Nothing is sent before the script ends. Commands are evaluated by the same code that replicas use.
-struct KeyView: ScriptKeys {
+struct OptimisticKeys: ScriptKeys {
     struct Row {
         var bytes: [UInt8]
         /// The expiry time in milliseconds since 1970; 0 if the key never expires.
@@ -278,24 +278,24 @@ struct KeyView: ScriptKeys {
     }
 }
 
-extension KeyView.Row {
+extension OptimisticKeys.Row {
     /// The row after a change: `.some(nil)` if the key is removed, and nil if nothing changes.
-    fileprivate static func after(_ change: Decision.Change) -> KeyView.Row?? {
+    fileprivate static func after(_ change: Decision.Change) -> OptimisticKeys.Row?? {
         switch change {
         case .none: return nil
         case .remove: return .some(nil)
         case .set(let first, let second, let expiresAt):
-            return KeyView.Row(bytes: Array(first) + Array(second), expiresAt: expiresAt)
+            return OptimisticKeys.Row(bytes: Array(first) + Array(second), expiresAt: expiresAt)
         case .setNumber(let number, let expiresAt):
-            return KeyView.Row(bytes: Array(String(number).utf8), expiresAt: expiresAt)
+            return OptimisticKeys.Row(bytes: Array(String(number).utf8), expiresAt: expiresAt)
         case .setDecimal(let number, let expiresAt):
-            return KeyView.Row(bytes: Array(number.text.utf8), expiresAt: expiresAt)
+            return OptimisticKeys.Row(bytes: Array(number.text.utf8), expiresAt: expiresAt)
         case .splice(let present, let bytes, let offset, let expiresAt):
             var value = Array(present)
             let end = offset + bytes.count
             if value.count < end { value += Array(repeating: 0, count: end - value.count) }
             value.replaceSubrange(offset..<end, with: bytes)
-            return KeyView.Row(bytes: value, expiresAt: expiresAt)
+            return OptimisticKeys.Row(bytes: value, expiresAt: expiresAt)
         }
     }
 }

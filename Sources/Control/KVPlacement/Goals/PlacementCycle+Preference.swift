@@ -4,7 +4,7 @@ import KVService
 
 // Keeps a voter of each data group in the preferred zones, and the leaders of all groups there.
 
-extension PlacementRound {
+extension PlacementCycle {
     /// How long a preferred node must have been up before it gets leaders, so that a crash loop does not move them.
     private static let steadyNanoseconds: UInt64 = 10_000_000_000
 

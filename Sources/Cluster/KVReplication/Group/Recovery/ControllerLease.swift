@@ -2,7 +2,7 @@
 ///
 /// This makes an isolated node's replicas stop serving before a recovery replaces them. The node renews the lease with
 /// a read barrier on group 0. See docs/design/placement.md.
-package struct ViewLease: Sendable {
+package struct ControllerLease: Sendable {
     /// The duration of the lease, counted from when the node requested the read barrier.
     package static let nanoseconds: UInt64 = 15_000_000_000
     private static let renewalNanoseconds = nanoseconds / 3

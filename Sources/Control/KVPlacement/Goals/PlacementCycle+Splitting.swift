@@ -5,7 +5,7 @@ import KVService
 // Splits shards if they are too large, or if there are too few to balance the nodes. The division of groups then moves
 // the halves into separate groups.
 
-extension PlacementRound {
+extension PlacementCycle {
     private typealias Need = SplitNeeds.Need
 
     static let splittingText = "one of its shards is being split, or cleaned after a split"
@@ -75,7 +75,7 @@ extension PlacementRound {
         guard let split = state.middleSplit(of: need.shard), mayBegin(step, for: .bytes) else { return false }
         if state.featureLevel < FeatureLevel.splits { _ = propose(.levelRaised(UInt32(FeatureLevel.splits))) }
         guard begin(step, .splitPlanned(need.shard, cut: split.cut), .bytes, reason(for: need)) else { return false }
-        // A forecast finishes the split immediately, so that it does not need one round per split.
+        // A forecast finishes the split immediately, so that it does not need one cycle per split.
         return limitsTransfers || propose(.shardSplit(cut: split.cut)) == nil
     }
 

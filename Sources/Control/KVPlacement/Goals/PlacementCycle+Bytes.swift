@@ -3,7 +3,7 @@ import KVService
 
 // Implements the `bytes` placement goal, which moves groups from the fullest nodes to the emptiest.
 
-extension PlacementRound {
+extension PlacementCycle {
     private typealias Move = (group: Int, source: Int, target: Int)
 
     /// How far loads may differ while shard weights are still estimates, as a fraction of a node's target load.

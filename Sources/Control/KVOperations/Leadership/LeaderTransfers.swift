@@ -11,7 +11,7 @@ import Logging
 /// Transfers leadership, on request or before the node stops.
 ///
 /// SENDABLE: touched on the home scheduler only.
-package final class Leadership: @unchecked Sendable {
+package final class LeaderTransfers: @unchecked Sendable {
     /// The time limit for a transfer of leadership.
     private static let handOverNanosecondsMax: UInt64 = 2_000_000_000
 
@@ -201,9 +201,9 @@ package final class Leadership: @unchecked Sendable {
         assert(core.home.isCurrentOrIdle)
         let target = request.target
         let isWanted =
-            request.viewIndex == 0
+            request.controllerIndex == 0
             ? core.controller.state.voterNodes(of: request.group).contains(target)
-            : core.controller.appliedIndex < request.viewIndex || !core.cluster.reachesController
+            : core.controller.appliedIndex < request.controllerIndex || !core.cluster.reachesController
                 || core.groups[request.group]?.mayBeReplaced == true
         guard isWanted, let group = core.groups[request.group], group.isLeader, !group.isTransferring,
             core.cluster.voterNodes(in: group).contains(target), core.cluster.couldLead(target, group),
@@ -227,7 +227,7 @@ package final class Leadership: @unchecked Sendable {
     }
 }
 
-extension Leadership {
+extension LeaderTransfers {
     var handlers: [AdminHandler] {
         [
             AdminHandler(\.members.transferLeadership) { body, _ in

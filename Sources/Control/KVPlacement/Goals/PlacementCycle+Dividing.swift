@@ -2,10 +2,10 @@ import KVBase
 import KVController
 import KVService
 
-// Divides groups that are too large to be balanced. One round adds empty co-located groups, and a later round moves
+// Divides groups that are too large to be balanced. One cycle adds empty co-located groups, and a later cycle moves
 // shards into them.
 
-extension PlacementRound {
+extension PlacementCycle {
     /// The progress of dividing groups that are too large to balance.
     enum Division {
         case done
@@ -33,7 +33,7 @@ extension PlacementRound {
     ///
     /// The number is limited because the group cannot be repaired until these moves are done.
     private static let batchShardsMax = 48
-    /// No further division begins once a round has this many commands, or this many shard moves are planned.
+    /// No further division begins once a cycle has this many commands, or this many shard moves are planned.
     ///
     /// The time to apply a command grows with the number of groups and planned moves, and only a few moves run
     /// concurrently anyway.

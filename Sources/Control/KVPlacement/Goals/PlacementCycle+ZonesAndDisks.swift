@@ -4,7 +4,7 @@ import KVRequests
 // Plans the steps for two goals: `zones` spreads replicas over zones, and `disks` moves replicas off full disks. Both
 // goals may move pinned groups.
 
-extension PlacementRound {
+extension PlacementCycle {
     /// Spreads each group's replicas as evenly as possible over the zones.
     mutating func spreadOverZones() {
         for (index, group) in groups.enumerated() where group.voters.count <= situation.replicas {

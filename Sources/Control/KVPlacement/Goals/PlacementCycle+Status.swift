@@ -3,9 +3,9 @@ import KVBase
 import KVController
 import KVService
 
-// Describes the outcome of a round: the status for operators, and the reasons for alarms.
+// Describes the outcome of a cycle: the status for operators, and the reasons for alarms.
 
-extension PlacementRound {
+extension PlacementCycle {
     /// How long a failure must last before it raises an alarm; elections and restarts are shorter.
     private static let alarmAfterNanoseconds: UInt64 = 10_000_000_000
     private static let stuckAfterNanoseconds: UInt64 = 3_600_000_000_000

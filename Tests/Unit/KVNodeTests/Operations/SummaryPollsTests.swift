@@ -5,47 +5,47 @@ import Testing
 
 @testable import KVOperations
 
-@Suite struct SummaryRoundsTests {
+@Suite struct SummaryPollsTests {
     private let second: UInt64 = 1_000_000_000
     private let peers = [NodeID(2), NodeID(3)]
     private let refused = Result<[UInt8], ServiceError>.failure(ServiceError(.unavailable, "an older version"))
     private let summary = Result<[UInt8], ServiceError>.success(NodeSummary().encoded)
 
-    @Test func `callers share a round, and the next one begins only after a pause`() {
-        var rounds = SummaryRounds()
-        #expect(rounds.begin(among: peers, now: second) == peers)
-        #expect(rounds.begin(among: peers, now: 9 * second) == [])
-        let held = (0..<300).count { _ in rounds.hold {} }
+    @Test func `callers share a poll, and the next one begins only after a pause`() {
+        var polls = SummaryPolls()
+        #expect(polls.begin(among: peers, now: second) == peers)
+        #expect(polls.begin(among: peers, now: 9 * second) == [])
+        let held = (0..<300).count { _ in polls.hold {} }
         #expect(held == 256)
-        #expect(rounds.end(with: peers.map { ($0, refused) }).count == 256)
-        #expect(rounds.begin(among: peers, now: second + second / 4) == [])
-        let isHeld = rounds.hold {}
+        #expect(polls.end(with: peers.map { ($0, refused) }).count == 256)
+        #expect(polls.begin(among: peers, now: second + second / 4) == [])
+        let isHeld = polls.hold {}
         #expect(!isHeld)
-        #expect(rounds.begin(among: peers, now: 2 * second) == peers)
+        #expect(polls.begin(among: peers, now: 2 * second) == peers)
     }
 
-    @Test func `in a cluster of 100, four rounds of 32 reach every peer`() {
-        var (rounds, reached) = (SummaryRounds(), Set<NodeID>())
+    @Test func `in a cluster of 100, four polls of 32 reach every peer`() {
+        var (polls, reached) = (SummaryPolls(), Set<NodeID>())
         let all = (2...100).map { NodeID(UInt64($0)) }
         for number in 1...UInt64(4) {
-            let asked = rounds.begin(among: all, now: number * second)
+            let asked = polls.begin(among: all, now: number * second)
             #expect(asked.count == 32)
-            _ = rounds.end(with: asked.map { ($0, summary) })
+            _ = polls.end(with: asked.map { ($0, summary) })
             reached.formUnion(asked)
         }
         #expect(reached == Set(all))
-        rounds.keep { $0 == all[0] }
-        #expect(Array(rounds.known.keys) == [all[0]])
+        polls.keep { $0 == all[0] }
+        #expect(Array(polls.known.keys) == [all[0]])
     }
 
     @Test func `a peer is silent from a timeout until its next answer, but an older version is not`() {
-        var rounds = SummaryRounds()
+        var polls = SummaryPolls()
         var silence: [Bool?] = []
         let timedOut = Result<[UInt8], ServiceError>.failure(ServiceError(.timeout, "late"))
         for (number, answer) in [timedOut, summary, timedOut, refused].enumerated() {
-            _ = rounds.begin(among: [peers[0]], now: UInt64(number + 1) * second)
-            _ = rounds.end(with: [(peers[0], answer)])
-            silence.append(rounds.known[peers[0]]?.isSilent)
+            _ = polls.begin(among: [peers[0]], now: UInt64(number + 1) * second)
+            _ = polls.end(with: [(peers[0], answer)])
+            silence.append(polls.known[peers[0]]?.isSilent)
         }
         #expect(silence == [true, false, true, false])
     }

@@ -10,7 +10,7 @@ import Synchronization
 /// Answers questions about members, shards and groups from this node's local state, which may be stale.
 ///
 /// SENDABLE: touched on the home scheduler only, except for atomics and locks.
-package final class ClusterView: @unchecked Sendable {
+package final class ClusterDirectory: @unchecked Sendable {
     private let settings: NodeSettings
     private let identity: NodeIdentity
     private let controller: ControllerStateMachine

@@ -4,7 +4,7 @@ import KVService
 // Plans the steps for the `leaders` goal: every node leads about the same number of slots or, once a node has been
 // overloaded, about the same load. A leadership transfer takes only milliseconds, so many can run together.
 
-extension PlacementRound {
+extension PlacementCycle {
     /// How long a requested leadership transfer is assumed to have succeeded, even if no report shows it yet.
     private static let handoverNanoseconds: UInt64 = 1_000_000_000
     /// With fewer groups per node than this, leadership transfers alone often cannot balance the load.
@@ -97,7 +97,7 @@ extension PlacementRound {
         return true
     }
 
-    /// Lets the next round divide groups if they are too few to balance the load; returns whether it will.
+    /// Lets the next cycle divide groups if they are too few to balance the load; returns whether it will.
     private mutating func askForMoreGroups() -> Bool {
         let preferredCount = layout.holders.count { hosts[$0].isPreferred }
         let wanted = (preferredCount > 0 ? preferredCount : layout.holders.count) * Self.groupsPerNodeMin

@@ -8,7 +8,7 @@ import KVService
 //     old site: voter voter voter     voter voter voter     standby voter voter     standby
 //     new site: standby            ─▶ voter              ─▶ voter                ─▶ voter voter voter
 
-extension PlacementRound {
+extension PlacementCycle {
     mutating func emptyStandbyOfVoters() {
         guard !state.zoneRoles.standby.isEmpty else { return }
         let mainNodes = state.joinedVoters

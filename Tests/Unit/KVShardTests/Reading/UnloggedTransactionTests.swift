@@ -7,7 +7,7 @@ extension ApplyBench {
     /// Runs a read-only transaction as the leader would.
     ///
     /// The answer is nil if the read must wait for the disk, or for the time to be logged.
-    fileprivate func view(
+    fileprivate func unlogged(
         wallTime: UInt64? = nil,
         memoryOnly: Bool = false,
         by reader: ShardReader<Store>? = nil,
@@ -31,8 +31,8 @@ extension ApplyBench {
     }
 }
 
-@Suite struct ShardViewTests {
-    @Test func `a view answers what the same transaction answers in the log`() throws {
+@Suite struct UnloggedTransactionTests {
+    @Test func `an unlogged transaction answers what the same transaction answers in the log`() throws {
         var randomness = SystemRandomNumberGenerator()
         let bench = ApplyBench([MemoryRowStore()])
         try bench.run { batch in
@@ -59,7 +59,7 @@ extension ApplyBench {
                 }
             }
             var logged = try #require(try bench.run { $0.transaction(.allOrNothing, fill) }.first)
-            let (viewed, _) = try bench.view(fill)
+            let (viewed, _) = try bench.unlogged(fill)
             // A logged transaction reports the shard's revision as its version, but an unlogged read-only one reports
             // 0.
             if logged.reply.outcome == .done { logged.reply.version = 0 }
@@ -67,7 +67,7 @@ extension ApplyBench {
         }
     }
 
-    @Test func `a view that is long or needs the disk reads a snapshot on a worker`() throws {
+    @Test func `an unlogged transaction that is long or needs the disk reads a snapshot on a worker`() throws {
         let store = MemoryRowStore()
         let bench = ApplyBench([store])
         let long = String(repeating: "x", count: 40_000)
@@ -76,30 +76,30 @@ extension ApplyBench {
             batch.get("{k}a")
             batch.get("{k}b")
         }
-        #expect(try bench.view(memoryOnly: true, both).1 == .needsDisk)
-        #expect(try bench.view(memoryOnly: true) { $0.get("{k}a") }.1 == .answered)
+        #expect(try bench.unlogged(memoryOnly: true, both).1 == .needsDisk)
+        #expect(try bench.unlogged(memoryOnly: true) { $0.get("{k}a") }.1 == .answered)
         store.change { $0.coldKeys = [TabletRows.key("{k}a")] }
-        #expect(try bench.view(memoryOnly: true) { $0.get("{k}a") }.1 == .needsDisk)
+        #expect(try bench.unlogged(memoryOnly: true) { $0.get("{k}a") }.1 == .needsDisk)
         let reader = try #require(bench.applier[ShardID(0)]).readerOfNow
         try bench.run { batch in for name in ["{k}a", "{k}b"] { batch.put(name, "new") } }
         let values = { (answer: Answer?) in answer?.parts.map { $0.reply.value?.count } }
-        #expect(try values(bench.view(by: reader, both).0) == [40_000, 40_000])
-        #expect(try values(bench.view(both).0) == [3, 3])
+        #expect(try values(bench.unlogged(by: reader, both).0) == [40_000, 40_000])
+        #expect(try values(bench.unlogged(both).0) == [3, 3])
     }
 
     @Test func `a key that only the clock calls expired has its time logged first`() throws {
         let bench = ApplyBench([MemoryRowStore()])
         try bench.run { $0.put("{k}a", "1", .none, .at(milliseconds: 5_000)) }
-        #expect(try bench.view(wallTime: 5_000) { $0.get("{k}a") }.1 == .needsTime)
-        #expect(try bench.view(wallTime: 5_000) { $0.check("{k}a", .present) }.1 == .needsTime)
-        #expect(try bench.view(wallTime: 4_999) { $0.get("{k}a") }.1 == .answered)
+        #expect(try bench.unlogged(wallTime: 5_000) { $0.get("{k}a") }.1 == .needsTime)
+        #expect(try bench.unlogged(wallTime: 5_000) { $0.check("{k}a", .present) }.1 == .needsTime)
+        #expect(try bench.unlogged(wallTime: 4_999) { $0.get("{k}a") }.1 == .answered)
     }
 
     @Test func `answers that are too long together are refused`() throws {
         let bench = ApplyBench([MemoryRowStore()])
         let value = String(repeating: "x", count: SessionLimits.transactionReplyBytesMax / 4)
         try bench.run { $0.put("{k}a", value) }
-        let answer = try bench.view { batch in for _ in 0..<5 { batch.get("{k}a") } }.0
+        let answer = try bench.unlogged { batch in for _ in 0..<5 { batch.get("{k}a") } }.0
         #expect(answer?.code == .tooLarge)
     }
 }

@@ -7,15 +7,15 @@ import KVService
 ///
 /// The goals are processed in order, and each goal treats the steps of earlier goals as done. This file has the helpers
 /// that start a step or explain why it must wait. The goals are in the extension files.
-struct PlacementRound {
+struct PlacementCycle {
     /// How many waiting steps the status lists per goal.
     static let waitsPerGoalMax = 6
-    /// The maximum number of commands per round, so that group 0 stays responsive to operators.
+    /// The maximum number of commands per cycle, so that group 0 stays responsive to operators.
     private static let commandsMax = 256
     private static let multiSlotIntervalMilliseconds: UInt64 = 3_600_000
 
     let situation: Situation
-    /// The state of group 0 after this round's commands.
+    /// The state of group 0 after this cycle's commands.
     private(set) var state: ControllerState
     var layout: Layout
     var memory: DriverMemory
@@ -38,7 +38,7 @@ struct PlacementRound {
         self.limitsTransfers = limitsTransfers
         state = situation.state
         layout = Layout(situation)
-        self.memory.beginRound(
+        self.memory.beginCycle(
             liveHolders: layout.hosts.filter { $0.isHolder && $0.isUp }.map(\.id),
             restNanoseconds: situation.settings.restAfterMoveNanoseconds,
             now: situation.now
@@ -162,8 +162,8 @@ struct PlacementRound {
 
     /// Moves or adds a replica.
     ///
-    /// If the step has to wait, the rest of the round still treats it as done, so that the next group chooses a
-    /// different target. A former standby replica on the target is promoted instead, and a later round drops `source`.
+    /// If the step has to wait, the rest of the cycle still treats it as done, so that the next group chooses a
+    /// different target. A former standby replica on the target is promoted instead, and a later cycle drops `source`.
     mutating func send(_ index: Int, from source: Int?, to target: Int, _ goal: PlacementGoal, _ reason: String) {
         guard !groups[index].formerStandbys.contains(target) else {
             changeVote(index, on: target, to: true, goal, reason)

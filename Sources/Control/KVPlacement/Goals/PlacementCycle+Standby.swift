@@ -5,7 +5,7 @@ import KVService
 // Implements the goal `standby`: each data group has one standby replica, and the nodes of the standby share them by
 // weight. To move such a replica, the driver adds a new one, and drops the old one once the new one has caught up.
 
-extension PlacementRound {
+extension PlacementCycle {
     mutating func placeStandbyReplicas() {
         let standby = hosts.indices.filter { hosts[$0].isStandby && state.nodes[hosts[$0].id]?.incarnation != nil }
         guard !standby.isEmpty else { return }
@@ -140,7 +140,7 @@ extension PlacementRound {
         addStandby(index, on: target, reason)
     }
 
-    /// Adds a standby replica; the rest of the round treats the step as done, even if it has to wait.
+    /// Adds a standby replica; the rest of the cycle treats the step as done, even if it has to wait.
     @discardableResult
     private mutating func addStandby(_ index: Int, on target: Int, _ reason: String) -> Bool {
         let (group, node) = (groups[index], hosts[target].id)

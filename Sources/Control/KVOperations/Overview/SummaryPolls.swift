@@ -4,9 +4,9 @@ import KVService
 
 /// Decides which peers to ask for their node summary, and caches the answers.
 ///
-/// Concurrent callers share one round of requests, and each round asks a limited number of peers. Traffic therefore
+/// Concurrent callers share one poll of requests, and each poll asks a limited number of peers. Traffic therefore
 /// does not grow with the number of open consoles or with the cluster's size.
-struct SummaryRounds {
+struct SummaryPolls {
     typealias Waiter = @Sendable () -> Void
 
     /// The outcome of the last question to a peer.
@@ -18,7 +18,7 @@ struct SummaryRounds {
 
     static let askedMax = 32
     static let waitersMax = 256
-    /// The minimum time between the starts of two rounds.
+    /// The minimum time between the starts of two polls.
     static let pauseNanoseconds: UInt64 = 500_000_000
 
     private(set) var known: [NodeID: Known] = [:]
@@ -28,7 +28,7 @@ struct SummaryRounds {
     private var isAsking = false
     private var waiters: [Waiter] = []
 
-    /// Starts a round if it is time, and returns the peers to ask, least recently asked first.
+    /// Starts a poll if it is time, and returns the peers to ask, least recently asked first.
     mutating func begin(among peers: [NodeID], now: UInt64) -> [NodeID] {
         guard !isAsking, begunAt.map({ now >= $0 + Self.pauseNanoseconds }) ?? true else { return [] }
         let ranked = peers.map { (known[$0]?.askedAt ?? 0, $0) }.ordered { $0 < $1 }
@@ -38,7 +38,7 @@ struct SummaryRounds {
         return asked
     }
 
-    /// Queues a caller until the round ends; returns false if no round is running or the queue is full.
+    /// Queues a caller until the poll ends; returns false if no poll is running or the queue is full.
     mutating func hold(_ waiter: @escaping Waiter) -> Bool {
         guard isAsking, waiters.count < Self.waitersMax else { return false }
         waiters.append(waiter)
@@ -53,7 +53,7 @@ struct SummaryRounds {
         return waiters
     }
 
-    /// Records answers without ending the round.
+    /// Records answers without ending the poll.
     mutating func note(_ answers: PeerAnswers) {
         for (peer, answer) in answers {
             if case .failure(let error) = answer, error.code == .timeout {

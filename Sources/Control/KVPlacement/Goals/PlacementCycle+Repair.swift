@@ -5,7 +5,7 @@ import KVService
 // Implements the placement goals `replicas` and `drain`, which replace the replicas on lost nodes and on nodes that are
 // being emptied.
 
-extension PlacementRound {
+extension PlacementCycle {
     /// How long a new replica may be down before its move is cancelled; long enough for a quick restart.
     static let arrivalPatienceNanoseconds: UInt64 = 30_000_000_000
     private static let failedTargetsMax = 4

@@ -7,7 +7,7 @@ import KVStorage
 /// A consistent read of keys in several shards of one group.
 ///
 /// It consists of `get` and `head` requests, and needs no log entry.
-struct GroupView: Sendable {
+struct GroupRead: Sendable {
     /// The encoded replies to consecutive reads.
     struct Part: Sendable {
         /// The position of the first read that has no reply yet.
@@ -31,9 +31,9 @@ struct GroupView: Sendable {
     /// The maximum size of one part; larger answers are split.
     private let partBytesMax: Int
 
-    /// Creates a view of the group's current state.
+    /// Begins to read the group's current state.
     ///
-    /// Unless `pin` is called, the view becomes invalid when the next entry is applied.
+    /// Unless `pin` is called, the group read becomes invalid when the next entry is applied.
     ///
     /// - Throws: if a key belongs to another group, or its shard is moving.
     init(
@@ -45,7 +45,7 @@ struct GroupView: Sendable {
         partBytesMax: Int
     ) throws(ServiceError) {
         self.partBytesMax = partBytesMax
-        guard let encoded = (try? Request(request, from: .logged))?.readsOfGroupView else { throw Self.undecodable }
+        guard let encoded = (try? Request(request, from: .logged))?.readsOfGroupRead else { throw Self.undecodable }
         (bytes, loggedTime, self.position) = (Array(request), machine.loggedTime, position)
         let group = position.group
         var reader = ByteReader(encoded)
@@ -101,13 +101,13 @@ struct GroupView: Sendable {
         }
     }
 
-    var hasManyReads: Bool { !Limit.homeViewKeys.admits(count) }
-    /// The approximate memory that the view takes.
+    var hasManyReads: Bool { !Limit.homeGroupReadKeys.admits(count) }
+    /// The approximate memory that the group read takes.
     var byteCount: Int { bytes.count + count * MemoryLayout<Read>.stride + shards.count * 128 }
 
     func reads(from tablet: Tablet) -> Bool { shards.values.contains { $0.store === tablet } }
 
-    /// Takes a snapshot of each shard, so that the view stays valid and any thread may read it.
+    /// Takes a snapshot of each shard, so that the group read stays valid and any thread may read it.
     mutating func pin() {
         for index in shards.indices {
             let moment = shards.values[index].store.snapshot()
@@ -115,7 +115,7 @@ struct GroupView: Sendable {
         }
     }
 
-    /// Whether `machine` still serves all shards of this view.
+    /// Whether `machine` still serves all shards of this group read.
     ///
     /// If it does not, a tablet may have been deleted, because only an open answer keeps a replaced tablet.
     func isServed(by machine: ShardGroupMachine) -> Bool {
@@ -149,7 +149,7 @@ struct GroupView: Sendable {
     }
 
     private func fill(_ part: inout Part, now: UInt64?, memoryOnly: Bool) throws -> ShardReader<Tablet>.Progress {
-        let limit = memoryOnly ? Limit.homeViewBytes : .viewPartBytes
+        let limit = memoryOnly ? Limit.homeGroupReadBytes : .groupReadPartBytes
         let bytesMax = memoryOnly ? min(limit.value, partBytesMax) : partBytesMax
         var isFull = false
         while part.next < count, !isFull {

@@ -1,10 +1,10 @@
 import KVBase
 import KVPlacement
 
-/// Collects the reports of all members, one round at a time.
+/// Collects the reports of all members, one poll at a time.
 ///
-/// A caller that arrives during a round waits for the next one, so its reports are never older than its request.
-struct ReportRounds {
+/// A caller that arrives during a poll waits for the next one, so its reports are never older than its request.
+struct ReportPolls {
     typealias Waiter = @Sendable () -> Void
 
     /// Reports older than this are ignored, including the failures that they showed.
@@ -13,7 +13,7 @@ struct ReportRounds {
 
     private var latest = Observations()
     private var endedAt: UInt64 = 0
-    /// The callers of the running round; empty if no round is running.
+    /// The callers of the running poll; empty if no poll is running.
     private var waiting: [Waiter] = []
     private var queued: [Waiter] = []
 
@@ -21,14 +21,14 @@ struct ReportRounds {
 
     mutating func forget() { latest = Observations() }
 
-    /// Queues a caller for the next round; returns false if too many wait already.
+    /// Queues a caller for the next poll; returns false if too many wait already.
     mutating func enqueue(_ waiter: @escaping Waiter) -> Bool {
         guard queued.count < Self.waitersMax else { return false }
         queued.append(waiter)
         return true
     }
 
-    /// Starts a round if a caller is waiting and no round is running.
+    /// Starts a poll if a caller is waiting and no poll is running.
     ///
     /// If the result is true, ask the members and call `end`.
     mutating func begin() -> Bool {
@@ -37,7 +37,7 @@ struct ReportRounds {
         return true
     }
 
-    /// Records the reports of the members that answered, and returns the round's callers.
+    /// Records the reports of the members that answered, and returns the poll's callers.
     mutating func end(
         with reports: [NodeID: NodeReport],
         asked: [NodeID],

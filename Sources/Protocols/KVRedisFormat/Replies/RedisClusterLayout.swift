@@ -1,7 +1,7 @@
 package import KVBase
 
 /// A Redis Cluster as one of its nodes describes it in CLUSTER NODES.
-package struct ClusterView: Equatable, Sendable {
+package struct RedisClusterLayout: Equatable, Sendable {
     package struct Node: Equatable, Sendable {
         package let id: String
         /// The host is empty if the node has never met another node, and so does not know its own address.
