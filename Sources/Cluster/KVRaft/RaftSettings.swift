@@ -69,7 +69,7 @@ package struct RaftSettings: Sendable {
     package var group = GroupID(0)
     /// Whether `Effects.events` is filled.
     package var tracesEvents = false
-    /// Bugs that a test enables on purpose, to prove that the tests detect them.
+    /// Has an effect only in a build with the patches of Tests/Bugs.
     package var plantedBugs: PlantedBugs = []
 
     package init() {}

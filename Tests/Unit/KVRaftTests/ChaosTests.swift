@@ -59,7 +59,7 @@ struct ChaosTests {
         (.readsWithoutRound, .freshReads), (.followerReadsWithoutIndex, .freshReads),
     ]
 
-    @Test(arguments: brokenInvariants)
+    @Test(.needsBugPatches, arguments: brokenInvariants)
     func `a planted bug is found by its invariant`(_ bug: PlantedBug, _ invariant: ChaosViolation.Invariant) throws {
         for start: UInt64 in TestSet.thorough.cases(0, 10_000, 20_000) {
             let violation = #expect(throws: ChaosViolation.self, "from seed \(start)") {

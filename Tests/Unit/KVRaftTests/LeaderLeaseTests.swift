@@ -46,12 +46,6 @@ struct LeaderLeaseTests {
         var lease = confirmed(at: 10)
         lease.roundConfirmed()
         #expect(lease.start == 10)
-        // `roundConfirmed(at:)`, which only a planted bug uses, also ignores a repeated confirmation.
-        lease.roundConfirmed(at: 99)
-        #expect(lease.start == 10)
-        lease.roundBegan(at: 100)
-        lease.roundConfirmed(at: 120)
-        #expect(lease.start == 120)
     }
 
     @Test func `another configuration ends it, and what its rounds would have given`() {

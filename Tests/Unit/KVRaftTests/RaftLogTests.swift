@@ -29,7 +29,7 @@ struct RaftLogTests {
         )
     }
 
-    private func log(_ state: RestoredState) throws -> RaftLog { try RaftLog(state, plantedBugs: []) }
+    private func log(_ state: RestoredState) throws -> RaftLog { try RaftLog(state) }
 
     @Test func `what was applied is committed, and nothing before the truncation point is to be applied`() throws {
         let entries = (11...15).map { entry(LogIndex($0), 3) }

@@ -1,4 +1,5 @@
 import KVBase
+import KVTestSupport
 import Testing
 
 @testable import KVRaft
@@ -12,7 +13,7 @@ struct ReplicationTests {
         #expect(cluster.hosts.allSatisfy { $0.texts == ["a", "b", "c"] })
     }
 
-    @Test(arguments: [false, true])
+    @Test(arguments: BugPatches.withoutAndWith)
     func `a learner's acknowledgement commits nothing, unless that bug is planted`(isPlanted: Bool) throws {
         let settings = TestCluster.settings { $0.plantedBugs = isPlanted ? [.countsStandbyReplica] : [] }
         let cluster = try TestCluster(3, learners: 1, settings: settings)

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSupport
 import Testing
 
 @Suite struct `form` {
@@ -71,6 +72,24 @@ import Testing
             }
         }
         #expect(problems == [])
+    }
+
+    @Test(.disabled(if: BugPatches.areApplied, "this build has the patches"), arguments: BugPatches.paths)
+    func `the planted bugs of the core still apply as patches`(patch: String) throws {
+        var (source, hunk, problems) = ("", "", [String]())
+        // Each hunk's context and removed lines must still stand together in its file.
+        for line in try String(contentsOf: Project.file(patch), encoding: .utf8).split(separator: "\n") + ["@@"] {
+            if line.hasPrefix("@@") || line.hasPrefix("--- ") {
+                if !hunk.isEmpty, !source.contains(hunk) { problems.append(hunk) }
+                hunk = ""
+                guard line.hasPrefix("--- ") else { continue }
+                let path = line.dropFirst(4).prefix { $0 != "\t" }
+                source = try String(contentsOf: Project.file(String(path)), encoding: .utf8)
+            } else if !line.hasPrefix("+") {
+                hunk += line.dropFirst() + "\n"
+            }
+        }
+        #expect(problems == [], "update \(patch); docs/develop/testing.md says how")
     }
 
     @Test func `no file name has a space`() throws {

@@ -159,7 +159,6 @@ extension RaftCore {
         let checksum = Entry.checksum(group: settings.group, kind: .empty, time: time, payload: [])
         appendOwn(ProposedEntry(kind: .empty, time: time, checksum: checksum, payload: []))
         broadcastAppend()
-        if settings.plantedBugs.contains(.acknowledgeBeforeSync) { advanceCommit() }
     }
 
     // MARK: Votes
@@ -189,8 +188,7 @@ extension RaftCore {
             lostLeader = false
             vote = candidate
         }
-        let answer = message(.voteResponse(response), to: candidate)
-        if settings.plantedBugs.contains(.voteNotSynced) { send(answer) } else { sendDurable(answer) }
+        sendDurable(message(.voteResponse(response), to: candidate))
     }
 
     mutating func countVote(_ response: Message.VoteResponse, from voter: ReplicaID) {

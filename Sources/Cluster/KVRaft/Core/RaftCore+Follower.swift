@@ -18,7 +18,7 @@ extension RaftCore {
             acknowledge(through: log.commit, to: leader)
             return
         }
-        guard log.term(at: previous) == append.previousTerm || skipsPreviousCheck(previous) else {
+        guard log.term(at: previous) == append.previousTerm else {
             let end = min(previous, log.lastIndex)
             let hint = log.terms.highest(atMost: append.previousTerm, through: end)
             refuse(.init(index: previous, hintIndex: hint.index, hintTerm: hint.term), to: leader)
@@ -44,16 +44,11 @@ extension RaftCore {
         sendInTerm(message(.appendRefused(refusal), to: leader))
     }
 
-    private func skipsPreviousCheck(_ previous: LogIndex) -> Bool {
-        settings.plantedBugs.contains(.skipPreviousEntryCheck) && previous <= log.lastIndex
-    }
-
     /// Acknowledges entries once they are durable.
     ///
     /// Even a duplicate append must wait, because the original may not be synced yet.
     mutating func acknowledge(through index: LogIndex, to leader: ReplicaID) {
-        let answer = message(.appendAccepted(through: index), to: leader)
-        if settings.plantedBugs.contains(.acknowledgeBeforeSync) { send(answer) } else { sendDurable(answer) }
+        sendDurable(message(.appendAccepted(through: index), to: leader))
     }
 
     /// Throws if the append contradicts an entry that this replica has committed.
@@ -63,7 +58,7 @@ extension RaftCore {
     private func checkCommitted(_ append: Message.Append) throws(RaftError) {
         let previous = append.previousIndex
         guard previous <= log.commit else { return }
-        if let known = log.term(at: previous), known != append.previousTerm, !skipsPreviousCheck(previous) {
+        if let known = log.term(at: previous), known != append.previousTerm {
             throw .committedElsewise(previous)
         }
         for entry in append.entries.prefix(while: { $0.index <= log.commit }) {

@@ -47,7 +47,7 @@ extension RaftCore {
             precondition(progress.match <= log.lastIndex, "\(name): match \(progress.match) past \(log.lastIndex)")
             if progress.replica == replica {
                 precondition(
-                    progress.match <= log.durable || settings.plantedBugs.contains(.acknowledgeBeforeSync),
+                    progress.match <= log.durable,
                     "the leader counts itself for \(progress.match), durable \(log.durable)"
                 )
             } else if progress.state == .replicate {
@@ -70,8 +70,7 @@ extension RaftCore {
             )
         }
         precondition(
-            tracker.replicas.map(\.replica) == tracker.configuration.replicas
-                || settings.plantedBugs.contains(.removedStillCounted),
+            tracker.replicas.map(\.replica) == tracker.configuration.replicas,
             "progress of others than the group"
         )
     }
@@ -90,10 +89,7 @@ extension RaftLog {
         precondition(commit <= lastIndex, "committed \(commit), last \(lastIndex)")
         precondition(durable <= given, "durable \(durable), given to write \(given)")
         precondition(given <= lastIndex, "given to write \(given), last \(lastIndex)")
-        precondition(
-            applying <= durable || plantedBugs.contains(.appliedAheadOfOwnLog),
-            "given to apply \(applying), durable \(durable)"
-        )
+        precondition(applying <= durable, "given to apply \(applying), durable \(durable)")
         precondition(firstInMemory <= given + 1, "first in memory \(firstInMemory), given \(given)")
         precondition(firstInMemory > truncatedIndex, "first in memory \(firstInMemory), cut \(truncatedIndex)")
         precondition(entries.first?.index ?? firstInMemory == firstInMemory, "entries start elsewhere")

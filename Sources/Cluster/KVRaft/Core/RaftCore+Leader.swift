@@ -30,11 +30,7 @@ extension RaftCore {
         }
         for entry in proposed { appendOwn(entry) }
         if let change { pendingConfigurationIndex = change }
-        if settings.plantedBugs.contains(.acknowledgeBeforeSync) {
-            _ = tracker[own].acknowledged(through: log.lastIndex)
-        }
         broadcastAppend()
-        if settings.plantedBugs.contains(.acknowledgeBeforeSync) { advanceCommit() }
         return (first, term)
     }
 
@@ -62,10 +58,8 @@ extension RaftCore {
     /// Only an entry of the current term is committed by counting replicas; earlier entries commit with it (Raft
     /// 5.4.2). Followers learn of the commit from the messages in the next batch of effects.
     mutating func advanceCommit() {
-        let countsLearners = settings.plantedBugs.contains(.countsStandbyReplica)
-        let held = min(countsLearners ? tracker.committedWithLearners : tracker.committed, log.lastIndex)
-        guard held > log.commit else { return }
-        guard log.term(at: held) == term || settings.plantedBugs.contains(.commitOldTermByCounting) else { return }
+        let held = min(tracker.committed, log.lastIndex)
+        guard held > log.commit, log.term(at: held) == term else { return }
         let before = log.commit
         log.commit(through: held)
         var index = max(before + 1, log.firstInMemory)

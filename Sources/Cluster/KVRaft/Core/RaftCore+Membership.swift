@@ -48,12 +48,9 @@ extension RaftCore {
         // of the group. See `RestoredState.founding`.
         guard !tracker.configuration.voters.isEmpty else { throw .configurationRefused(.noVoterToStartFrom) }
         let change = try decodeChange(entry.payload)
-        var changed: Configuration
+        let changed: Configuration
         do {
             changed = try ConfigurationChanger.apply(change, to: tracker.configuration)
-            if changed.isJoint, settings.plantedBugs.contains(.skipsJoint) {
-                changed = try ConfigurationChanger.leaveJoint(changed)
-            }
         } catch {
             throw .configurationRefused(error)
         }

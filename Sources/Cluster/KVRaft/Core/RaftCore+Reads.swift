@@ -13,11 +13,7 @@ extension RaftCore {
             return
         }
         guard let leader else { throw .notLeader(nil) }
-        if settings.plantedBugs.contains(.followerReadsWithoutIndex) {
-            return output.readsReady.append(ReadyRead(context: context, index: log.applied))
-        }
         guard forwardedReads.count < settings.pendingReadsMax else { throw .overloaded }
-        if settings.plantedBugs.contains(.joinsEarlierReadIndex), forwardedReads.joinInFlight(context) { return }
         if forwardedReads.add(context, requestsMax: readRoundsMax) { sendForwardedRead(to: leader) }
     }
 
@@ -49,7 +45,7 @@ extension RaftCore {
             return
         }
         // A single voter needs no confirmation.
-        guard tracker.confirmedRead(own: replica) < .max, !settings.plantedBugs.contains(.readsWithoutRound) else {
+        guard tracker.confirmedRead(own: replica) < .max else {
             answerRead(from: asking, context: context, index: log.commit)
             return
         }
@@ -85,19 +81,13 @@ extension RaftCore {
         let before = leaderReads.confirmed
         leaderReads.confirm(tracker.confirmedRead(own: replica))
         if leaderReads.confirmed > before { noteQuickest() }
-        if settings.leaseNanoseconds > 0, tracker.promisedRead(own: replica) >= leaderReads.started { confirmLease() }
+        if settings.leaseNanoseconds > 0, tracker.promisedRead(own: replica) >= leaderReads.started {
+            lease.roundConfirmed()
+        }
         while let read = leaderReads.takeReady() {
             answerRead(from: read.from, context: read.context, index: read.index)
         }
         if leaderReads.startNextRound(roundsMax: leaderRoundsMax) { askWhetherItLeads() }
-    }
-
-    private mutating func confirmLease() {
-        if settings.plantedBugs.contains(.leaseFromReceiveTime) {
-            lease.roundConfirmed(at: now)
-        } else {
-            lease.roundConfirmed()
-        }
     }
 
     private mutating func answerRead(from asking: ReplicaID, context: UInt64, index: LogIndex) {
@@ -117,9 +107,7 @@ extension RaftCore {
         }
         // The request left the follower after its reads arrived, and in this term. Like an answer to a heartbeat, it
         // proves that the follower had not helped to elect another leader by then.
-        if settings.countsAskerForReads, hasCommittedInTerm,
-            tracker.isQuorum(replica, follower) || settings.plantedBugs.contains(.answersFollowerWithoutQuorum)
-        {
+        if settings.countsAskerForReads, hasCommittedInTerm, tracker.isQuorum(replica, follower) {
             return answerRead(from: follower, context: request, index: log.commit)
         }
         admitRead(from: follower, context: request)

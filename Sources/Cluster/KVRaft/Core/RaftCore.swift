@@ -109,7 +109,7 @@ package struct RaftCore: Sendable {
         )
         self.settings = settings
         self.replica = restored.replica
-        log = try RaftLog(restored, plantedBugs: settings.plantedBugs)
+        log = try RaftLog(restored)
         tracker = ProgressTracker(restored.configuration, lastIndex: log.lastIndex, settings: settings)
         generator = SeededGenerator(seed: seed)
         term = restored.hardState.term

@@ -14,7 +14,7 @@ package import KVBase
 /// - The host was given the entries through `applying` to apply. They are committed and locally durable.
 ///
 /// Invariants: truncatedIndex ≤ applied ≤ applying ≤ commit ≤ lastIndex, durable ≤ given ≤ lastIndex,
-/// applying ≤ durable (except with planted bugs), firstInMemory ≤ given + 1.
+/// applying ≤ durable, firstInMemory ≤ given + 1.
 package struct RaftLog: Sendable {
     private(set) var truncatedIndex: LogIndex
     private(set) var terms: TermRuns
@@ -33,9 +33,8 @@ package struct RaftLog: Sendable {
     private(set) var configurations: Deque<LogIndex>
     /// The timestamp of the newest entry; later entries must not have an earlier timestamp.
     package private(set) var lastTime: UInt64
-    let plantedBugs: PlantedBugs
 
-    init(_ restored: RestoredState, plantedBugs: PlantedBugs) throws(RaftError) {
+    init(_ restored: RestoredState) throws(RaftError) {
         try restored.validate()
         let tail = restored.entries
         truncatedIndex = restored.truncatedIndex
@@ -55,7 +54,6 @@ package struct RaftLog: Sendable {
             configurations.append(entry.index)
         }
         lastTime = max(tail.last?.time ?? 0, restored.lastTime)
-        self.plantedBugs = plantedBugs
     }
 
     var firstIndex: LogIndex { truncatedIndex + 1 }
@@ -104,10 +102,7 @@ package struct RaftLog: Sendable {
 
     mutating func append(_ entry: Entry) {
         precondition(entry.index == lastIndex + 1, "entry \(entry.index) after \(lastIndex)")
-        precondition(
-            entry.term >= lastTerm || plantedBugs.contains(.skipPreviousEntryCheck),
-            "term \(entry.term) at \(entry.index) after \(lastTerm)"
-        )
+        precondition(entry.term >= lastTerm, "term \(entry.term) at \(entry.index) after \(lastTerm)")
         terms.append(entry.index, term: entry.term)
         if entry.kind == .configuration { configurations.append(entry.index) }
         lastTime = max(lastTime, entry.time)
@@ -132,7 +127,7 @@ package struct RaftLog: Sendable {
         lastIndex = index - 1
         given = min(given, index - 1)
         durable = min(durable, index - 1)
-        if !plantedBugs.contains(.stalePersistedAckAccepted) { writes.shorten(to: index) }
+        writes.shorten(to: index)
     }
 
     /// Appends the entries that the host must write next to the `unwritten` array.
@@ -169,9 +164,7 @@ package struct RaftLog: Sendable {
     }
 
     /// The last index that may be applied: it must be both committed and locally durable.
-    var applicable: LogIndex {
-        plantedBugs.contains(.appliedAheadOfOwnLog) ? commit : min(commit, durable)
-    }
+    var applicable: LogIndex { min(commit, durable) }
 
     mutating func gaveToApply(through index: LogIndex) {
         precondition(index >= applying && index <= commit, "applying \(index), before \(applying), committed \(commit)")

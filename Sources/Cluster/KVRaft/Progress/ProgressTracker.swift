@@ -9,8 +9,6 @@ struct ProgressTracker: Sendable {
     /// Groups are small, so a linear search is faster than a dictionary.
     private(set) var replicas: [Progress]
     private var votes: [ReplicaID: Bool] = [:]
-    /// The quorum before the last configuration change; used only by a bug that tests inject.
-    private var formerQuorum: JointQuorum?
 
     init(_ configuration: Configuration, lastIndex: LogIndex, settings: RaftSettings) {
         self.configuration = configuration
@@ -37,10 +35,7 @@ struct ProgressTracker: Sendable {
         lastIndex: LogIndex,
         settings: RaftSettings
     ) {
-        let removed = configuration.replicas.filter {
-            settings.plantedBugs.contains(.removedStillCounted) && !new.contains($0)
-        }
-        replicas = (new.replicas + removed).ordered().map { replica in
+        replicas = new.replicas.ordered().map { replica in
             if let position = position(of: replica), !anew.contains(replica) {
                 var kept = replicas[position]
                 kept.isLearner = new.isLearner(replica)
@@ -54,14 +49,8 @@ struct ProgressTracker: Sendable {
                 settings: settings
             )
         }
-        let before = configuration.isJoint ? quorum.outgoing : quorum.incoming
-        if settings.plantedBugs.contains(.asksByOldConfiguration), !configuration.voters.isEmpty,
-            configuration.voters != new.voters
-        {
-            formerQuorum = quorum
-        }
         configuration = new
-        quorum = removed.isEmpty ? new.quorum : JointQuorum(incoming: before, outgoing: Majority([]))
+        quorum = new.quorum
     }
 
     /// Forgets all progress and votes, at the start of a term or a role.
@@ -96,12 +85,6 @@ struct ProgressTracker: Sendable {
 
     /// The highest index that the quorum holds.
     var committed: LogIndex { reached(own: nil) { $0.pointee.match } }
-
-    /// Like `committed`, but counts learners as if they voted; used only by a bug that tests inject.
-    var committedWithLearners: LogIndex {
-        let matches = replicas.map(\.match).ordered { $0 > $1 }
-        return max(committed, matches.dropFirst(configuration.voters.count / 2).first ?? 0)
-    }
 
     /// Whether all other replicas, except the `ignored` ones, are in the `replicate` state and have acknowledged `index`.
     func haveAll(but own: ReplicaID, reached index: LogIndex, ignoring ignored: [ReplicaID]) -> Bool {
@@ -169,6 +152,6 @@ struct ProgressTracker: Sendable {
     }
 
     var voteOutcome: VoteOutcome {
-        (formerQuorum ?? quorum).outcome { votes[$0] }
+        quorum.outcome { votes[$0] }
     }
 }

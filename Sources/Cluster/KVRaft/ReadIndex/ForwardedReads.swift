@@ -27,12 +27,6 @@ struct ForwardedReads: Sendable {
         return startNext(requestsMax: requestsMax)
     }
 
-    /// For a planted bug: adds a read to the request that is already in flight, if there is one.
-    mutating func joinInFlight(_ context: UInt64) -> Bool {
-        if isInFlight { inFlight.append((number, context)) }
-        return isInFlight
-    }
-
     /// Handles the leader's response to a read-index request, and returns the contexts of the reads that waited for it.
     ///
     /// The result is empty if that request is no longer in flight.

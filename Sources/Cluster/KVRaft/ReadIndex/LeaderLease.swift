@@ -24,13 +24,6 @@ struct LeaderLease: Sendable {
         self.sent = nil
     }
 
-    /// A deliberately wrong variant for tests, which starts the lease when the response arrives instead of when the
-    /// round was sent.
-    mutating func roundConfirmed(at now: UInt64) {
-        if sent != nil { sent = now }
-        roundConfirmed()
-    }
-
     mutating func configurationChanged() {
         start = nil
         sent = nil

@@ -30,8 +30,7 @@ package struct ExpiryScan: Sendable {
     package init(_ tablet: Tablet, _ query: ExpiryQuery) {
         self.tablet = tablet
         self.query = query
-        let slots = tablet.options.plantedBugs.contains(.sweepsForeignRow) ? nil : tablet.snapshots.slots
-        foreign = ForeignRows(tablet.options.slots, outside: slots)
+        foreign = ForeignRows(tablet.options.slots, outside: tablet.snapshots.slots)
         // Read the sequence number before taking the view, so that the view contains every row up to that number.
         sequence = tablet.lastSequence
         guard tablet.options.expiry != nil else { return }

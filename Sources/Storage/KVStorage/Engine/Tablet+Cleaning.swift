@@ -79,7 +79,6 @@ extension Tablet {
     /// split. The log would then be replayed on a tablet that has already dropped some of the rows.
     func slotsToKeep(under mark: TabletMark) -> Range<Int>? {
         guard let slots = mark.slots, options.slots != nil else { return nil }
-        if options.plantedBugs.contains(.cleansUnderSnapshot) { return slots }
         return snapshots.widestSlots.map { $0.count > slots.count ? $0 : slots }
     }
 

@@ -52,6 +52,7 @@ package struct TabletOptions: Sendable {
     package var wholeIndexBytesMax = 4 << 20
     /// The target size of one partition.
     package var partitionBytes = 8 << 10
+    /// Has an effect only in a build with the patches of Tests/Bugs.
     package var plantedBugs: PlantedBugs = []
     /// The number of sealed memtables at which `Tablet.pressure` reaches 1.
     package var sealedMax = 3

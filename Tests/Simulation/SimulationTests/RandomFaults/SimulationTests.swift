@@ -128,7 +128,8 @@ struct SimulationTests {
         try Seeds.run(Seeds.new(12), options) { $0.rebuilds * 12 >= $0.runs * 5 }
     }
 
-    @Test(.thorough) func `an acknowledgement before its sync is seen when the node comes back`() throws {
+    @Test(.thorough, .needsBugPatches)
+    func `a planted acknowledgement before its sync is seen when the node comes back`() throws {
         var options = SimulationOptions()
         PlantedBug.acknowledgeBeforeSync.plant(in: &options)
         let found = (1..<300).contains { seed in

@@ -45,7 +45,7 @@ import Testing
         try RecordedBug.checkAll(in: "follower-bugs.txt", SimulationOptions())
     }
 
-    @Test(arguments: [false, true])
+    @Test(arguments: BugPatches.withoutAndWith)
     func `a deposed leader and one of its four followers serve an old value only with the planted bug`(
         isPlanted: Bool
     ) throws {

@@ -2,6 +2,7 @@ import KVBase
 import KVNode
 import KVReplication
 import KVRequests
+import KVTestSupport
 import KVTransport
 import Testing
 
@@ -9,8 +10,8 @@ import Testing
 
 /// This race is scripted, because random faults reach it in fewer than one seed of a hundred.
 @Suite struct `a replaced leader that gets late responses` {
-    @Test(arguments: [false, true])
-    func `serves an old value only if its lease counts from their arrival`(hasBug: Bool) throws {
+    @Test(arguments: BugPatches.withoutAndWith)
+    func `serves an old value only with the planted lease that counts from their arrival`(hasBug: Bool) throws {
         var options = SimulationOptions()
         (options.faults, options.leases, options.comparesClocks) = ([], true, false)
         if hasBug { options.bugs.insert(.leaseFromReceiveTime) }

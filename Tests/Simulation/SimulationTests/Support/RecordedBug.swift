@@ -12,11 +12,12 @@ struct RecordedBug {
 
     /// Checks each planted bug listed in a fixture file.
     ///
-    /// Some seed must violate the expected invariant with the bug enabled, and pass without it.
+    /// Some seed must violate the expected invariant with the bug enabled, and pass without it. If this build lacks
+    /// the bug, only the second part is checked.
     static func checkAll(in name: String, _ options: SimulationOptions) throws {
         let fixture = Project.file("Tests/Fixtures/\(name)")
         var records = try String(contentsOf: fixture, encoding: .utf8).split(separator: "\n").map(RecordedBug.init)
-        for (index, record) in records.enumerated() {
+        for (index, record) in records.enumerated() where try !BugPatches.lack("\(record.bug)") {
             // Try the recorded seed first. Any timing change can invalidate it, so fall back to a search.
             let found = ([record.seed] + Array(1...300)).first { record.isShown(by: $0, options) }
             records[index].seed = try #require(found, "\(record.bug.name) went unnoticed in 300 seeds")

@@ -2,6 +2,7 @@ import KVBase
 import KVEnvironment
 import KVSimulation
 import KVTabletHarness
+import KVTestSupport
 import Testing
 
 @testable import KVStorage
@@ -97,7 +98,7 @@ struct CleaningTests {
         #expect(try runModel(seed: seed) == nil)
     }
 
-    @Test func `the model finds cleaning under a snapshot`() throws {
+    @Test(.needsBugPatches) func `the model finds the planted bug of cleaning under a snapshot`() throws {
         #expect(
             try (1...16).contains { try runModel(seed: $0, bugs: [.cleansUnderSnapshot])?.hasPrefix("a snap") == true }
         )
