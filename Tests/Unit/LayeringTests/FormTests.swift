@@ -78,7 +78,8 @@ import Testing
     func `the planted bugs of the core still apply as patches`(patch: String) throws {
         var (source, hunk, problems) = ("", "", [String]())
         // Each hunk's context and removed lines must still stand together in its file.
-        for line in try String(contentsOf: Project.file(patch), encoding: .utf8).split(separator: "\n") + ["@@"] {
+        let text = try String(contentsOf: Project.file(patch), encoding: .utf8) + "@@"
+        for line in text.components(separatedBy: "\n") {
             if line.hasPrefix("@@") || line.hasPrefix("--- ") {
                 if !hunk.isEmpty, !source.contains(hunk) { problems.append(hunk) }
                 hunk = ""

@@ -10,7 +10,7 @@ extension RaftCore {
     ///   `proposed` is empty.
     package mutating func propose(_ proposed: [ProposedEntry]) throws(RaftError) -> (first: LogIndex, term: Term) {
         guard role == .leader else { throw .notLeader(leader) }
-        guard let own = tracker.position(of: replica) else { throw .notMember }
+        guard tracker.position(of: replica) != nil else { throw .notMember }
         if let transferTarget { throw .transferring(transferTarget) }
         guard !proposed.isEmpty else { throw .malformed("a proposal without entries") }
         let first = log.lastIndex + 1

@@ -64,6 +64,7 @@ package final class GroupReplica: @unchecked Sendable {
     // The log and the tablets.
     var durability = LogDurability()
     var retention: LogRetention
+    package internal(set) var termStarts: TermStarts
     var pressure = StoragePressure()
     var pipeline = ApplyPipeline()
     var handover = ShardHandover()
@@ -114,6 +115,7 @@ package final class GroupReplica: @unchecked Sendable {
         self.core = core
         self.membership = membership
         self.store = store
+        termStarts = store.state.termStarts
         peerReplicaMin = store.state.peerReplicaMin
         self.openTablet = openTablet
         self.observer = observer

@@ -16,6 +16,7 @@ package import KVBase
 ///     17  the file is padded                    nothing
 ///     19  versions continue, once recovered      varint index · varint microseconds since 1970
 ///     21  logged time, if not 0                 varint milliseconds since 1970
+///     23  start of a term, once for each         varint term · varint index · varint milliseconds since 1970
 ///     30  recovered with placement on           varint lowest new replica · varint term
 package struct GroupManifestState: Equatable, Sendable {
     /// A tablet's directory.
@@ -56,6 +57,8 @@ package struct GroupManifestState: Equatable, Sendable {
     ///
     /// The times in the tablets' marks may be earlier, because entries for frozen or absent shards do not advance them.
     package var loggedTime: UInt64 = 0
+    /// As far as this replica had applied them when the truncation point last moved.
+    package var termStarts = TermStarts()
     /// The index of the last installed snapshot.
     ///
     /// If the log ends before this index, the snapshot has superseded the log, and no entries were lost.
@@ -104,6 +107,7 @@ package struct GroupManifestState: Equatable, Sendable {
         static let filePadded: UInt64 = 17
         static let versions: UInt64 = 19
         static let loggedTime: UInt64 = 21
+        static let termStart: UInt64 = 23
         static let recovery: UInt64 = 30
     }
 
@@ -132,6 +136,7 @@ package struct GroupManifestState: Equatable, Sendable {
         if isFilePadded { field(Tag.filePadded, []) }
         if versionsIndex != 0 { field(Tag.versions, [versionsIndex, versionsFrom]) }
         if loggedTime != 0 { field(Tag.loggedTime, [loggedTime]) }
+        for start in termStarts.starts { field(Tag.termStart, [start.term, start.index, start.time]) }
         if recoveryTerm != 0 { field(Tag.recovery, [peerReplicaMin, recoveryTerm]) }
         return bytes
     }
@@ -172,6 +177,8 @@ package struct GroupManifestState: Equatable, Sendable {
                 versionsIndex = try field.readVarint()
                 versionsFrom = try field.readVarint()
             case Tag.loggedTime: loggedTime = try field.readVarint()
+            case Tag.termStart:
+                termStarts.add(try .init(term: field.readVarint(), index: field.readVarint(), time: field.readVarint()))
             case Tag.recovery:
                 peerReplicaMin = try field.readVarint()
                 recoveryTerm = try field.readVarint()

@@ -108,13 +108,19 @@ package final class Administration: @unchecked Sendable {
         _ change: MemberChange,
         _ completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void
     ) {
-        quorumCheck.callRoll { [self] silent in
+        let passes: @Sendable (Set<NodeID>) -> Bool = { [self] silent in
             // A follower only redirects to the leader, so it need not wait for its peers to answer.
             guard core.groups[.controller]?.isLeader == true else { return true }
             return core.controllerClient.controllerLoss(silent: silent) == nil
                 && (isAlreadyDone(change) || refusal(of: change, silent: silent) == nil)
-        } then: { [self] silent in
-            core.controllerClient.whenControllerIsIdle { [self] in carryOut(change, silent: silent, completion) }
+        }
+        quorumCheck.callRoll(until: passes) { [self] silent in
+            let hadPassed = passes(silent)
+            core.controllerClient.whenControllerIsIdle { [self] in
+                // The roll call ended early, and a node that it did not wait for may have become a voter since.
+                if hadPassed, !passes(silent) { return callRollAndCarryOut(change, completion) }
+                carryOut(change, silent: silent, completion)
+            }
         }
     }
 

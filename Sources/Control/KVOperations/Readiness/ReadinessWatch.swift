@@ -15,6 +15,7 @@ package final class ReadinessWatch: @unchecked Sendable {
     private let core: NodeCore
 
     private var readiness = Readiness()
+    private var nextLagNoticeAt: UInt64 = 0
     private var diskFailure: DiskHealth.Problem?
 
     init(_ core: NodeCore) {
@@ -72,7 +73,13 @@ package final class ReadinessWatch: @unchecked Sendable {
             if isCutOff, lacksLeader {
                 loseTouch("a group had no leader for a while")
             } else if let (group, shortfall) = ownShortfalls.first {
-                loseTouch("it lacks \(shortfall.text) of group \(group.id)")
+                // A lagging replica can pass the check in every tick, so this is logged once in ten seconds.
+                if now < nextLagNoticeAt {
+                    _ = readiness.loseTouch()
+                } else {
+                    nextLagNoticeAt = now + 10_000_000_000
+                    loseTouch("it lacks \(shortfall.text) of group \(group.id)")
+                }
             }
         }
         if readiness.isToAsk { catchUp() }

@@ -24,11 +24,17 @@ struct ClusterRebuild {
     private(set) var rescued: [(group: GroupID, replica: LocatedReplica)] = []
     /// Why a group continues without a replica that survives.
     private var damage: ServiceError?
+    /// Whether the chosen replicas form a consistent standby, which a copy from beyond its cut would spoil.
+    private var isWholeCut = false
+    /// How many entries the other replicas of group 0 are ahead, because they have followed another history.
+    private var controllerLead: LogIndex = 0
+    /// The shards in chosen replicas with writes that the main site has lost; no other history may replace them.
+    private var defended: [ShardID: NodeID] = [:]
 
     /// `state` is the state after the log of the newest replica of group 0.
     ///
     /// - Throws: `conflict` if the survivors cannot form a cluster, even without the slots in `loss`.
-    init(_ state: ControllerState, _ survivors: Survivors) throws(ServiceError) {
+    init(_ state: ControllerState, _ survivors: Survivors, isStandbyConsistent: Bool) throws(ServiceError) {
         self.state = state
         members = Survivors(survivors.surveys.filter { Self.canStay($0, in: state) })
         guard let control = members.newestController, control.node == survivors.newestController?.node else {
@@ -48,7 +54,11 @@ struct ClusterRebuild {
         describe(.controller, from: control, at: control.survey.end)
         let chosen = chooseSurvivors()
         let projection = ShardProjection(chosen)
+        isWholeCut = isStandbyConsistent && chosen.values.allSatisfy(\.survey.isStandbyOrEmpty)
         if mayUseRemains { rescued = members.conflictingReplicas(besides: chosen) }
+        for (group, survivor) in chosen where members.hasConflict(in: group, on: survivor.node) {
+            for (shard, tablet) in survivor.survey.tablets where !tablet.isFrozen { defended[shard] = survivor.node }
+        }
         for group in dataGroups {
             guard let survivor = chosen[group], let end = projection.ends[group] else {
                 refound(group)
@@ -75,8 +85,9 @@ struct ClusterRebuild {
         plan.firstNewReplica = state.placement == nil ? 0 : layout.firstNewReplica
         // The lost members cannot agree to the level, and need not: they never join the new cluster.
         let level = layout.remains.isEmpty ? FeatureLevel.zoneRoles : FeatureLevel.commonCuts
-        let commands: [ControllerCommand] = [.levelRaised(UInt32(level)), .clusterRecovered(layout)]
-        plan.commands = commands.map(\.encoded)
+        // Repeating the first command changes nothing, but takes the log past all others, so that they accept its snapshot.
+        let raises = repeatElement(ControllerCommand.levelRaised(UInt32(level)).encoded, count: 1 + Int(controllerLead))
+        plan.commands = raises + [ControllerCommand.clusterRecovered(layout).encoded]
         return plan
     }
 
@@ -158,6 +169,12 @@ struct ClusterRebuild {
         steps[survivor.node, default: [:]][group] = .init(standsAlone: true, end: end.index)
         for other in members.replicas(of: group) where other.node != survivor.node {
             let replica = other.survey
+            if group == .controller, members.hasConflict(in: group, on: survivor.node) {
+                // The two logs may be of different histories, even if their terms are equal.
+                controllerLead = max(controllerLead, replica.heldIndex - min(replica.heldIndex, end.index))
+                steps[other.node, default: [:]][group] = .init(standsAlone: false, end: replica.heldIndex)
+                continue
+            }
             // With placement on, the other replicas of a data group are deleted. All others take a snapshot, and Raft
             // ignores a snapshot that is older than the replica's state.
             guard replica.heldIndex <= end.index || (state.placement != nil && group != .controller) else {
@@ -238,14 +255,15 @@ struct ClusterRebuild {
         _ projection: ShardProjection,
         _ missing: [ShardID]
     ) -> NodeID? {
-        let covering = copies.filter { $0.copy.covers(shard, among: ranges) }
+        let covering = copies.filter { $0.copy.covers(shard, among: ranges) && defended[shard] ?? $0.node == $0.node }
         let conflicting = covering.first { node, copy in
             rescued.contains { $0.replica.node == node && $0.replica.survey.tablets[copy.shard]?.isFrozen == false }
         }
         if let conflicting { return conflicting.node }
         guard let newest = covering.max(by: { $0.copy.version < $1.copy.version }),
             missing.contains(shard)
-                || projection.version(of: shard, among: ranges).map({ $0 < newest.copy.version }) != false
+                || projection.version(of: shard, among: ranges).map({ !isWholeCut && $0 < newest.copy.version })
+                    != false
         else { return nil }
         return newest.node
     }

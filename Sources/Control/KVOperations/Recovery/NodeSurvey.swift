@@ -72,6 +72,9 @@ struct ReplicaSurvey: Sendable, Equatable {
     var tablets: [ShardID: Tablet] = [:]
     var orders: [Order] = []
 
+    /// An empty replica has no configuration yet, so it cannot know that it is a standby replica.
+    var isStandbyOrEmpty: Bool { standbyIndex != nil || end.index == 0 }
+
     var end: LogEnd {
         get { LogEnd(term: summary.lastTerm, index: summary.lastIndex, milliseconds: summary.lastMilliseconds) }
         set {

@@ -64,7 +64,8 @@ struct RecoveryPlanner {
             return stop(.waiting, "waiting for node \(restarted), which may only be restarting")
         }
         guard !isStandbyApplying else { return stop(.waiting, "waiting for the standby to apply its last entries") }
-        do { return preview(try ClusterRebuild(state, survivors)) } catch {
+        let isConsistent = standby.map { $0.inconsistency == nil } == true
+        do { return preview(try ClusterRebuild(state, survivors, isStandbyConsistent: isConsistent)) } catch {
             return stop(.blocked, error.message + adviceOnStandby)
         }
     }
@@ -182,7 +183,7 @@ struct RecoveryPlanner {
         if let standby {
             let isCovered = standby.groups.allSatisfy { rebuild.kept[$0.group]?.index ?? .max >= $0.appliedIndex }
             let control = survivors.newestController?.survey
-            if control?.standbyIndex != nil, rebuild.kept.values.allSatisfy({ $0.survivor.standbyIndex != nil }) {
+            if control?.standbyIndex != nil, rebuild.kept.values.allSatisfy(\.survivor.isStandbyOrEmpty) {
                 report.standbyInconsistency = standby.inconsistency ?? (isCovered ? nil : "a node has not joined fully")
                 isConsistent = report.standbyInconsistency == nil
                 showLaterWrites(of: standby, in: &report)
@@ -191,6 +192,8 @@ struct RecoveryPlanner {
                     "Nodes of the main site survive, and their newer writes are kept. To keep only whole transactions"
                         + " instead, stop those nodes, and recover from the standby alone."
                 )
+            } else if rebuild.members.nodes.allSatisfy(state.isStandby) {
+                report.standbyInconsistency = standby.inconsistency
             }
             // A replica that is ahead of the others may have dropped the newest copy of a moving shard, unless its node
             // has kept that copy.

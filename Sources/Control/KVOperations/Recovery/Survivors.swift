@@ -32,8 +32,16 @@ struct Survivors {
     }
 
     /// The intact replica with the newest log of group 0; only its node knows enough to plan a new cluster.
+    ///
+    /// A replica with entries that the main site has lost comes first, however far the others have followed since.
     var newestController: LocatedReplica? {
-        replicas(of: .controller).filter(\.survey.isIntact).max { $0.survey.end < $1.survey.end }
+        let intact = replicas(of: .controller).filter(\.survey.isIntact)
+        let conflicting = intact.filter { hasConflict(in: .controller, on: $0.node) }
+        return (conflicting.isEmpty ? intact : conflicting).max { $0.survey.end < $1.survey.end }
+    }
+
+    func hasConflict(in group: GroupID, on node: NodeID) -> Bool {
+        surveys.contains { $0.node == node && $0.conflicts.contains(group) }
     }
 
     var controllerLeader: LocatedReplica? {

@@ -294,6 +294,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         let (now, roster) = (clock.monotonicNanoseconds, store.record.roster)
         func obstacle(_ waiter: GroupID, _ source: GroupID, _ bound: LogIndex?) -> StandbyProgress.Obstacle {
             let found = progress.obstacle(of: waiter, awaiting: source, bound: bound, roster, isUp: isUp)
+            if case .silentNode(let node) = found, isReplaced(node, in: roster) { return .noReplica }
             return found == .slowReplica && isLogFull ? .noReplica : found
         }
         excused = excused.filter { obstacle($0, $0, nil) == .noReplica }
@@ -320,6 +321,16 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
                 cut.giveUp(because: obstacleToHorizon)
             }
         }
+    }
+
+    /// Whether an entry that still waits replaces a node; until then, this node refuses the successor's connection.
+    private func isReplaced(_ node: NodeID, in roster: StandbyRoster) -> Bool {
+        guard roster.index > controller.appliedIndex,
+            let known = controller.state.replica(of: .controller, on: node)?.id
+        else {
+            return false
+        }
+        return !roster.counts(known, of: .controller, on: node)
     }
 
     private func giveUp(_ index: LogIndex, of group: GroupID, awaiting source: GroupID, excusesSource: Bool) {

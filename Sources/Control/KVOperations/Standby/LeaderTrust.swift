@@ -72,7 +72,9 @@ final class LeaderTrust: @unchecked Sendable {
             replica: group.replica,
             term: group.term,
             index: index,
-            entryTerm: core.host.log.term(group.id, at: index) ?? 0
+            entryTerm: core.host.log.term(group.id, at: index) ?? 0,
+            boundIndex: group.timeBound.index,
+            boundTime: group.timeBound.time
         )
         let connection = disconnections[node]
         HistoryCheck.Fingerprint.read(at: index, of: group.id, core.host.log) { [weak self] fingerprint in

@@ -143,6 +143,8 @@ final class StandbyFollower: @unchecked Sendable {
         assert(core.home.isCurrentOrIdle)
         _ = observeAll()
         gate.advance()
+        // A frozen node gets no newer roster, so it cannot know which replicas have lost their leaders' attention.
+        if gate.isFrozen { for group in core.groups.data where group.isLearner { _ = gate.trust.isContinued(group) } }
         let log = core.host.log
         gate.review(
             confirmedAt: confirmedAt.flatMap { now < $0 + StandbyBoard.silenceNanoseconds ? $0 : nil },

@@ -197,6 +197,7 @@ extension HistoryCheck {
     var encoded: [UInt8] {
         var bytes = [UInt8](fields: group, replica, term, index, entryTerm, fingerprint != nil)
         if let fingerprint { bytes.append(fields: fingerprint.time, fingerprint.checksum) }
+        bytes.append(fields: boundIndex, boundTime)
         return bytes
     }
 
@@ -210,7 +211,9 @@ extension HistoryCheck {
                 entryTerm: reader.readVarint(),
                 fingerprint: reader.readFlag()
                     ? Fingerprint(time: reader.readVarint(), checksum: reader.readVarint())
-                    : nil
+                    : nil,
+                boundIndex: reader.readVarint(),
+                boundTime: reader.readVarint()
             )
         }
     }

@@ -5,7 +5,7 @@ extension PlantedBug {
     package static let simulated = allCases.filter { !unsimulated.contains($0) }
 
     /// These bugs have tests of their own, because no run of `Simulation` is set up to expose them.
-    private static let unsimulated: PlantedBugs = [
+    private static let unsimulated: Set<PlantedBug> = [
         .followerReadsWithoutIndex, .answersFollowerWithoutQuorum, .logCompletesBeforeSync, .skipsRollCall,
         .viewJoinsRunningRound, .publishesViewOfOldTerm, .publishesMovedShard, .viewOvertakesRoutedRead,
         .backsUpAcrossRound, .restoresByTimeAlone, .sweepsForeignRow, .cleansUnderSnapshot, .chasesLoad,
@@ -13,7 +13,7 @@ extension PlantedBug {
     ]
 
     /// These bugs need a run with two sites, which they leave as it is.
-    private static let ofSites: PlantedBugs = [
+    private static let ofSites: Set<PlantedBug> = [
         .countsStandbyReplica, .finishesBeforeDecision, .recoversEntryWithoutCause, .pointIgnoresLaggingGroup,
         .consistentAfterSnapshot, .followsOldLeaderAgain,
     ]

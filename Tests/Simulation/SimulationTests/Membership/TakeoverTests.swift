@@ -174,10 +174,7 @@ struct TakeoverTests {
     @Test(arguments: [false, true])
     func `a main site from older images freezes the standby, which then takes over`(hasOutrunIt: Bool) throws {
         let key = try key(in: try group(on: standby[0]))
-        cluster.lose(main)
-        let images = Dictionary(uniqueKeysWithValues: main.map { ($0, cluster.disk(of: $0).copy()) })
-        for id in main { cluster.start(id) }
-        try cluster.run(for: .seconds(3))
+        let images = try coldImages()
         for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
         try cluster.run(for: .seconds(3))
         cluster.lose(main)
@@ -198,10 +195,7 @@ struct TakeoverTests {
     func `writes that the main site lost survive the replacement of their only replica`(lostTerms: Int) throws {
         let group = try group(on: standby[1])
         let key = try key(in: group)
-        cluster.lose(main)
-        let images = Dictionary(uniqueKeysWithValues: main.map { ($0, cluster.disk(of: $0).copy()) })
-        for id in main { cluster.start(id) }
-        try cluster.run(for: .seconds(3))
+        let images = try coldImages()
         for _ in 0..<lostTerms {
             try cluster.node(cluster.leader(of: group)).transferLeadership(of: group, to: nil) { _ in }
             try cluster.run(for: .seconds(1))
@@ -229,12 +223,82 @@ struct TakeoverTests {
         try cluster.verify(keys: 40)
     }
 
-    @Test func `a takeover claims no point that a node reached before it heard of lost writes`() throws {
-        let key = try key(in: try group(on: standby[1]))
+    private func coldImages() throws -> [NodeID: SimulatedFileSystem] {
         cluster.lose(main)
         let images = Dictionary(uniqueKeysWithValues: main.map { ($0, cluster.disk(of: $0).copy()) })
         for id in main { cluster.start(id) }
         try cluster.run(for: .seconds(3))
+        return images
+    }
+
+    @Test func `lost writes are noticed after the main site's log has dropped that index`() throws {
+        let group = try group(on: standby[1])
+        let (key, images) = (try key(in: group), try coldImages())
+        for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main)
+        cluster.isolate(standby)
+        try cluster.startAgain(main, from: images)
+        try cluster.run(for: .seconds(3))
+        try cluster.put(key, "other", at: main[0])
+        try outrunLog(of: group, on: standby[1])
+        for id in main { cluster.restart(id) }
+        cluster.heal()
+        try cluster.run(for: .seconds(8))
+        #expect(standby.allSatisfy { has(.clusterDiverged, at: $0) })
+        try takeOver()
+        #expect(try cluster.get(key, at: standby[0]) == "5")
+    }
+
+    @Test func `a new group's empty replica does not hide that the standby is inconsistent`() throws {
+        let new = cluster.state.nextGroup
+        for id in standby { cluster.deafen(id, to: new, for: .seconds(60)) }
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try cluster.order { $0.changePlacement(.addGroup(like: GroupID(1)), isDryRun: false, completion: $1) }
+        try cluster.wait("it has a replica") {
+            standby.contains { (try? cluster.node($0).hostedReplica(of: new)) != nil }
+        }
+        cluster.lose(main)
+        #expect(try cluster.previewRecovery(at: standby[0]).standbyInconsistency != nil)
+    }
+
+    /// Adds entries to the log of group 0.
+    private func toggle(times: Int) throws {
+        for _ in 0..<times {
+            try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+            try cluster.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
+        }
+    }
+
+    @Test(arguments: [(3, 0), (1, 15)])
+    func `a takeover continues group 0 from before the loss, although another node has followed the main site`(
+        lostToggles: Int,
+        laterToggles: Int
+    ) throws {
+        let key = try key(in: try group(on: standby[1]))
+        cluster.lose([standby[0]])
+        let images = try coldImages()
+        try toggle(times: lostToggles)
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main + [standby[1]])
+        try cluster.startAgain(main, from: images)
+        cluster.start(standby[0])
+        try cluster.run(for: .seconds(3))
+        try toggle(times: laterToggles)
+        try cluster.put(key, "other", at: main[0])
+        try cluster.run(for: .seconds(3))
+        cluster.start(standby[1])
+        try cluster.run(for: .seconds(5))
+        cluster.lose(main)
+        let preview = try cluster.previewRecovery(at: standby[0])
+        try #require(preview.stage == .preview && preview.groups[0].survivor == standby[1].description, "\(preview)")
+        #expect(try cluster.finishRecovery(preview, at: standby).stage == .serving)
+        try cluster.verify(keys: 40)
+    }
+
+    @Test func `a takeover claims no point that a node reached before it heard of lost writes`() throws {
+        let key = try key(in: try group(on: standby[1]))
+        let images = try coldImages()
         cluster.isolate([standby[0]])
         for number in 1...20 { try cluster.put(key, "\(number)", at: main[0]) }
         try cluster.run(for: .seconds(3))

@@ -41,8 +41,8 @@ struct ForeignRowTests {
     @Test func `each kind of row has its slot`() {
         let keys: [[UInt8]] = [
             [1] + "a".utf8, [1], PageKey(slot: Slot(rawValue: 700), id: 1, part: .head).rowKey,
-            PageKey(slot: Slot(rawValue: 9), id: 1, part: .node).rowKey, StepRows.closedStep,
-            StepRows.decision(for: ShardID(7)), StepRows.lock, TabletRows.internalKey("token"), [4, 0, 1], [],
+            PageKey(slot: Slot(rawValue: 9), id: 1, part: .node).rowKey, RoundRows.closedRound,
+            RoundRows.decision(for: ShardID(7)), RoundRows.lock, TabletRows.internalKey("token"), [4, 0, 1], [],
         ]
         let slots = keys.map { $0.withUnsafeBytes { TabletRows.slots.slot(of: $0) } }
         #expect(slots == [15_495, 0, 700, 9, 0, 0, nil, nil, nil, nil])

@@ -80,6 +80,9 @@ extension GroupReplica {
             applyConfiguration(entry)
             return true
         case .commands:
+            if entry.term > termStarts.lastTerm {
+                termStarts.add(.init(term: entry.term, index: entry.index, time: entry.time))
+            }
             let order = id == .controller ? nil : ShardOrderEntry(entry.payload)
             handover.beginEntry(orderAbout: order?.shard)
             guard let order else { return applyCommands(entry) }

@@ -58,6 +58,13 @@ extension GroupReplica {
     /// The time of the newest entry in the log, in milliseconds since 1970.
     package var lastEntryTime: UInt64 { core.lastTime }
 
+    /// A committed index, and a logged time that no commands through that index exceed.
+    package var timeBound: (index: LogIndex, time: UInt64) {
+        // An empty entry's time can be 0, if its leader's log was empty.
+        core.lastTime >= machine.loggedTime
+            ? (min(commitIndex, lastIndex), core.lastTime) : (appliedIndex, machine.loggedTime)
+    }
+
     /// Whether this replica has completed the recovery whose new replica ids start at `firstNewReplica`.
     package func hasRecovered(firstNewReplica: UInt64) -> Bool { store.state.peerReplicaMin >= firstNewReplica }
 

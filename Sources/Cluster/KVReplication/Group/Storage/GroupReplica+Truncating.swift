@@ -27,11 +27,11 @@ extension GroupReplica {
             return
         }
         retention.beginTruncating()
-        let loggedTime = machine.loggedTime
+        let (loggedTime, termStarts) = (machine.loggedTime, termStarts)
         store.change { state in
             state.truncatedIndex = index
             state.truncatedTerm = term
-            state.loggedTime = loggedTime
+            (state.loggedTime, state.termStarts) = (loggedTime, termStarts)
         } completion: { [weak self] error in
             guard let self else { return }
             self.retention.endTruncating()

@@ -1,0 +1,33 @@
+package import KVBase
+
+/// The first commands of each recent term, which outlast the log.
+///
+/// A group that returns from older disk images begins a new term, at a later logged time than any entry that it has
+/// lost. A standby can therefore still notice the loss once the log has dropped the entries to compare.
+package struct TermStarts: Equatable, Sendable {
+    struct Start: Equatable, Sendable {
+        var term: Term
+        var index: LogIndex
+        /// The logged time, in milliseconds since 1970.
+        var time: UInt64
+    }
+
+    static let countMax = 32
+
+    /// In ascending order.
+    private(set) var starts: [Start] = []
+    /// Every applied entry is compared with this.
+    private(set) var lastTerm: Term = 0
+
+    mutating func add(_ start: Start) {
+        guard start.term > lastTerm else { return }
+        if starts.count == Self.countMax { starts.removeFirst() }
+        starts.append(start)
+        lastTerm = start.term
+    }
+
+    /// Whether commands at or before `index` were logged after `time`.
+    package func hasCommands(through index: LogIndex, after time: UInt64) -> Bool {
+        starts.contains { $0.index <= index && $0.time > time }
+    }
+}
