@@ -8,6 +8,7 @@ import NIOCore
 /// The threads, files and clocks of the real machine that a node runs on.
 struct Machine {
     let home: any EventLoop
+    let scheduler: NIOScheduler
     let environment: NodeEnvironment
     private let readingPools: [ThreadWorkerPool]
     private let backgroundPools: [ThreadWorkerPool]
@@ -20,7 +21,7 @@ struct Machine {
     private static let flushersCount = 3
 
     init(_ configuration: NodeConfiguration, home: any EventLoop, clock: PosixClock) {
-        self.home = home
+        (self.home, scheduler) = (home, NIOScheduler(home))
         let (reading, background) = (configuration.storage.readThreads, configuration.storage.backgroundThreads)
         let readers = ThreadWorkerPool(name: "read", count: reading)
         let scanners = ThreadWorkerPool(name: "scan", count: reading)
@@ -29,7 +30,7 @@ struct Machine {
         (readingPools, backgroundPools) = ([readers, scanners], [sweepers, compactors])
         var environment = NodeEnvironment(
             fileSystem: PosixFileSystem(),
-            home: NIOScheduler(home),
+            home: scheduler,
             logThread: ThreadScheduler(name: "log"),
             readers: readers,
             scanners: scanners,

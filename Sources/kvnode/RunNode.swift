@@ -76,6 +76,7 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     operations.follow(\.alarms) { watch.follow($0) }
     operations.follow(\.storage) { [log] in machine.follow($0, log) }
     operations.follow(\.peerLinks.bulkBytesPerSecond) { consensus.limitSnapshots(toBytesPerSecond: $0) }
+    machine.scheduler.noteStart()
     try await consensus.start()
     let backups = ScheduledBackups(node, dataDirectory: settings.dataDirectory, metrics, log)
     node.recordTimeline(as: configuration.node.id, contexts, backups.archive, log)

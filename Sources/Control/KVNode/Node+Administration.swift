@@ -55,7 +55,6 @@ extension Node: AccessAdministration, BackupService, OverviewService {
     ///
     /// `certificateExpiry` returns milliseconds since 1970, or nil without TLS.
     package func startTimeline(certificateExpiry: @escaping @Sendable () -> UInt64?) {
-        assert(core.home.isCurrentOrIdle)
         control.timeline.start(certificateExpiry: certificateExpiry)
     }
 

@@ -24,7 +24,6 @@ extension Node {
     /// If memory is short (`isShort`), this also returns unused memory to the system. The call can take milliseconds,
     /// so make it on a worker.
     package func resizeBlockCache(to bytesMax: Int, isShort: Bool) {
-        assert(core.home.isCurrentOrIdle)
         core.storage.shared.resizeBlockCache(to: bytesMax)
         if isShort { core.storage.shared.releaseIdleMemory() }
     }

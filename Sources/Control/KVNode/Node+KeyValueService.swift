@@ -25,7 +25,6 @@ extension Node: KeyValueService {
     }
 
     package func submit(_ turn: TurnBatch, from loop: any ConnectionLoop) {
-        assert(core.home.isCurrentOrIdle)
         requests.turnRouter.submit(turn, from: loop)
     }
 
@@ -60,7 +59,6 @@ extension Node: KeyValueService {
     package func withdraw(_ client: UInt64) { requests.waits.withdraw(client) }
 
     package func dismiss(_ claim: ClaimStamp, because error: ServiceError) {
-        assert(core.home.isCurrentOrIdle)
         requests.waits.dismiss(claim, because: error)
     }
 

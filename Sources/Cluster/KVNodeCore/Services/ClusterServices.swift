@@ -67,7 +67,6 @@ package final class ClusterServices: ClusterService, @unchecked Sendable {
         patienceNanoseconds patience: UInt64,
         completion: @escaping @Sendable (Answers) -> Void
     ) {
-        assert(core.home.isCurrentOrIdle)
         let silent = core.cluster.silentStandbyNodes
         let nodes = core.cluster.membersAndSelf.filter { !silent.contains($0) }
         call(service, on: nodes, question, patience: patience, completion)

@@ -82,7 +82,6 @@ package final class Scans: @unchecked Sendable {
         in slots: SlotSet?,
         completion: @escaping @Sendable (Result<KeyCensus, ServiceError>) -> Void
     ) {
-        assert(core.home.isCurrentOrIdle)
         query(nil, censusPrefix: [], mayEstimate: true, .stale, in: slots) { completion($0.map(\.census)) }
     }
 

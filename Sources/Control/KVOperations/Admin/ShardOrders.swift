@@ -113,7 +113,6 @@ package final class ShardOrders: @unchecked Sendable {
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<[ShardReassignment], ServiceError>) -> Void
     ) {
-        assert(core.home.isCurrentOrIdle)
         whenReadyForShardOrder { [self] in
             do throws(ServiceError) {
                 let control = try core.controllerClient.controllerForOrders()
@@ -147,7 +146,6 @@ package final class ShardOrders: @unchecked Sendable {
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<ShardSplit, ServiceError>) -> Void
     ) {
-        assert(core.home.isCurrentOrIdle)
         whenReadyForShardOrder(needsReports: true) { [self] in
             do throws(ServiceError) {
                 let (control, state) = (try core.controllerClient.controllerForOrders(), core.controller.state)

@@ -43,7 +43,6 @@ package final class EvictionKeeper: @unchecked Sendable {
     var status: EvictionStatus { published.withLock { $0.status } }
 
     func observe(_ observer: @escaping @Sendable (EvictionStatus) -> Void) {
-        assert(core.home.isCurrentOrIdle)
         published.withLock { $0.observers.append(observer) }
         observer(status)
     }

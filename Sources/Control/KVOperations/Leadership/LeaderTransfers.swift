@@ -198,7 +198,6 @@ package final class LeaderTransfers: @unchecked Sendable {
     /// A lagging target would stall writes. A target with a full disk or a wrong clock would have to give up leadership
     /// again.
     package func handOverIfFit(_ request: LeadershipRequest) {
-        assert(core.home.isCurrentOrIdle)
         let target = request.target
         let isWanted =
             request.controllerIndex == 0
@@ -214,7 +213,6 @@ package final class LeaderTransfers: @unchecked Sendable {
 
     /// Hands a group's leadership to the voter on a node.
     func handOver(_ group: GroupReplica, to node: NodeID) {
-        assert(core.home.isCurrentOrIdle)
         do throws(ServiceError) {
             try group.transferLeadership(to: node)
             core.log.info("handing leadership over", metadata: ["group": "\(group.id)", "to": "\(node)"])

@@ -201,7 +201,6 @@ package final class PlacementRunner: @unchecked Sendable {
     }
 
     package func placementPlan(completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void) {
-        assert(core.home.isCurrentOrIdle)
         withFreshReports(completion) { [self] _ in forecast(situation, after: [], completion) }
     }
 
@@ -210,7 +209,6 @@ package final class PlacementRunner: @unchecked Sendable {
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
     ) {
-        assert(core.home.isCurrentOrIdle)
         guard case .zones(.switchSites) = change else { return order(change, isDryRun: isDryRun, completion) }
         withFreshReports(completion) { [self] _ throws(ServiceError) in
             let before = situation

@@ -57,7 +57,6 @@ package final class ClusterRecoverer: @unchecked Sendable {
     /// Shows the preview or the progress, and starts the recovery if the preview has the plan `accepted`.
     package func recover(accepting accepted: String?, _ choices: Choices = Choices(), completion: @escaping Completion)
     {
-        assert(core.home.isCurrentOrIdle)
         assess(completion) { [self] verdict, survivors in
             guard let accepted, let action = verdict.action else { return completion(.success(verdict.report)) }
             guard accepted == verdict.report.plan else { return completion(.failure(Self.outdated(accepted))) }
@@ -264,7 +263,6 @@ package final class ClusterRecoverer: @unchecked Sendable {
 
     /// Lifts the fence of all reachable nodes, if no node can have passed the point of no return.
     package func cancel(completion: @escaping Completion) {
-        assert(core.home.isCurrentOrIdle)
         survey(completion) { [self] before in
             if let refusal = Self.refusalOfCancelling(before) { return completion(.failure(refusal)) }
             exclusively(completion) { [self] completion in

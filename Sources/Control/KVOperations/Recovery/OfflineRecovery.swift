@@ -18,7 +18,6 @@ package final class OfflineRecovery: @unchecked Sendable {
     }
 
     package func run(following ticket: RecoveryTicket?, _ completion: @escaping Completion) throws {
-        assert(core.home.isCurrentOrIdle)
         guard let control = core.groups[.controller] else { throw NodeError("group 0 is missing") }
         if let ticket { return try follow(ticket, control, completion) }
         let isComplete = try absentGroups().isEmpty

@@ -41,8 +41,9 @@ final class LeaderTrust: @unchecked Sendable {
         case .asked(let at) where now < at + Self.repeatNanoseconds: return false
         default: break
         }
+        guard let peer = core.cluster.connected[node] else { return false }
         // An older release cannot answer, and an empty replica has nothing to lose.
-        guard core.cluster.connected[node]?.featureLevel ?? 0 >= FeatureLevel.commonCuts, group.commitIndex > 0 else {
+        guard peer.featureLevel >= FeatureLevel.commonCuts, group.commitIndex > 0 else {
             if !hasConflict { standings[node, default: [:]][group.id] = .trusted }
             return !hasConflict
         }

@@ -64,7 +64,6 @@ package final class UserAdministration: @unchecked Sendable {
 
     /// Proposes the pending administrator if this node leads group 0.
     package func makeFirstAdministrator(hasCaughtUp: Bool) {
-        assert(core.home.isCurrentOrIdle)
         guard bootstrap.hasPendingAdministrator else { return }
         bootstrap.follow(core.controller.access.users, hasCaughtUp: hasCaughtUp)
         guard let group = core.groups[.controller], group.isLeader,

@@ -28,6 +28,11 @@ final class SimulatedEventLoop: EventLoop, @unchecked Sendable {
 
     var inEventLoop: Bool { scheduler.isCurrent || isDroppingTimer }
 
+    /// A test runs between jobs, and may then use the loop's connections.
+    func preconditionInEventLoop(file: StaticString, line: UInt) {
+        precondition(inEventLoop || scheduler.isCurrentOrIdle, file: file, line: line)
+    }
+
     var now: NIODeadline { .uptimeNanoseconds(clock.monotonicNanoseconds) }
 
     func execute(_ task: @escaping @Sendable () -> Void) { scheduler.execute(task) }
