@@ -23,7 +23,8 @@ struct RecoveredTail {
     mutating func take(_ entry: Entry) {
         entries.append(entry)
         bytes += entry.size
-        lastTime = entry.time
+        // An empty entry has an earlier time if its leader had no entries in memory.
+        lastTime = max(lastTime, entry.time)
         while bytes > bytesMax, entries.count > 1, let first = entries.popFirst() { evict(first) }
     }
 

@@ -18,7 +18,7 @@ struct ClusterRebuild {
     private(set) var kept: [GroupID: (survivor: ReplicaSurvey, index: LogIndex)] = [:]
     /// The slots of which no copy is left, and that the plan would start empty; nil if there are none.
     private(set) var loss: (slots: [Range<Int>], refusal: String)?
-    /// The replicas with writes that the main site has lost, and whose groups continue from other replicas.
+    /// The replicas with writes that the main site has lost, and whose shards continue in other replicas.
     ///
     /// Their tablets replace those of the successors, which have the main site's new history.
     private(set) var rescued: [(group: GroupID, replica: LocatedReplica)] = []
@@ -56,9 +56,7 @@ struct ClusterRebuild {
         let projection = ShardProjection(chosen)
         isWholeCut = isStandbyConsistent && chosen.values.allSatisfy(\.survey.isStandbyOrEmpty)
         if mayUseRemains { rescued = members.conflictingReplicas(besides: chosen) }
-        for (group, survivor) in chosen where members.hasConflict(in: group, on: survivor.node) {
-            for (shard, tablet) in survivor.survey.tablets where !tablet.isFrozen { defended[shard] = survivor.node }
-        }
+        defend(chosen)
         for group in dataGroups {
             guard let survivor = chosen[group], let end = projection.ends[group] else {
                 refound(group)
@@ -128,6 +126,20 @@ struct ClusterRebuild {
             }
         }
         return chosen
+    }
+
+    /// Keeps the main site's new history from replacing the shards of a chosen replica that has a conflict.
+    private mutating func defend(_ chosen: [GroupID: LocatedReplica]) {
+        let conflicting = chosen.filter { members.hasConflict(in: $0.key, on: $0.value.node) }
+        let others = chosen.filter { conflicting[$0.key] == nil }.values
+        for (group, survivor) in conflicting.ordered(by: { $0.key < $1.key }) {
+            let served = survivor.survey.tablets.filter { !$0.value.isFrozen }
+            for shard in served.keys { defended[shard] = survivor.node }
+            let hasMovedAway = served.contains { shard, own in
+                others.contains { $0.survey.tablets[shard].map { $0.epoch > own.epoch } == true }
+            }
+            if hasMovedAway, mayUseRemains { rescued.append((group, survivor)) }
+        }
     }
 
     /// Adds a group to the preview, and returns whether it keeps every acknowledged write.

@@ -294,10 +294,12 @@ struct RecoveryPlanner {
     private func completed(_ draft: ClusterRecovery, isConsistent: Bool) -> ClusterRecovery {
         var report = draft
         let losses = report.groups.filter { !$0.losesNothing }
-        if !isConsistent, report.groups.count > 2, losses.contains(where: { $0.id != GroupID.controller.description }) {
+        // A standby with one data group may still lack entries of the groups that the cluster had until recently.
+        let hasSeveralGroups = report.groups.count > 2 || report.standbyInconsistency != nil
+        if !isConsistent, hasSeveralGroups, losses.contains(where: { $0.id != GroupID.controller.description }) {
             report.warnings.append(
                 "A transaction across groups may remain in part, also on the keys of healthy groups. A shard that has"
-                    + " just moved may lose the writes that its new group has made."
+                    + " just moved may lose its latest writes."
             )
         }
         if report.startsNewCluster {

@@ -49,8 +49,12 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     private static let longNanoseconds: UInt64 = 1_000_000_000
     /// How long a wait must look hopeless; this outlasts the interval between complete notices.
     private static let hopelessNanoseconds: UInt64 = 1_500_000_000
+    /// The same after a wait was given up: a backlog can hold many such waits, and no consistency is left to protect.
+    private static let catchUpNanoseconds: UInt64 = 200_000_000
 
     var progress = StandbyProgress()
+    /// Whether a wait was given up since the present doubt arose.
+    private(set) var hasGivenUp = false
     /// The last entries that the plan of a recovery keeps.
     var ends: [GroupID: LogIndex] = [:]
 
@@ -101,7 +105,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         if entry.index != track.examined { examine(entry, of: group.id, track) }
         while let cause = track.wait?.causes.last {
             // If another replica has applied the entry, its causes may be in a group that is deleted by now.
-            guard progress.has(cause) || progress.has(entry.index, of: group.id) || skips(cause) else { return false }
+            guard isMet(cause) || progress.has(entry.index, of: group.id) || skips(cause) else { return false }
             track.wait?.causes.removeLast()
         }
         track.wait = nil
@@ -119,10 +123,16 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         // A replayed entry must not wait again, because its first wait may have been given up.
         let unchecked = max(track.replayEnd, track.excusedEnd, store.record.point?.indexes[group] ?? 0)
         // Group 0 does not wait for the horizon, because it creates the replicas that the horizon needs.
-        let isEarly = entry.time > progress.horizon && group != .controller && store.record.roster.hasFurtherGroups
+        let isEarly = entry.time > progress.horizon && group != .controller && store.needsHorizon
         guard isEarly || !causes.all.isEmpty, entry.index > unchecked else { return }
         let all = causes.all + (isEarly ? [.time(entry.time)] : [])
         track.wait = Wait(index: entry.index, since: clock.monotonicNanoseconds, causes: all)
+    }
+
+    /// The horizon stops moving once only one data group is left, so a wait for it must end then.
+    private func isMet(_ cause: Cause) -> Bool {
+        if case .time = cause, !store.needsHorizon { return true }
+        return progress.has(cause)
     }
 
     private func skips(_ cause: Cause) -> Bool {
@@ -257,7 +267,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     /// The cause that keeps the group's replica from applying its next entry.
     func missingCause(of group: GroupID) -> Cause? {
         guard let wait = tracks[group]?.wait, !progress.has(wait.index, of: group) else { return nil }
-        return wait.causes.last { !progress.has($0) }
+        return wait.causes.last { !isMet($0) }
     }
 
     // MARK: Giving up
@@ -268,7 +278,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         cut.advance()
         hasHeardOfConflict = !progress.conflictingNodes.isEmpty
         guard store.record.doubt == nil else { return }
-        excused = []
+        (excused, hasGivenUp) = ([], false)
         if let askedAt = store.ledger.pointAskedAt { kept.remove(neededBefore: askedAt) }
     }
 
@@ -304,6 +314,8 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
             isLogFull || isLogLong
             ? "its log has reached \(isLogFull ? "the end of the disk" : "log.retained_max")"
             : absent.min().map { "group \($0) has no standby replica" }
+                ?? cut.outdatedNode.map { "standby node \($0) runs an earlier release" }
+        let patience = hasGivenUp ? Self.catchUpNanoseconds : Self.hopelessNanoseconds
         for (group, track) in tracks.filter({ $0.value.wait != nil }).ordered(by: { $0.key < $1.key }) {
             guard let wait = track.wait, let cause = missingCause(of: group) else { continue }
             let source = progress.source(of: cause, roster)
@@ -313,8 +325,9 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
             let isHopeless = found.map { $0 == .noReplica || $0 == .lostCause } ?? (obstacleToHorizon != nil)
             let since = isHopeless && confirmedAt ?? 0 > wait.since ? wait.hopelessSince ?? now : nil
             track.wait?.hopelessSince = since
-            guard let since, confirmedAt ?? 0 >= since + Self.hopelessNanoseconds else { continue }
+            guard let since, confirmedAt ?? 0 >= since + patience else { continue }
             track.wait?.hopelessSince = nil
+            hasGivenUp = true
             if let source {
                 giveUp(wait.index, of: group, awaiting: source, excusesSource: found == .noReplica)
             } else if let obstacleToHorizon {

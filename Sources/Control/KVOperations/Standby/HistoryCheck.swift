@@ -35,9 +35,8 @@ struct HistoryCheck: Sendable, Equatable {
     var entryTerm: Term = 0
     /// Nil if the standby's log no longer holds the entry.
     var fingerprint: Fingerprint?
-    /// The standby replica has no commands through `boundIndex` that were logged after `boundTime`.
-    var boundIndex: LogIndex = 0
-    var boundTime: UInt64 = 0
+    /// The standby replica has no commands that were logged after this time.
+    var loggedTime: UInt64 = 0
 
     /// Judges the local replica's log; `completion` runs on the home scheduler.
     func answer(at core: NodeCore, completion: @escaping @Sendable (Verdict) -> Void) {
@@ -62,7 +61,7 @@ struct HistoryCheck: Sendable, Equatable {
         if entryTerm > 0, let own = core.host.log.term(group, at: index), own != entryTerm {
             return completion(.otherEntry)
         }
-        if leader.termStarts.hasCommands(through: boundIndex, after: boundTime) { return completion(.otherEntry) }
+        if leader.termStarts.hasCommands(through: index, after: loggedTime) { return completion(.otherEntry) }
         Fingerprint.read(at: index, of: group, core.host.log) { [fingerprint] own in
             completion(own == nil || fingerprint == nil ? .truncated : own == fingerprint ? .sameEntry : .otherEntry)
         }

@@ -74,8 +74,7 @@ final class LeaderTrust: @unchecked Sendable {
             term: group.term,
             index: index,
             entryTerm: core.host.log.term(group.id, at: index) ?? 0,
-            boundIndex: group.timeBound.index,
-            boundTime: group.timeBound.time
+            loggedTime: group.lastLoggedTime
         )
         let connection = disconnections[node]
         HistoryCheck.Fingerprint.read(at: index, of: group.id, core.host.log) { [weak self] fingerprint in

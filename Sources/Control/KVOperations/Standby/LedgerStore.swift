@@ -23,6 +23,7 @@ final class LedgerStore: @unchecked Sendable {
     private var savedAt: UInt64 = 0
     private var writeCount = 0
     private var hasFailed = false
+    private var mayStoreFurtherGroups: Bool
 
     /// Reads the record; a file that is missing, damaged or from another cluster means "not consistent".
     init(_ core: NodeCore) {
@@ -41,6 +42,7 @@ final class LedgerStore: @unchecked Sendable {
             }
         }
         (home, clock, lifecycle, log) = (core.home, core.clock, core.lifecycle, core.log)
+        mayStoreFurtherGroups = record.roster.hasFurtherGroups
         ledger = StandbyLedger(record, now: core.clock.monotonicNanoseconds)
         file = DurableState(record, workers: core.environment.errands, home: core.home) { record in
             do {
@@ -54,6 +56,11 @@ final class LedgerStore: @unchecked Sendable {
     }
 
     var record: StandbyRecord { ledger.record }
+
+    /// Whether entries wait for the horizon.
+    ///
+    /// The stored roster counts too, so that an entry that has not waited does not wait after a crash either.
+    var needsHorizon: Bool { record.roster.hasFurtherGroups || mayStoreFurtherGroups }
 
     /// Records a doubt, and calls `completion` once it is durable.
     func doubt(_ reason: String, then completion: @escaping @Sendable () -> Void) {
@@ -91,6 +98,7 @@ final class LedgerStore: @unchecked Sendable {
         guard !lifecycle.isStopping else { return }
         savedAt = clock.monotonicNanoseconds
         writeCount += 1
+        mayStoreFurtherGroups = needsHorizon
         file.change { [record] in
             $0 = record
         } completion: { [self] error in
@@ -99,6 +107,7 @@ final class LedgerStore: @unchecked Sendable {
                 log.error("the standby's record cannot be written; check the disk", metadata: ["error": "\(error)"])
             }
             hasFailed = error != nil
+            if !hasFailed, writeCount == 0 { mayStoreFurtherGroups = file.state.roster.hasFurtherGroups }
             completion()
         }
     }

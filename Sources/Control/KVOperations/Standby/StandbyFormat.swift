@@ -197,7 +197,7 @@ extension HistoryCheck {
     var encoded: [UInt8] {
         var bytes = [UInt8](fields: group, replica, term, index, entryTerm, fingerprint != nil)
         if let fingerprint { bytes.append(fields: fingerprint.time, fingerprint.checksum) }
-        bytes.append(fields: boundIndex, boundTime)
+        bytes.append(fields: loggedTime)
         return bytes
     }
 
@@ -212,8 +212,7 @@ extension HistoryCheck {
                 fingerprint: reader.readFlag()
                     ? Fingerprint(time: reader.readVarint(), checksum: reader.readVarint())
                     : nil,
-                boundIndex: reader.readVarint(),
-                boundTime: reader.readVarint()
+                loggedTime: reader.readVarint()
             )
         }
     }

@@ -67,7 +67,10 @@ package final class StandbyKeeper: @unchecked Sendable {
         guard roster.index > store.record.roster.index else { return }
         let now = core.clock.monotonicNanoseconds
         follower?.gate.progress.follow(roster)
+        let hadFurtherGroups = store.record.roster.hasFurtherGroups
         store.ledger.adopt(roster, on: core.settings.node, follower?.gate.progress ?? StandbyProgress(), at: now)
+        // The only group has applied its entries without a horizon, and must apply them again after a crash.
+        if roster.hasFurtherGroups, !hadFurtherGroups { follower?.keepLaterWrites() }
         board.expect(roster.nodes, at: now)
         followRole()
     }

@@ -23,7 +23,7 @@ extension SiteHistory {
         return nil
     }
 
-    /// Whether a group has released a shard by the cut that it served at an earlier position.
+    /// Whether a group has released a shard by the cut that it served at an earlier position, or has since split off.
     func hasPassedOnShard(since position: Position, within cut: Cut) -> Bool {
         let timeline = tablets[position.group]
         let last = timeline?.value(at: cut[position.group] ?? 0) ?? [:]
@@ -31,7 +31,15 @@ extension SiteHistory {
         let isRemoved = controller.value(at: cut[.controller] ?? 0).map {
             position.group < $0.nextGroup && $0.groups[position.group] == nil
         }
-        return (timeline?.value(at: position.index) ?? [:]).contains { shard, holding in
+        var served = timeline?.value(at: position.index) ?? [:]
+        for index in position.index..<max(position.index, cut[position.group] ?? 0) {
+            let (before, after) = (timeline?.value(at: index) ?? [:], timeline?.value(at: index + 1) ?? [:])
+            let isSplit = after.contains { shard, new in
+                before[shard].map { $0.epoch < new.epoch && !$0.isFrozen && !new.isFrozen } == true
+            }
+            if isSplit { served.merge(after.filter { before[$0.key] == nil }) { $1 } }
+        }
+        return served.contains { shard, holding in
             !holding.isFrozen && (last[shard]?.isReleased != false || isRemoved == true)
         }
     }

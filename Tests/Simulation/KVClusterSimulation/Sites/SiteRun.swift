@@ -112,11 +112,15 @@ final class SiteRun {
         admin.isPaused = false
         if switches {
             standby.allowsVotes = true
+            let patienceEnd = placed.world.now + 3_000_000_000
             try cluster.insist("the sites switch", placed.wait) { [self] in
                 state.isStandby(plan.mainNodes[0])
             } order: { [self] in
+                // A switch needs a standby that has caught up, so an operator stops other changes if it is refused.
+                admin.isPaused = placed.world.now > patienceEnd
                 admin.switchSites()
             }
+            admin.isPaused = false
             count(.switched)
         }
         faults.varyPaces()

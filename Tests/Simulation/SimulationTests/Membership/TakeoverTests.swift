@@ -262,6 +262,27 @@ struct TakeoverTests {
         #expect(try cluster.previewRecovery(at: standby[0]).standbyInconsistency != nil)
     }
 
+    @Test func `lost writes survive although the main site has since moved their shard`() throws {
+        let (source, target) = (try group(on: standby[1]), try group(on: standby[0]))
+        let (key, images) = (try key(in: source), try coldImages())
+        for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main)
+        cluster.isolate(standby)
+        try cluster.startAgain(main, from: images)
+        try cluster.run(for: .seconds(3))
+        while cluster.state.shardMap?.shards(of: source).isEmpty == false { try move(firstShardOf: source, to: target) }
+        try outrunLog(of: target, on: standby[0])
+        cluster.lose([standby[1]])
+        cluster.heal()
+        try cluster.run(for: .seconds(10))
+        cluster.start(standby[1])
+        try cluster.run(for: .seconds(5))
+        cluster.lose(main)
+        #expect(try cluster.finishRecovery(cluster.previewRecovery(at: standby[0]), at: standby).stage == .serving)
+        #expect(try cluster.get(key, at: standby[0]) == "5")
+    }
+
     /// Adds entries to the log of group 0.
     private func toggle(times: Int) throws {
         for _ in 0..<times {

@@ -58,13 +58,6 @@ extension GroupReplica {
     /// The time of the newest entry in the log, in milliseconds since 1970.
     package var lastEntryTime: UInt64 { core.lastTime }
 
-    /// A committed index, and a logged time that no commands through that index exceed.
-    package var timeBound: (index: LogIndex, time: UInt64) {
-        // An empty entry's time can be 0, if its leader's log was empty.
-        core.lastTime >= machine.loggedTime
-            ? (min(commitIndex, lastIndex), core.lastTime) : (appliedIndex, machine.loggedTime)
-    }
-
     /// Whether this replica has completed the recovery whose new replica ids start at `firstNewReplica`.
     package func hasRecovered(firstNewReplica: UInt64) -> Bool { store.state.peerReplicaMin >= firstNewReplica }
 
@@ -162,7 +155,15 @@ extension GroupReplica {
     package func forgetMembership(end: LogIndex, completion: @escaping @Sendable ((any Error)?) -> Void) {
         assert(host.home.isCurrentOrIdle)
         let nobody = GroupMembership(configuration: Configuration(), nodes: [:])
-        store.change({ overwrite(&$0, with: nobody, at: end) }, completion: completion)
+        // The recovered log may continue another history than this replica has followed.
+        termStarts = TermStarts()
+        store.change(
+            {
+                overwrite(&$0, with: nobody, at: end)
+                $0.termStarts = TermStarts()
+            },
+            completion: completion
+        )
     }
 
     private func overwrite(_ state: inout GroupManifestState, with membership: GroupMembership, at index: LogIndex) {
