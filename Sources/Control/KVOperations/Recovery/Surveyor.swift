@@ -101,7 +101,8 @@ final class Surveyor: @unchecked Sendable {
         fold(id, from: applied.end.index + 1, through: end, applied, note) { [self] result in
             do throws(ServiceError) {
                 var (next, replica) = (survey, try result.get())
-                if let order = replica.orders.first, order.before.index < replica.commitIndex {
+                if let order = replica.orders.first, order.before.index < replica.commitIndex, !isHeldBack(order.entry)
+                {
                     if !lacksSource(for: order.entry, in: replica) {
                         next.isBusy = next.isBusy || (replica.isIntact && replica.standbyIndex == nil)
                     } else if order.before.index == applied.end.index, let group = core.groups[id] {
@@ -113,6 +114,12 @@ final class Surveyor: @unchecked Sendable {
                 addTails(ends.dropFirst(), to: next, completion)
             } catch { completion(.failure(error)) }
         }
+    }
+
+    /// Whether an order releases a shard that its new owner has not adopted here; a fenced replica waits for the plan.
+    private func isHeldBack(_ entry: ShardOrderEntry) -> Bool {
+        guard case .release(let next) = entry.order else { return false }
+        return shardMover.taking(entry.shard, entry.epoch, by: next) == .awaited
     }
 
     /// Whether an order adopts a shard whose frozen tablet is not on this node.

@@ -314,7 +314,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
             isLogFull || isLogLong
             ? "its log has reached \(isLogFull ? "the end of the disk" : "log.retained_max")"
             : absent.min().map { "group \($0) has no standby replica" }
-                ?? cut.outdatedNode.map { "standby node \($0) runs an earlier release" }
+                ?? cut.outdatedNode.map(CommonCut.outdatedText)
         let patience = hasGivenUp ? Self.catchUpNanoseconds : Self.hopelessNanoseconds
         for (group, track) in tracks.filter({ $0.value.wait != nil }).ordered(by: { $0.key < $1.key }) {
             guard let wait = track.wait, let cause = missingCause(of: group) else { continue }

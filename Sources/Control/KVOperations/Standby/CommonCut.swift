@@ -42,6 +42,8 @@ final class CommonCut: @unchecked Sendable {
         }
     }
 
+    static func outdatedText(_ node: NodeID) -> String { "standby node \(node) runs an earlier release" }
+
     /// Follows the ledger's horizon.
     ///
     /// The replicas announce that they will apply the same entries after a crash, so they must find this horizon again.

@@ -145,6 +145,7 @@ struct Settling {
             result.silentNodes.first.map { "standby node \($0) does not answer" },
             result.missingGroups.first.map { "group \($0) has no standby replica with data" },
             nodes.lazy.compactMap { answers[$0]?.doubt }.first, isFinal ? nil : unrest(answers),
+            nodes.first { groups.count > 2 && answers[$0]?.horizon == nil }.map(CommonCut.outdatedText),
         ]
         result.inconsistency = reasons.compactMap { $0 }.first
         return result

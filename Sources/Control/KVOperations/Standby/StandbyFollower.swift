@@ -214,7 +214,8 @@ final class StandbyFollower: @unchecked Sendable {
         let silence = roster.nodes.first { !isUp($0) }.map { "standby node \($0) does not answer" }
         let absent = roster.groups.keys.filter { gate.progress.best(of: $0) == nil }.min()
         let absence = absent.map { "group \($0) has no standby replica with data yet" }
-        report.inconsistency = silence ?? absence ?? damage ?? store.record.doubt ?? ""
+        let outdated = roster.hasFurtherGroups ? gate.cut.outdatedNode.map(CommonCut.outdatedText) : nil
+        report.inconsistency = silence ?? absence ?? damage ?? store.record.doubt ?? outdated ?? ""
         report.conflict = store.record.conflicts.min { $0.key < $1.key }?.value ?? ""
         report.isReplaced = gate.conflictingGroups.contains { core.groups[$0].map(isReplaced) == true }
         if lag ?? .max > StandbyBoard.usualLagMillisecondsMax { report.hindrance = silence ?? absence ?? delay }

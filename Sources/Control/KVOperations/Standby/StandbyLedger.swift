@@ -55,6 +55,10 @@ struct StandbyLedger {
             return
         }
         if !former.nodes.contains(node) { doubtedSince = now }
+        // Polls no longer cover a removed group, so the horizon may pass the writes that the standby still lacks of it.
+        if let removed = former.groups.keys.filter({ roster.groups[$0] == nil && !progress.isRemoved($0) }).min() {
+            doubt("group \(removed) was removed, and the standby may lack its last entries", at: now)
+        }
         guard let loss = former.loss(in: roster) else { return }
         doubt("the replica of group \(loss.group) on node \(loss.node) has left the standby", at: now)
         if let point = record.point, !progress.groups(behind: point.indexes).isEmpty { record.point = nil }

@@ -114,7 +114,8 @@ struct StandbyProgress {
         groups[group]?.filter { isUp($0.node) }.max { $0.news.prefix.index < $1.news.prefix.index }
     }
 
-    private func isRemoved(_ group: GroupID) -> Bool {
+    /// Whether the standby has applied the removal of a group.
+    func isRemoved(_ group: GroupID) -> Bool {
         groups[.controller]?.contains { $0.news.prefix.removedGroups.contains(group) } == true
     }
 

@@ -103,7 +103,9 @@ struct ShardOrderStep {
             held.presentEpoch == step.epoch, !held.isReleased
         else { return false }
         let newOwner = group.observer?.taking(step.shard, step.epoch, by: next) ?? .settled
-        if group.handover.mayRelease(step.shard, newOwner: newOwner, at: now),
+        // During a recovery no new owner catches up, and the plan may need this copy.
+        if newOwner == .settled || !group.core.isFenced,
+            group.handover.mayRelease(step.shard, newOwner: newOwner, at: now),
             group.gate?.mayRelease(held, of: group) != false
         {
             return false

@@ -198,8 +198,14 @@ struct StandbyRulesTests {
     @Test func `losing a replica raises a doubt, and voids a point that needed it`() {
         var (ledger, later) = (ledger, roster)
         later.groups[two] = nil
-        ledger.adopt(later, on: four, progress(5, 5, 5), at: 10)
-        #expect(ledger.record.doubt == nil, "the group was removed")
+        var early = ledger
+        early.adopt(later, on: four, progress(5, 5, 5), at: 10)
+        #expect(early.record.doubt?.contains("group 2 was removed") == true)
+        var (applied, removal) = (progress(5, 5, 5), notice(zero, at: 6))
+        removal.replicas[0].prefix.removedGroups = [two]
+        applied.take(removal, from: four, roster)
+        ledger.adopt(later, on: four, applied, at: 10)
+        #expect(ledger.record.doubt == nil, "the standby has applied the removal")
         later.groups[one] = []
         ledger.adopt(later, on: four, progress(5), at: 10)
         #expect(ledger.record.doubt?.contains("group 1 on node 4") == true && ledger.record.point == nil)
@@ -285,7 +291,8 @@ struct StandbyRulesTests {
             announced: indexes,
             heard: heard,
             groups: [zero, one, two],
-            point: point(100, 5)
+            point: point(100, 5),
+            horizon: 0
         )
     }
 
