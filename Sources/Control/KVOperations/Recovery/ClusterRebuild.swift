@@ -28,8 +28,8 @@ struct ClusterRebuild {
     private var isWholeCut = false
     /// How many entries the other replicas of group 0 are ahead, because they have followed another history.
     private var controllerLead: LogIndex = 0
-    /// The shards in chosen replicas with writes that the main site has lost; no other history may replace them.
-    private var defended: [ShardID: NodeID] = [:]
+    /// The slots in chosen replicas with writes that the main site has lost; no other history may replace them.
+    private var defended: [(slots: Range<Int>, node: NodeID)] = []
 
     /// `state` is the state after the log of the newest replica of group 0.
     ///
@@ -130,13 +130,18 @@ struct ClusterRebuild {
 
     /// Keeps the main site's new history from replacing the shards of a chosen replica that has a conflict.
     private mutating func defend(_ chosen: [GroupID: LocatedReplica]) {
+        guard let ranges = state.shardMap?.ranges else { return }
+        // The two histories may have split the shards differently, so only slots can be compared.
+        func slots(_ shard: ShardID, _ tablet: ReplicaSurvey.Tablet) -> Range<Int> {
+            tablet.slots ?? ShardRanges.initialSlots(of: shard, among: ranges.initialCount) ?? 0..<0
+        }
         let conflicting = chosen.filter { members.hasConflict(in: $0.key, on: $0.value.node) }
-        let others = chosen.filter { conflicting[$0.key] == nil }.values
+        let others = chosen.filter { conflicting[$0.key] == nil }.values.flatMap(\.survey.tablets)
         for (group, survivor) in conflicting.ordered(by: { $0.key < $1.key }) {
             let served = survivor.survey.tablets.filter { !$0.value.isFrozen }
-            for shard in served.keys { defended[shard] = survivor.node }
+            defended += served.map { (slots($0, $1), survivor.node) }
             let hasMovedAway = served.contains { shard, own in
-                others.contains { $0.survey.tablets[shard].map { $0.epoch > own.epoch } == true }
+                others.contains { $1.epoch > own.epoch && slots($0, $1).overlaps(slots(shard, own)) }
             }
             if hasMovedAway, mayUseRemains { rescued.append((group, survivor)) }
         }
@@ -267,7 +272,8 @@ struct ClusterRebuild {
         _ projection: ShardProjection,
         _ missing: [ShardID]
     ) -> NodeID? {
-        let covering = copies.filter { $0.copy.covers(shard, among: ranges) && defended[shard] ?? $0.node == $0.node }
+        let defender = defended.first { $0.slots.overlaps(ranges.slots(of: shard)) }?.node
+        let covering = copies.filter { $0.copy.covers(shard, among: ranges) && defender ?? $0.node == $0.node }
         let conflicting = covering.first { node, copy in
             rescued.contains { $0.replica.node == node && $0.replica.survey.tablets[copy.shard]?.isFrozen == false }
         }
