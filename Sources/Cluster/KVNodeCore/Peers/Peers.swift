@@ -82,6 +82,7 @@ package final class Peers {
         switch refusal {
         case .removed: return .removed(reason)
         case .otherCluster: unknownCallers.callsAsMember(hello.node, now: now)
+        case .notMember: unknownCallers.callsUnlisted(hello.node, now: now)
         case .lostData: noteOtherIncarnation(hello, now: now)
         default: break
         }

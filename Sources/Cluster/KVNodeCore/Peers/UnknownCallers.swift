@@ -1,6 +1,6 @@
 package import KVBase
 
-/// Remembers hosts that connect with an unexpected incarnation or cluster id, for alarms and membership checks.
+/// Remembers hosts that connect with an unexpected node id, incarnation or cluster id, for alarms and membership checks.
 ///
 /// Such hosts retry within seconds, so a host that stays silent is forgotten.
 package struct UnknownCallers {
@@ -10,6 +10,7 @@ package struct UnknownCallers {
 
     private var others: [NodeID: (incarnation: Incarnation, at: UInt64)] = [:]
     private var foreign: [NodeID: UInt64] = [:]
+    private var unlisted: [NodeID: UInt64] = [:]
 
     /// Records a host that asks to join under a member's id, but with another data directory.
     mutating func asksToJoin(_ node: NodeID, _ incarnation: Incarnation, now: UInt64) {
@@ -23,6 +24,15 @@ package struct UnknownCallers {
         foreign[node] = now
     }
 
+    /// Records a node of this cluster that the local copy of group 0 does not list.
+    mutating func callsUnlisted(_ node: NodeID, now: UInt64) {
+        guard unlisted[node] != nil || unlisted.count < Self.countMax else { return forget(now) }
+        unlisted[node] = now
+    }
+
+    /// The nodes of this cluster that were recently refused because the local copy of group 0 did not list them.
+    package func unlistedNodes(now: UInt64) -> [NodeID] { Self.recent(unlisted, now: now).keys.ordered() }
+
     /// Whether a host recently asked to join as `node` with an incarnation other than `known`.
     package func hasOtherIncarnation(of node: NodeID, than known: Incarnation?, now: UInt64) -> Bool {
         guard let other = others[node], other.incarnation != known else { return false }
@@ -30,12 +40,14 @@ package struct UnknownCallers {
     }
 
     /// The nodes of other clusters that treat this node as a member.
-    package func foreignNodes(now: UInt64) -> [NodeID] {
-        foreign.filter { now < $0.value + Self.memoryNanoseconds }.keys.ordered()
+    package func foreignNodes(now: UInt64) -> [NodeID] { Self.recent(foreign, now: now).keys.ordered() }
+
+    private static func recent(_ calls: [NodeID: UInt64], now: UInt64) -> [NodeID: UInt64] {
+        calls.filter { now < $0.value + memoryNanoseconds }
     }
 
     private mutating func forget(_ now: UInt64) {
         others = others.filter { now < $0.value.at + Self.memoryNanoseconds }
-        foreign = foreign.filter { now < $0.value + Self.memoryNanoseconds }
+        (foreign, unlisted) = (Self.recent(foreign, now: now), Self.recent(unlisted, now: now))
     }
 }

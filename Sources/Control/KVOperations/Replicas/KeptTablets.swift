@@ -115,7 +115,12 @@ final class KeptTablets: @unchecked Sendable {
             core.groups[.controller].map({ $0.appliedIndex >= $0.commitIndex }) == true,
             !state.unsettledShards.contains(where: { state.arrivals[$0]?.remains != nil })
         else { return }
-        for copy in all where neededAt[copy] ?? .max < time {
+        remove(all.filter { neededAt[$0] ?? .max < time })
+    }
+
+    func remove(_ copies: [TabletCopy]) {
+        assert(core.home.isCurrentOrIdle)
+        for copy in copies {
             (neededAt[copy], changing[copy]) = (nil, [])
             core.environment.background.submit { [self, fileSystem = core.environment.fileSystem] in
                 // After a failure, the next start finds the folder again.

@@ -299,12 +299,14 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     ///     main site, the standby could never become consistent again, so no wait is given up.
     ///   - isLogFull: Whether waiting entries fill the disk, so that their causes may find no room.
     ///   - isLogLong: Whether the log has reached `log.retained_max`.
+    ///   - refusesLeader: Whether a group's leader seems to be on a node that only a waiting entry of group 0 adds.
     ///   - isUp: Whether a standby node answers.
-    func review(confirmedAt: UInt64?, isLogFull: Bool, isLogLong: Bool, isUp: (NodeID) -> Bool) {
+    func review(confirmedAt: UInt64?, isLogFull: Bool, isLogLong: Bool, refusesLeader: Bool, isUp: (NodeID) -> Bool) {
         let (now, roster) = (clock.monotonicNanoseconds, store.record.roster)
         func obstacle(_ waiter: GroupID, _ source: GroupID, _ bound: LogIndex?) -> StandbyProgress.Obstacle {
             let found = progress.obstacle(of: waiter, awaiting: source, bound: bound, roster, isUp: isUp)
             if case .silentNode(let node) = found, isReplaced(node, in: roster) { return .noReplica }
+            if found == .slowReplica, waiter == .controller, refusesLeader { return .lostCause }
             return found == .slowReplica && isLogFull ? .noReplica : found
         }
         excused = excused.filter { obstacle($0, $0, nil) == .noReplica }

@@ -52,6 +52,12 @@ final class StandbyFollower: @unchecked Sendable {
                 && heardAt[node].map { now < $0 + StandbyBoard.silenceNanoseconds } == true)
     }
 
+    /// Whether a group's leader is out of reach while this node refuses a node that its copy of group 0 lacks so far.
+    private var refusesLeader: Bool {
+        unconfirmed != nil && roster.index > core.controller.appliedIndex
+            && core.peers.unknownCallers.unlistedNodes(now: now).contains { core.controller.state.nodes[$0] == nil }
+    }
+
     // MARK: Progress
 
     /// Announces what the replicas have applied in this turn.
@@ -150,6 +156,7 @@ final class StandbyFollower: @unchecked Sendable {
             confirmedAt: confirmedAt.flatMap { now < $0 + StandbyBoard.silenceNanoseconds ? $0 : nil },
             isLogFull: log.isDiskFull && log.retainedBytes > core.settings.group.retainedLogBytes,
             isLogLong: log.retainedBytes > core.snapshots.logBytesMax(of: core.settings.group),
+            refusesLeader: refusesLeader,
             isUp: isUp
         )
         store.saveIfDue()

@@ -28,10 +28,11 @@ struct SiteSimulationTests {
     /// A replica that has left is ahead of its successor; a voter of group 0 is ahead of a consistent standby; replicas
     /// that restart after their waits were given up; a wait for a node that was replaced under its id; a kept tablet
     /// beyond the common cut; a new voter that a roll call did not wait for; a wait for the horizon after the
-    /// last further group was removed; a replay after the second group came; a backlog of waits that cannot end; a release during a recovery.
+    /// last further group was removed; a replay after the second group came; a backlog of waits that cannot end; a
+    /// release during a recovery; a leader on a node that a waiting entry adds.
     @Test(.thorough) func `the seeds that have shown real bugs pass`() throws {
         _ = try Seeds.run(
-            [746, 796, 825, 960, 1145, 920_436, 920_536, 921_412, 930_171, 950_236, 950_245, 970_678],
+            [746, 796, 825, 960, 1145, 920_436, 920_536, 921_412, 930_171, 950_236, 950_245, 970_678, 980_018],
             Self.options
         )
     }
