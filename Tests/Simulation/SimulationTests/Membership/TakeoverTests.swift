@@ -16,11 +16,14 @@ import Testing
 /// The main site has the nodes 1 to 3, and the standby has the nodes 4 and 5, with one data group each.
 struct TakeoverTests {
     private let main = [1, 2, 3].map { NodeID($0) }
-    private let standby = [4, 5].map { NodeID($0) }
+    private let standby: [NodeID]
     private let cluster: ScriptedCluster
 
-    init() throws {
-        cluster = try ScriptedCluster.withStandby(seed: 1, groups: 2) {
+    init() throws { try self.init(standby: [4, 5].map { NodeID($0) }) }
+
+    private init(standby: [NodeID]) throws {
+        self.standby = standby
+        cluster = try ScriptedCluster.withStandby(seed: 1, standbyNodes: standby.count, groups: 2) {
             $0.placement.repairAfterNanoseconds = 600_000_000_000
             ($0.logSegmentBytes, $0.group.retainedLogBytes, $0.tablet.memtableBytes) = (4 << 10, 16 << 10, 2 << 10)
         }
@@ -263,7 +266,26 @@ struct TakeoverTests {
     }
 
     @Test func `lost writes survive although the main site has since moved their shard`() throws {
-        let (source, target) = (try group(on: standby[1]), try group(on: standby[0]))
+        let key = try loseWritesAndMoveTheirShard(from: group(on: standby[1]), to: group(on: standby[0]))
+        cluster.lose([standby[1]])
+        cluster.heal()
+        try cluster.run(for: .seconds(10))
+        cluster.start(standby[1])
+        try cluster.run(for: .seconds(5))
+        #expect(try valueAfterTakeover(of: key) == "5")
+    }
+
+    @Test func `lost writes survive on a node that also has their shard from the new history`() throws {
+        let single = try Self(standby: [NodeID(4)])
+        let key = try single.loseWritesAndMoveTheirShard(from: GroupID(1), to: GroupID(2))
+        single.cluster.heal()
+        single.cluster.deafen(NodeID(4), to: GroupID(1), for: .seconds(10))
+        try single.cluster.run(for: .seconds(15))
+        #expect(try single.valueAfterTakeover(of: key) == "5")
+    }
+
+    /// Returns a key whose last lost value is 5; the standby is left cut off.
+    private func loseWritesAndMoveTheirShard(from source: GroupID, to target: GroupID) throws -> String {
         let (key, images) = (try key(in: source), try coldImages())
         for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
         try cluster.run(for: .seconds(3))
@@ -273,14 +295,13 @@ struct TakeoverTests {
         try cluster.run(for: .seconds(3))
         while cluster.state.shardMap?.shards(of: source).isEmpty == false { try move(firstShardOf: source, to: target) }
         try outrunLog(of: target, on: standby[0])
-        cluster.lose([standby[1]])
-        cluster.heal()
-        try cluster.run(for: .seconds(10))
-        cluster.start(standby[1])
-        try cluster.run(for: .seconds(5))
+        return key
+    }
+
+    private func valueAfterTakeover(of key: String) throws -> String? {
         cluster.lose(main)
         #expect(try cluster.finishRecovery(cluster.previewRecovery(at: standby[0]), at: standby).stage == .serving)
-        #expect(try cluster.get(key, at: standby[0]) == "5")
+        return try cluster.get(key, at: standby[0])
     }
 
     /// Adds entries to the log of group 0.
