@@ -32,8 +32,8 @@ extension SiteHistory {
             position.group < $0.nextGroup && $0.groups[position.group] == nil
         }
         var served = timeline?.value(at: position.index) ?? [:]
-        for index in position.index..<max(position.index, cut[position.group] ?? 0) {
-            let (before, after) = (timeline?.value(at: index) ?? [:], timeline?.value(at: index + 1) ?? [:])
+        for index in timeline?.indexes ?? [] where index > position.index && index <= cut[position.group] ?? 0 {
+            let (before, after) = (timeline?.value(at: index - 1) ?? [:], timeline?.value(at: index) ?? [:])
             let isSplit = after.contains { shard, new in
                 before[shard].map { $0.epoch < new.epoch && !$0.isFrozen && !new.isFrozen } == true
             }

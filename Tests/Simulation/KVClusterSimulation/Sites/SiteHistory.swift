@@ -35,6 +35,9 @@ final class SiteHistory {
 
         var newest: Value? { changes.last?.value }
 
+        /// The entries that have changed the value.
+        var indexes: [LogIndex] { changes.map(\.index) }
+
         /// The first value also stands for the entries from before the recording began.
         func value(at index: LogIndex) -> Value? { (changes.last { $0.index <= index } ?? changes.first)?.value }
 
