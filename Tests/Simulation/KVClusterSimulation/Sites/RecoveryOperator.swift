@@ -38,6 +38,8 @@ final class RecoveryOperator {
 
     /// The accepted preview that loses most; nil if the old cluster goes on.
     private(set) var promise: Promise?
+    /// The ends from which groups have continued in the old cluster; a later preview no longer shows that loss.
+    private var carriedOut: [GroupID: LogIndex] = [:]
     private(set) var counts: [SiteCount: Int] = [:]
     /// Whether no standby node has lost its disk since the standby last caught up.
     var isStandbyIntact = true
@@ -119,6 +121,7 @@ final class RecoveryOperator {
         case .blocked where report.detail.contains("stop the nodes that you want to give up"):
             // The other survivors may not know a replacement that has no data yet.
             stop { $0.node?.hostedReplica(of: .controller)?.appliedIndex == 0 }
+        case .underWay where promise?.preview.startsNewCluster == false: carriedOut = promise?.kept ?? [:]
         case .blocked, .waiting, .electing, .underWay, .cancelled: break
         }
         return nil
@@ -168,7 +171,7 @@ final class RecoveryOperator {
             if isVoter, group != .controller { promise.isFromStandby = false }
             // A voter's log may end with entries that a later leader has replaced.
             let index = replica?.isLearner == true ? line.lastIndex : min(line.lastIndex, committed)
-            promise.kept[group] = line.losesNothing ? .max : index
+            promise.kept[group] = line.losesNothing ? carriedOut[group] ?? .max : index
             if line.lastIndex < committed { counts[.droppedCommitted] = 1 }
         }
         if promise.isFromStandby, promise.keepsTransactionsWhole, let flaw = standby.history.flaw(of: promise.kept) {
