@@ -56,6 +56,12 @@ struct ClusterRebuild {
         let projection = ShardProjection(chosen)
         isWholeCut = isStandbyConsistent && chosen.values.allSatisfy(\.survey.isStandbyOrEmpty)
         if mayUseRemains { rescued = members.conflictingReplicas(besides: chosen) }
+        if members.hasConflict(in: .controller, on: control.node) {
+            // The lost history has itself emptied and removed these groups.
+            rescued.removeAll {
+                state.groups[$0.group] == nil && $0.replica.survey.tablets.values.allSatisfy(\.isFrozen)
+            }
+        }
         defend(chosen)
         for group in dataGroups {
             guard let survivor = chosen[group], let end = projection.ends[group] else {
@@ -141,7 +147,8 @@ struct ClusterRebuild {
             let served = survivor.survey.tablets.filter { !$0.value.isFrozen }
             defended += served.map { (slots($0, $1), survivor.node) }
             let hasMovedAway = served.contains { shard, own in
-                others.contains { $1.epoch > own.epoch && slots($0, $1).overlaps(slots(shard, own)) }
+                // Both histories may have given the shard the same epoch.
+                others.contains { ($1.epoch > own.epoch || !$1.isFrozen) && slots($0, $1).overlaps(slots(shard, own)) }
             }
             if hasMovedAway, mayUseRemains { rescued.append((group, survivor)) }
         }

@@ -63,8 +63,12 @@ final class Surveyor: @unchecked Sendable {
         let conflicting = conflictingGroups.compactMap { core.groups[$0] }.filter {
             $0.id != .controller && $0.hasSoundData
         }
-        return conflicting.flatMap(\.tablets).filter { !$0.isFrozen && !$0.isReleased }.map(TabletCopy.init).contains {
-            $0.version.epoch < copy.version.epoch && $0.slots(among: ranges).overlaps(copy.slots(among: ranges))
+        let served = conflicting.flatMap(\.tablets).filter { !$0.isFrozen && !$0.isReleased }.map(TabletCopy.init)
+        return served.contains { own in
+            // Both histories may have given the shard the same epoch.
+            let isTwin = own.version.epoch == copy.version.epoch && !copy.version.isFrozen && !served.contains(copy)
+            return (isTwin || own.version.epoch < copy.version.epoch)
+                && own.slots(among: ranges).overlaps(copy.slots(among: ranges))
         }
     }
 

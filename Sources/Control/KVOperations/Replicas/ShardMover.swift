@@ -169,7 +169,10 @@ package final class ShardMover: @unchecked Sendable {
         assert(core.home.isCurrentOrIdle)
         if group == .controller { return remains(of: shard, epoch) }
         let isSettled = core.controller.state.isSettled(shard, epoch)
-        let pending: ShardSource = isSettled ? .late : .awaited
+        var pending: ShardSource = isSettled ? .late : .awaited
+        if (core.host.applyGate as? CauseGate)?.hasGivenUp(on: group) == true {
+            pending = .gone("the standby gets no more entries of group \(group)")
+        }
         guard let former = core.groups[group] else {
             // A standby settles a move only after this adoption, and would stand still meanwhile.
             let isDue = isSettled || core.host.standbyNodes.contains(core.settings.node)

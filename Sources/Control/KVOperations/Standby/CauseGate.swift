@@ -272,6 +272,9 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
 
     // MARK: Giving up
 
+    /// Whether nothing waits for a group any more, because the standby has no replica that will get its entries.
+    func hasGivenUp(on group: GroupID) -> Bool { excused.contains(group) }
+
     /// Moves the horizon and the recovery point forward, and ends the node's doubt if it may.
     func advance() {
         store.ledger.advance(progress, bugs: bugs)

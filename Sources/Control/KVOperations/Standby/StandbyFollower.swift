@@ -58,6 +58,12 @@ final class StandbyFollower: @unchecked Sendable {
             && core.peers.unknownCallers.unlistedNodes(now: now).contains { core.controller.state.nodes[$0] == nil }
     }
 
+    /// Why this node cannot vouch for the standby's consistency, even if all nodes answer.
+    var doubt: String? {
+        let outdated = roster.hasFurtherGroups ? gate.cut.outdatedNode.map(CommonCut.outdatedText) : nil
+        return damage ?? store.record.doubt ?? outdated
+    }
+
     // MARK: Progress
 
     /// Announces what the replicas have applied in this turn.
@@ -221,8 +227,7 @@ final class StandbyFollower: @unchecked Sendable {
         let silence = roster.nodes.first { !isUp($0) }.map { "standby node \($0) does not answer" }
         let absent = roster.groups.keys.filter { gate.progress.best(of: $0) == nil }.min()
         let absence = absent.map { "group \($0) has no standby replica with data yet" }
-        let outdated = roster.hasFurtherGroups ? gate.cut.outdatedNode.map(CommonCut.outdatedText) : nil
-        report.inconsistency = silence ?? absence ?? damage ?? store.record.doubt ?? outdated ?? ""
+        report.inconsistency = silence ?? absence ?? doubt ?? ""
         report.conflict = store.record.conflicts.min { $0.key < $1.key }?.value ?? ""
         report.isReplaced = gate.conflictingGroups.contains { core.groups[$0].map(isReplaced) == true }
         if lag ?? .max > StandbyBoard.usualLagMillisecondsMax { report.hindrance = silence ?? absence ?? delay }

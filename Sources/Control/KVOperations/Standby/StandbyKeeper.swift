@@ -226,7 +226,7 @@ package final class StandbyKeeper: @unchecked Sendable {
             if !hasEnded || (!isAnnounced && !core.host.log.isDiskFull) { answer.isAtRest = false }
         }
         (answer.heard, answer.point) = (follower.gate.progress.indexes, store.record.point)
-        answer.doubt = follower.damage ?? store.record.doubt
+        answer.doubt = follower.doubt
         return answer.encoded
     }
 }
