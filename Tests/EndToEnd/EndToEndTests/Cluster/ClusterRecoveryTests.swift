@@ -30,10 +30,11 @@ extension EndToEnd {
 
                 for id in [2, 3, 5, 6] { try cluster.signal(id, SIGKILL) }
                 let preview = try kvctl(cluster, "cluster", "recover")
-                #expect(preview.code == 1 && preview.text.contains("(nodes 2,3,5,6)"), "\(preview.everything)")
+                let loss = "nodes 2,3,5,6, including all of zones rack-b, rack-c"
+                #expect(preview.code == 1 && preview.text.contains(loss), "\(preview.everything)")
                 let status = try kvctl(cluster, "status")
                 #expect(status.code == 6 && status.text.split(separator: "\n").count < 8, "\(status.everything)")
-                #expect(status.text.contains("lost:      zones") && status.text.contains("'kvctl cluster recover'"))
+                #expect(status.text.contains("lost:      \(loss)") && status.text.contains("'kvctl cluster recover'"))
 
                 let plan = String(try #require(preview.errors.firstMatch(of: /--plan (\w+)/)).1)
                 #expect(try kvctl(cluster, "cluster", "recover", "--accept-data-loss", "--plan", "0").code == 5)
