@@ -74,6 +74,8 @@ struct ConcurrencyTests {
         }
         var batch = WriteBatch()
         for index in UInt64(1)...6000 {
+            // On a busy machine, the writer could otherwise finish before a reader has run.
+            while reads.load(ordering: .relaxed) < index / 100 { Thread.sleep(forTimeInterval: 0.001) }
             batch.removeAll()
             let number = index &* 31 % UInt64(keyCount)
             let value = withUnsafeBytes(of: index) { [UInt8]($0) } + [UInt8](repeating: 1, count: Int(index % 50))
