@@ -11,6 +11,8 @@ package protocol ApplyGate: AnyObject {
     func admits(_ entry: Entry, of group: GroupReplica) -> Bool
     /// Whether the group's replica has been refused for so long that other replicas should serve its reads.
     func holdsBack(_ group: GroupID) -> Bool
+    /// Whether nothing waits for a group any more, because the standby has no replica that will get its entries.
+    func hasGivenUp(on group: GroupID) -> Bool
     /// Whether the replica may take a message; if not, the message is dropped.
     func admits(_ message: Message, from node: NodeID, to group: GroupReplica) -> Bool
     /// Whether the replica may delete a tablet that it has frozen; a replica that is refused asks again.
