@@ -12,7 +12,7 @@ package struct Introduction: Equatable {
         package let address: String
     }
 
-    /// The sender's applied index in group 0's log.
+    /// The index in group 0's log as of which the list holds.
     package private(set) var controllerIndex: LogIndex = 0
     package private(set) var members: [NodeID: Member] = [:]
 

@@ -138,10 +138,15 @@ package final class Membership: @unchecked Sendable {
     }
 
     /// Sends an `Introduction` to a newly connected `peer`, or to all peers if its list has changed.
+    ///
+    /// A node that is behind passes on the list that it has received, because the sender may be lost by now.
     package func introduceMembers(to peer: NodeID? = nil) {
         assert(core.home.isCurrentOrIdle)
         guard core.cluster.isPlaced else { return }
-        let introduction = Introduction(core.controller.state, controllerIndex: core.controller.appliedIndex)
+        let introduction =
+            introducedMembers.isEmpty
+            ? Introduction(core.controller.state, controllerIndex: core.controller.appliedIndex)
+            : core.peers.receivedIntroduction
         let isNews = introduction.members != core.peers.sentIntroduction.members
         core.peers.sentIntroduction = introduction
         for node in core.cluster.connected.keys.ordered() where isNews || node == peer {
@@ -161,6 +166,7 @@ package final class Membership: @unchecked Sendable {
         for (id, member) in introduction.members.ordered(by: { $0.key < $1.key }) where id != core.settings.node {
             core.outbox.transport?.setPeer(id, address: member.address)
         }
+        introduceMembers()
     }
 
     // MARK: Recovered clusters

@@ -30,12 +30,13 @@ struct SiteSimulationTests {
     /// beyond the common cut; a new voter that a roll call did not wait for; a wait for the horizon after the
     /// last further group was removed; a replay after the second group came; a backlog of waits that cannot end; a
     /// release during a recovery; a leader on a node that a waiting entry adds; two recoveries in one cluster; an
-    /// adoption from a replica that stays empty; a conflict in a group that was emptied and removed.
+    /// adoption from a replica that stays empty; a conflict in a group that was emptied and removed; a replaced
+    /// standby node that only one of the others has heard of.
     @Test(.thorough) func `the seeds that have shown real bugs pass`() throws {
         _ = try Seeds.run(
             [
                 746, 796, 825, 960, 1145, 920_436, 920_536, 921_412, 930_171, 950_236, 950_245, 970_678, 980_018,
-                1_000_589, 1_001_162, 1_001_435,
+                1_000_589, 1_001_162, 1_001_435, 1_100_125,
             ],
             Self.options
         )
