@@ -1,4 +1,4 @@
-/// What the elements of a data type consist of, and how they are ordered.
+/// The parts and the order of a data type's elements.
 ///
 /// Code that handles values of any type asks these traits, and does not compare types. A new type then works wherever
 /// its traits are known, instead of being missed silently. The server and the client library share these descriptions.

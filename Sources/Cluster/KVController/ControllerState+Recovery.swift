@@ -129,7 +129,9 @@ extension ControllerState {
     /// The other surviving replicas stay listed until the survivor leads, so their data outlasts its loss.
     private mutating func restart(_ group: GroupID, from survivor: RecoveredLayout.Survivor, _ layout: RecoveredLayout)
     {
-        groups[group] = survivingReplicas(of: group, layout)
+        // A group that starts anew has no use for its former replicas, and one of them may be in the new one's place.
+        let isNew = survivor.replica.rawValue >= layout.firstNewReplica && featureLevel >= FeatureLevel.commonCuts
+        groups[group] = isNew ? [:] : survivingReplicas(of: group, layout)
         for id in (groups[group] ?? [:]).keys {
             markLeaving(id, of: group)
             groups[group]?[id]?.isVoter = false
@@ -181,11 +183,16 @@ extension ControllerState {
 extension ControllerState.Arrival {
     /// The arrival of a shard that no group has; group 0 stands in for the source.
     fileprivate init(_ remains: RecoveredLayout.Remains, epoch: Epoch) {
-        self.init(from: .controller, epoch: epoch, revision: UInt64(remains.rawValue), chainedHash: 0)
+        self.init(
+            from: .controller,
+            epoch: epoch,
+            revision: remains.fields.code,
+            chainedHash: remains.fields.loggedTime
+        )
     }
 
     /// Nil unless a recovery has found the shard in no group.
     package var remains: RecoveredLayout.Remains? {
-        source == .controller ? RecoveredLayout.Remains(rawValue: UInt8(clamping: revision)) : nil
+        source == .controller ? RecoveredLayout.Remains(code: revision, loggedTime: chainedHash) : nil
     }
 }

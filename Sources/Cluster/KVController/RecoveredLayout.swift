@@ -13,11 +13,23 @@ package struct RecoveredLayout: Sendable, Equatable {
     }
 
     /// Where a shard's data comes from, if no group has it.
-    package enum Remains: UInt8, Sendable {
+    package enum Remains: Sendable, Equatable {
         /// Nothing is left, and the shard starts empty.
-        case nothing = 0
-        /// The owner's node has kept a tablet with the shard's slots.
-        case keptTablet = 1
+        case nothing
+        /// The owner's node has kept a tablet with the shard's slots: the one with this logged time, or for 0 the newest.
+        case keptTablet(loggedTime: UInt64)
+
+        init?(code: UInt64, loggedTime: UInt64) {
+            guard code == 1 || (code == 0 && loggedTime == 0) else { return nil }
+            self = code == 0 ? .nothing : .keptTablet(loggedTime: loggedTime)
+        }
+
+        var fields: (code: UInt64, loggedTime: UInt64) {
+            switch self {
+            case .nothing: (0, 0)
+            case .keptTablet(let time): (1, time)
+            }
+        }
     }
 
     /// A shard's owner, if the surviving data contradicts the shard map.
@@ -59,7 +71,7 @@ extension RecoveredLayout: EncodedField {
         bytes.append(fields: survivors, voter, firstNewReplica, groups.mapValues { [$0.replica: $0.node] })
         bytes.append(fields: missedCuts, repeatedSplits)
         bytes.append(table: owners) { $0.append(fields: $1.group, $1.epoch, $1.heldEpoch ?? Epoch(0)) }
-        if !remains.isEmpty { bytes.append(table: remains) { $0.append($1.rawValue) } }
+        if !remains.isEmpty { bytes.append(table: remains) { $0.append(fields: $1.fields.code, $1.fields.loggedTime) } }
     }
 
     init(_ reader: inout ByteReader) throws(DecodingError) {
@@ -84,9 +96,9 @@ extension RecoveredLayout: EncodedField {
         }
         guard !reader.isAtEnd else { return }
         remains = try reader.readShards("remains") { reader throws(DecodingError) in
-            let code = try reader.readByte()
-            guard let kind = Remains(rawValue: code) else {
-                throw .invalid(offset: reader.offset - 1, what: "remains of kind \(code)")
+            let (start, code) = (reader.offset, try reader.readVarint())
+            guard let kind = Remains(code: code, loggedTime: try reader.readVarint()) else {
+                throw .invalid(offset: start, what: "remains of kind \(code)")
             }
             return kind
         }

@@ -18,23 +18,19 @@ struct ClusterRebuild {
     private(set) var kept: [GroupID: (survivor: ReplicaSurvey, index: LogIndex)] = [:]
     /// The slots of which no copy is left, and that the plan would start empty; nil if there are none.
     private(set) var loss: (slots: [Range<Int>], refusal: String)?
-    /// The replicas with writes that the main site has lost, and whose shards continue in other replicas.
-    ///
-    /// Their tablets replace those of the successors, which have the main site's new history.
-    private(set) var rescued: [(group: GroupID, replica: LocatedReplica)] = []
+    /// Nil unless a standby replica has writes that the main site has lost.
+    let lostHistory: LostHistory?
     /// Why a group continues without a replica that survives.
     private var damage: ServiceError?
     /// Whether the chosen replicas form a consistent standby, which a copy from beyond its cut would spoil.
     private var isWholeCut = false
     /// How many entries the other replicas of group 0 are ahead, because they have followed another history.
     private var controllerLead: LogIndex = 0
-    /// The slots in chosen replicas with writes that the main site has lost; no other history may replace them.
-    private var defended: [(slots: Range<Int>, node: NodeID)] = []
 
     /// `state` is the state after the log of the newest replica of group 0.
     ///
     /// - Throws: `conflict` if the survivors cannot form a cluster, even without the slots in `loss`.
-    init(_ state: ControllerState, _ survivors: Survivors, isStandbyConsistent: Bool) throws(ServiceError) {
+    init(_ state: ControllerState, _ survivors: Survivors, standby: SettledStandby?) throws(ServiceError) {
         self.state = state
         members = Survivors(survivors.surveys.filter { Self.canStay($0, in: state) })
         guard let control = members.newestController, control.node == survivors.newestController?.node else {
@@ -43,6 +39,8 @@ struct ClusterRebuild {
                 "the node with the newest log of group 0 is not a member of the cluster: stop that node"
             )
         }
+        lostHistory = LostHistory(members, standby)
+        if let lostHistory { try Self.requireOnlyStandby(members, lostHistory) }
         let replicas = members.surveys.flatMap(\.replicas.values)
         let ids = replicas.flatMap { $0.summary.configuration.replicas + [$0.summary.replica] }.map(\.rawValue)
         layout = RecoveredLayout(
@@ -54,18 +52,11 @@ struct ClusterRebuild {
         describe(.controller, from: control, at: control.survey.end)
         let chosen = chooseSurvivors()
         let projection = ShardProjection(chosen)
-        isWholeCut = isStandbyConsistent && chosen.values.allSatisfy(\.survey.isStandbyOrEmpty)
-        if mayUseRemains { rescued = members.conflictingReplicas(besides: chosen) }
-        if members.hasConflict(in: .controller, on: control.node) {
-            // The lost history has itself emptied and removed these groups.
-            rescued.removeAll {
-                state.groups[$0.group] == nil && $0.replica.survey.tablets.values.allSatisfy(\.isFrozen)
-            }
-        }
-        defend(chosen)
+        isWholeCut =
+            standby.map { $0.inconsistency == nil } == true && chosen.values.allSatisfy(\.survey.isStandbyOrEmpty)
         for group in dataGroups {
             guard let survivor = chosen[group], let end = projection.ends[group] else {
-                refound(group)
+                refound(group, from: lostHistory == nil ? nil : members.newestReplica(of: group))
                 continue
             }
             let losesNothing = describe(group, from: survivor, at: end)
@@ -88,7 +79,7 @@ struct ClusterRebuild {
         plan.term = RecoveryTerms.first(after: members.surveys.flatMap(\.replicas.values).map(\.term).max() ?? 0)
         plan.firstNewReplica = state.placement == nil ? 0 : layout.firstNewReplica
         // The lost members cannot agree to the level, and need not: they never join the new cluster.
-        let level = layout.remains.isEmpty ? FeatureLevel.zoneRoles : FeatureLevel.commonCuts
+        let level = layout.remains.isEmpty && lostHistory == nil ? FeatureLevel.zoneRoles : FeatureLevel.commonCuts
         // Repeating the first command changes nothing, but takes the log past all others, so that they accept its snapshot.
         let raises = repeatElement(ControllerCommand.levelRaised(UInt32(level)).encoded, count: 1 + Int(controllerLead))
         plan.commands = raises + [ControllerCommand.clusterRecovered(layout).encoded]
@@ -100,6 +91,17 @@ struct ClusterRebuild {
         guard let member = state.nodes[survey.node], let control = survey.replicas[.controller] else { return false }
         return member.incarnation ?? survey.incarnation == survey.incarnation && control.end.index > 0
             && control.summary.condition != .stopped
+    }
+
+    /// The main site's replicas could outvote the lost history, so the operator must choose one side.
+    private static func requireOnlyStandby(_ members: Survivors, _ history: LostHistory) throws(ServiceError) {
+        let main = members.nodes { $0.conflicts.isEmpty && $0.replicas[.controller]?.standbyIndex == nil }
+        guard !main.isEmpty else { return }
+        throw ServiceError(
+            .conflict,
+            "the standby has writes that the main site has lost: to keep them, stop \(listText("node", main))."
+                + " To give them up, stop \(listText("node", history.nodes))"
+        )
     }
 
     // MARK: Groups
@@ -120,7 +122,8 @@ struct ClusterRebuild {
         }
         var chosen: [GroupID: LocatedReplica] = [:]
         for group in dataGroups {
-            let replicas = members.replicas(of: group, in: state)
+            var replicas = members.replicas(of: group, in: state)
+            if let lostHistory, mayUseRemains { replicas = lostHistory.candidates(of: group, among: replicas, members) }
             // Prefer one node at a tie, because a shard can finish its move only within a node.
             func rank(_ replica: LocatedReplica) -> (Term, LogIndex, Int) {
                 let end = ends[replica.node]?[group] ?? replica.survey.end
@@ -132,26 +135,6 @@ struct ClusterRebuild {
             }
         }
         return chosen
-    }
-
-    /// Keeps the main site's new history from replacing the shards of a chosen replica that has a conflict.
-    private mutating func defend(_ chosen: [GroupID: LocatedReplica]) {
-        guard let ranges = state.shardMap?.ranges else { return }
-        // The two histories may have split the shards differently, so only slots can be compared.
-        func slots(_ shard: ShardID, _ tablet: ReplicaSurvey.Tablet) -> Range<Int> {
-            tablet.slots ?? ShardRanges.initialSlots(of: shard, among: ranges.initialCount) ?? 0..<0
-        }
-        let conflicting = chosen.filter { members.hasConflict(in: $0.key, on: $0.value.node) }
-        let others = chosen.filter { conflicting[$0.key] == nil }.values.flatMap(\.survey.tablets)
-        for (group, survivor) in conflicting.ordered(by: { $0.key < $1.key }) {
-            let served = survivor.survey.tablets.filter { !$0.value.isFrozen }
-            defended += served.map { (slots($0, $1), survivor.node) }
-            let hasMovedAway = served.contains { shard, own in
-                // Both histories may have given the shard the same epoch.
-                others.contains { ($1.epoch > own.epoch || !$1.isFrozen) && slots($0, $1).overlaps(slots(shard, own)) }
-            }
-            if hasMovedAway, mayUseRemains { rescued.append((group, survivor)) }
-        }
     }
 
     /// Adds a group to the preview, and returns whether it keeps every acknowledged write.
@@ -219,11 +202,17 @@ struct ClusterRebuild {
         }
     }
 
-    /// Starts a group anew that has no surviving replica; `assignShards` finds out whether its data is needed.
-    private mutating func refound(_ group: GroupID, on node: NodeID? = nil) {
+    /// Starts a group anew that no replica can continue; `assignShards` finds out whether its data is needed.
+    ///
+    /// `former` is a replica whose tablets the group may adopt.
+    private mutating func refound(_ group: GroupID, on node: NodeID? = nil, from former: LocatedReplica? = nil) {
         let id = state.placement == nil ? layout.survivors[layout.voter] : nil
         let fresh = ReplicaID(layout.firstNewReplica + UInt64(layout.groups.count))
-        layout.groups[group] = RecoveredLayout.Survivor(id ?? fresh, on: node ?? layout.voter)
+        layout.groups[group] = RecoveredLayout.Survivor(id ?? fresh, on: former?.node ?? node ?? layout.voter)
+        if let former {
+            describe(group, from: former, at: former.survey.end)
+            return
+        }
         // The lost entries of group 0 may have given the group a shard.
         let wasEmpty = state.shardMap?.shards(of: group).isEmpty == true && groups[0].losesNothing
         groups.append(.init(group, survivor: nil, lastIndex: 0, lastTimeMs: 0, losesNothing: wasEmpty))
@@ -233,7 +222,11 @@ struct ClusterRebuild {
 
     private mutating func assignShards(_ projection: ShardProjection) throws(ServiceError) {
         let copies = mayUseRemains ? members.surveys.flatMap { own in (own.copies ?? []).map { (own.node, $0) } } : []
-        let halves = projection.halves + copies.compactMap { _, copy in copy.markedSlots.map { (copy.shard, $0) } }
+        let halves =
+            projection.halves
+            + copies.compactMap { _, copy in
+                lostHistory?.includes(copy) == false ? nil : copy.markedSlots.map { (copy.shard, $0) }
+            }
         guard let cuts = MissedSplits(halves: halves).cuts(missingFrom: state, maySubstitute: mayUseRemains) else {
             throw Self.refusal(
                 "the survivors have split shards in a way that their log of group 0 does not describe",
@@ -242,18 +235,23 @@ struct ClusterRebuild {
             )
         }
         layout.missedCuts = cuts
+        if let lostHistory, var ranges = state.shardMap?.ranges {
+            for cut in cuts { ranges.split(at: cut) }
+            layout.missedCuts += lostHistory.cuts(missingFrom: ranges, for: copies.map(\.1))
+        }
         var draft = state
         if case .refused(let reason) = draft.apply(.clusterRecovered(layout)) { throw Self.refusal(reason, state, []) }
         var missing = projection.assignShards(of: draft, in: &layout)
         guard let map = draft.shardMap else { return }
         let epochMax = copies.reduce(Epoch(0)) { max($0, $1.1.version.epoch) }
         for shard in map.ranges.shards {
-            guard let node = holderOfBetterCopy(of: shard, among: copies, map.ranges, projection, missing) else {
+            guard let (node, copy) = betterCopy(of: shard, among: copies, map.ranges, projection, missing) else {
                 continue
             }
             missing.removeAll { $0 == shard }
             let epoch = max(map.owner(of: shard).epoch, projection.epoch(of: shard), epochMax)
-            rebuild(shard, of: map.owner(of: shard).group, from: .keptTablet, on: node, after: epoch)
+            let remains = RecoveredLayout.Remains.keptTablet(loggedTime: lostHistory == nil ? 0 : copy.loggedTime)
+            rebuild(shard, of: map.owner(of: shard).group, from: remains, on: node, after: epoch)
         }
         if !missing.isEmpty {
             let owners = Set(missing.map { map.owner(of: $0).group }).ordered()
@@ -271,26 +269,21 @@ struct ClusterRebuild {
         if let reason = state.refusal(of: .clusterRecovered(layout)) { throw Self.refusal(reason, state, []) }
     }
 
-    /// The node with a copy that should replace the shard's tablet in the chosen replicas; nil if there is none.
-    private func holderOfBetterCopy(
+    /// The copy that should replace the shard's tablet in the chosen replicas; nil if there is none.
+    private func betterCopy(
         of shard: ShardID,
         among copies: [(node: NodeID, copy: TabletCopy)],
         _ ranges: ShardRanges,
         _ projection: ShardProjection,
         _ missing: [ShardID]
-    ) -> NodeID? {
-        let defender = defended.first { $0.slots.overlaps(ranges.slots(of: shard)) }?.node
-        let covering = copies.filter { $0.copy.covers(shard, among: ranges) && defender ?? $0.node == $0.node }
-        let conflicting = covering.first { node, copy in
-            rescued.contains { $0.replica.node == node && $0.replica.survey.tablets[copy.shard]?.isFrozen == false }
+    ) -> (node: NodeID, copy: TabletCopy)? {
+        let best = copies.filter { $0.copy.covers(shard, among: ranges) }.max {
+            lostHistory?.isWorse($0.copy, than: $1.copy) ?? ($0.copy.version < $1.copy.version)
         }
-        if let conflicting { return conflicting.node }
-        guard let newest = covering.max(by: { $0.copy.version < $1.copy.version }),
-            missing.contains(shard)
-                || projection.version(of: shard, among: ranges).map({ !isWholeCut && $0 < newest.copy.version })
-                    != false
-        else { return nil }
-        return newest.node
+        guard let best, !missing.contains(shard), let present = projection.version(of: shard, among: ranges) else {
+            return best
+        }
+        return !isWholeCut && present < best.copy.version ? best : nil
     }
 
     /// Gives a shard to a group whose only voter is on `node`; the group is added if there is none.

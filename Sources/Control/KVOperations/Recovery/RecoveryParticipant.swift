@@ -238,7 +238,7 @@ extension RecoveryPlan {
             case .clusterRecovered(let layout) = try? last.withUnsafeBytes({ try ControllerCommand($0) })
         else { return false }
         return layout.remains.contains { shard, remains in
-            remains == .keptTablet && layout.owners[shard].flatMap { layout.groups[$0.group] }?.node == node
+            remains != .nothing && layout.owners[shard].flatMap { layout.groups[$0.group] }?.node == node
         }
     }
 }

@@ -64,8 +64,7 @@ struct RecoveryPlanner {
             return stop(.waiting, "waiting for node \(restarted), which may only be restarting")
         }
         guard !isStandbyApplying else { return stop(.waiting, "waiting for the standby to apply its last entries") }
-        let isConsistent = standby.map { $0.inconsistency == nil } == true
-        do { return preview(try ClusterRebuild(state, survivors, isStandbyConsistent: isConsistent)) } catch {
+        do { return preview(try ClusterRebuild(state, survivors, standby: standby)) } catch {
             return stop(.blocked, error.message + adviceOnStandby)
         }
     }
@@ -93,8 +92,9 @@ struct RecoveryPlanner {
     private var groupsWithoutMajority: [GroupID] {
         allGroups.filter { group in
             let replicas = survivors.replicas(of: group, in: state).map(\.survey.summary)
-            guard replicas.isEmpty else { return !SurvivingReplica.haveMajority(replicas) }
-            // The nodes are about to create a new group.
+            let isNew = replicas.allSatisfy { $0.lastIndex == 0 && !$0.configuration.voters.isEmpty }
+            guard isNew else { return !SurvivingReplica.haveMajority(replicas) }
+            // The nodes are still creating the group.
             let voters = state.voterNodes(of: group)
             return 2 * voters.count(where: survivors.nodes.contains) <= voters.count
         }
@@ -186,7 +186,8 @@ struct RecoveryPlanner {
             if control?.standbyIndex != nil, rebuild.kept.values.allSatisfy(\.survivor.isStandbyOrEmpty) {
                 report.standbyInconsistency = standby.inconsistency ?? (isCovered ? nil : "a node has not joined fully")
                 isConsistent = report.standbyInconsistency == nil
-                showLaterWrites(of: standby, in: &report)
+                // The entries after the cut may be of the main site's later history.
+                if rebuild.lostHistory == nil { showLaterWrites(of: standby, in: &report) }
             } else if standby.inconsistency == nil {
                 report.warnings.append(
                     "Nodes of the main site survive, and their newer writes are kept. To keep only whole transactions"
@@ -204,51 +205,21 @@ struct RecoveryPlanner {
                 report.recoveryPointMs = standby.point?.milliseconds
             }
         }
-        if let (node, point) = outrunConflict {
-            (isConsistent, report.recoveryPointMs) = (false, report.recoveryPointMs.map { min($0, point) })
-            report.standbyInconsistency =
-                "other nodes have followed the main site after it lost writes that node \(node) has"
-        }
-        if !rebuild.rescued.isEmpty {
+        if let history = rebuild.lostHistory, history.isMixed || history.isOutrun {
             isConsistent = false
-            showRescue(by: rebuild, in: &report)
+            show(history, in: &report)
         }
         return Verdict(report: completed(report, isConsistent: isConsistent), action: .rebuild(rebuild))
     }
 
-    /// The oldest point of a node with a conflict, if the other nodes have gone on much further while it was away.
-    private var outrunConflict: (node: NodeID, point: UInt64)? {
-        let points = survivors.nodes { !$0.conflicts.isEmpty }.compactMap { node in
-            standby?.ownPoints[node].map { (node: node, point: $0.milliseconds) }
-        }
-        guard let oldest = points.min(by: { $0.point < $1.point }), let newest = standby?.point?.milliseconds,
-            newest > oldest.point + StandbyBoard.usualLagMillisecondsMax
-        else { return nil }
-        return oldest
-    }
-
-    /// Only the points that the conflicting replicas' nodes have stored precede the writes that the plan drops.
-    private func showRescue(by rebuild: ClusterRebuild, in report: inout ClusterRecovery) {
-        for (group, replica) in rebuild.rescued {
-            let point = standby?.ownPoints[replica.node].flatMap {
-                replica.survey.end.index >= $0.indexes[group] ?? 0 ? $0.milliseconds : nil
-            }
-            report.recoveryPointMs = report.recoveryPointMs.flatMap { known in point.map { min(known, $0) } }
-            report.standbyInconsistency = "group \(group) has two histories"
-            report.warnings.append(
-                "Node \(replica.node) has writes of group \(group) that the main site has lost. They are kept, and that"
-                    + " group's later writes are dropped. To keep the later writes instead, stop node \(replica.node)."
-            )
-            guard let line = report.groups.firstIndex(where: { $0.id == group.description }) else { continue }
-            let end = replica.survey.end
-            report.groups[line] = .init(
-                group,
-                survivor: replica.node,
-                lastIndex: end.index,
-                lastTimeMs: end.milliseconds,
-                losesNothing: false
-            )
-        }
+    private func show(_ history: LostHistory, in report: inout ClusterRecovery) {
+        let names = listText("node", history.nodes)
+        if history.isOutrun, report.recoveryPointMs != nil { report.recoveryPointMs = history.point }
+        report.standbyInconsistency = "some replicas have followed the main site after it lost writes"
+        report.warnings.append(
+            "The main site has lost writes that are on \(names). They are kept, and its later writes to the same shards"
+                + " are dropped. To keep the later writes instead, stop \(names)."
+        )
     }
 
     private func showLaterWrites(of standby: SettledStandby, in report: inout ClusterRecovery) {

@@ -32,10 +32,8 @@ final class Surveyor: @unchecked Sendable {
         survey.isBusy =
             core.controller.state.groups.keys.contains(where: core.groups.isOpening)
             || core.groups.sorted.contains { $0.stopReason == nil && !$0.hasSettledLog }
-        if listsCopies {
-            survey.copies = (kept.all + standbyTablets.map(TabletCopy.init)).filter { !isOfNewHistory($0) }
-        }
-        survey.conflicts = conflictingGroups
+        if listsCopies { survey.copies = kept.all + standbyTablets.map(TabletCopy.init) }
+        survey.conflicts = (core.host.applyGate as? CauseGate)?.conflictingGroups ?? []
         var ends: [GroupID: LogIndex] = [:]
         for group in core.groups.sorted {
             survey.replicas[group.id] = appliedPart(of: group)
@@ -50,26 +48,7 @@ final class Surveyor: @unchecked Sendable {
     /// Turns the copies that a survey lists into kept tablets, which outlast the replicas.
     func keepCopies(completion: @escaping @Sendable (_ areKept: Bool) -> Void) {
         assert(core.home.isCurrentOrIdle)
-        // A shard is rebuilt from the node's newest kept copy, so no unlisted copy may stay.
-        kept.remove(kept.all.filter(isOfNewHistory))
-        kept.keep(standbyTablets.filter { !isOfNewHistory(TabletCopy($0)) }, completion: completion)
-    }
-
-    private var conflictingGroups: [GroupID] { (core.host.applyGate as? CauseGate)?.conflictingGroups ?? [] }
-
-    /// Whether a copy would replace a local tablet with writes that the main site has lost.
-    private func isOfNewHistory(_ copy: TabletCopy) -> Bool {
-        guard let ranges = core.controller.state.shardMap?.ranges else { return false }
-        let conflicting = conflictingGroups.compactMap { core.groups[$0] }.filter {
-            $0.id != .controller && $0.hasSoundData
-        }
-        let served = conflicting.flatMap(\.tablets).filter { !$0.isFrozen && !$0.isReleased }.map(TabletCopy.init)
-        return served.contains { own in
-            // Both histories may have given the shard the same epoch.
-            let isTwin = own.version.epoch == copy.version.epoch && !copy.version.isFrozen && !served.contains(copy)
-            return (isTwin || own.version.epoch < copy.version.epoch)
-                && own.slots(among: ranges).overlaps(copy.slots(among: ranges))
-        }
+        kept.keep(standbyTablets, completion: completion)
     }
 
     /// A replica that does not continue its group may still have the newest copy of a shard.

@@ -21,24 +21,17 @@ struct Survivors {
         replicas(of: group).filter { group == .controller || !state.isGone($0.id, of: group) }
     }
 
-    /// The data replicas with writes that the main site has lost, unless their group's chosen replica has such writes.
-    func conflictingReplicas(besides chosen: [GroupID: LocatedReplica]) -> [(group: GroupID, replica: LocatedReplica)] {
-        Set(surveys.flatMap(\.conflicts)).subtracting([.controller]).ordered().compactMap { group in
-            let holders = nodes { $0.conflicts.contains(group) }
-            guard chosen[group].map({ holders.contains($0.node) }) != true else { return nil }
-            let intact = replicas(of: group).filter { holders.contains($0.node) && $0.survey.isIntact }
-            return intact.max { $0.survey.end < $1.survey.end }.map { (group, $0) }
-        }
-    }
-
-    /// The intact replica with the newest log of group 0; only its node knows enough to plan a new cluster.
+    /// The intact replica with a group's newest log.
     ///
     /// A replica with entries that the main site has lost comes first, however far the others have followed since.
-    var newestController: LocatedReplica? {
-        let intact = replicas(of: .controller).filter(\.survey.isIntact)
-        let conflicting = intact.filter { hasConflict(in: .controller, on: $0.node) }
+    func newestReplica(of group: GroupID) -> LocatedReplica? {
+        let intact = replicas(of: group).filter(\.survey.isIntact)
+        let conflicting = intact.filter { hasConflict(in: group, on: $0.node) }
         return (conflicting.isEmpty ? intact : conflicting).max { $0.survey.end < $1.survey.end }
     }
+
+    /// Only this replica's node knows enough to plan a new cluster.
+    var newestController: LocatedReplica? { newestReplica(of: .controller) }
 
     func hasConflict(in group: GroupID, on node: NodeID) -> Bool {
         surveys.contains { $0.node == node && $0.conflicts.contains(group) }

@@ -118,7 +118,7 @@ final class KeptTablets: @unchecked Sendable {
         remove(all.filter { neededAt[$0] ?? .max < time })
     }
 
-    func remove(_ copies: [TabletCopy]) {
+    private func remove(_ copies: [TabletCopy]) {
         assert(core.home.isCurrentOrIdle)
         for copy in copies {
             (neededAt[copy], changing[copy]) = (nil, [])

@@ -170,7 +170,7 @@ package final class ShardMover: @unchecked Sendable {
         if group == .controller { return remains(of: shard, epoch) }
         let isSettled = core.controller.state.isSettled(shard, epoch)
         var pending: ShardSource = isSettled ? .late : .awaited
-        if (core.host.applyGate as? CauseGate)?.hasGivenUp(on: group) == true {
+        if core.host.applyGate?.hasGivenUp(on: group) == true {
             pending = .gone("the standby gets no more entries of group \(group)")
         }
         guard let former = core.groups[group] else {
@@ -198,12 +198,13 @@ package final class ShardMover: @unchecked Sendable {
         guard arrival.epoch == epoch, map.owner(of: shard).epoch == epoch else {
             return .gone("the shard has changed again")
         }
-        guard arrival.remains == .keptTablet else {
+        guard case .keptTablet(let time) = arrival.remains else {
             return .remains(ShardRemains(of: shard, among: map.ranges, kept: nil))
         }
+        let copies = kept.all.filter { $0.covers(shard, among: map.ranges) && (time == 0 || $0.loggedTime == time) }
         // Other nodes may have kept older tablets.
         guard state.voterNodes(of: map.owner(of: shard).group) == [core.settings.node],
-            let copy = kept.all.filter({ $0.covers(shard, among: map.ranges) }).max(by: { $0.version < $1.version })
+            let copy = copies.max(by: { $0.version < $1.version })
         else { return .gone("this node does not have the tablet that the recovery chose") }
         let tablet = (kept.directory(of: copy), copy.slots(among: map.ranges))
         return .remains(ShardRemains(of: shard, among: map.ranges, kept: tablet))

@@ -25,6 +25,8 @@ struct TabletCopy: Sendable, Hashable {
     var version: Version
     /// Nil unless the shard was split.
     var markedSlots: Range<Int>?
+    /// The time of the last entry that changed the tablet, in milliseconds since 1970.
+    var loggedTime: UInt64 = 0
 
     func slots(among ranges: ShardRanges) -> Range<Int> {
         markedSlots ?? ShardRanges.initialSlots(of: shard, among: ranges.initialCount) ?? 0..<0
@@ -46,7 +48,7 @@ extension TabletCopy {
             term: mark.appliedTerm,
             index: mark.appliedIndex
         )
-        self.init(shard: hosted.shard, version: version, markedSlots: mark.slots)
+        self.init(shard: hosted.shard, version: version, markedSlots: mark.slots, loggedTime: mark.loggedTime)
     }
 }
 
@@ -55,19 +57,20 @@ extension TabletCopy {
 extension TabletCopy {
     var name: String {
         let slots = markedSlots ?? 0..<0
-        return
-            "\(shard)-\(version.epoch)-\(version.isFrozen ? 1 : 0)-\(version.index)-\(slots.lowerBound)-\(slots.count)-\(version.term)"
+        return "\(shard)-\(version.epoch)-\(version.isFrozen ? 1 : 0)-\(version.index)"
+            + "-\(slots.lowerBound)-\(slots.count)-\(version.term)-\(loggedTime)"
     }
 
     init?(name: String) {
         let numbers = name.split(separator: "-").compactMap { UInt64($0) }
-        guard numbers.count == 7, numbers[0] < ShardRanges.countMax, numbers[4] < Slot.count,
+        guard numbers.count == 8, numbers[0] < ShardRanges.countMax, numbers[4] < Slot.count,
             numbers[5] <= UInt64(Slot.count) - numbers[4]
         else { return nil }
         self.init(
             shard: ShardID(UInt32(numbers[0])),
             version: Version(epoch: Epoch(numbers[1]), isFrozen: numbers[2] == 1, term: numbers[6], index: numbers[3]),
-            markedSlots: numbers[5] == 0 ? nil : Int(numbers[4])..<Int(numbers[4] + numbers[5])
+            markedSlots: numbers[5] == 0 ? nil : Int(numbers[4])..<Int(numbers[4] + numbers[5]),
+            loggedTime: numbers[7]
         )
         guard self.name == name else { return nil }
     }

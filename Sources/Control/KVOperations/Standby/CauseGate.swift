@@ -272,7 +272,6 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
 
     // MARK: Giving up
 
-    /// Whether nothing waits for a group any more, because the standby has no replica that will get its entries.
     func hasGivenUp(on group: GroupID) -> Bool { excused.contains(group) }
 
     /// Moves the horizon and the recovery point forward, and ends the node's doubt if it may.
@@ -314,7 +313,9 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         }
         excused = excused.filter { obstacle($0, $0, nil) == .noReplica }
         // The entry of group 0 that creates a missing replica may wait for an entry that waits for the horizon.
-        let absent = roster.groups.keys.filter { progress.best(of: $0) == nil && obstacle($0, $0, nil) == .noReplica }
+        let absent = roster.groups.keys.filter {
+            progress.best(of: $0, on: isUp) == nil && obstacle($0, $0, nil) == .noReplica
+        }
         let obstacleToHorizon =
             isLogFull || isLogLong
             ? "its log has reached \(isLogFull ? "the end of the disk" : "log.retained_max")"

@@ -303,7 +303,10 @@ final class SiteRun {
         let others = cluster.hosts.map(\.id).filter { !members.contains($0) }
         kill(others)
         cluster.network.sever([])
-        count(.fromKeptTablet, if: newest.controllerState.arrivals.values.contains { $0.remains == .keptTablet })
+        count(
+            .fromKeptTablet,
+            if: newest.controllerState.arrivals.values.contains { $0.remains ?? .nothing != .nothing }
+        )
         totals.addCounts(of: cluster, placed.watch.invariants)
         placed.watch.startAnew(from: newest)
         (bank.members, bank.pauseMaxMilliseconds) = (members, 60)

@@ -15,15 +15,15 @@ import Testing
 
 /// The main site has the nodes 1 to 3, and the standby has the nodes 4 and 5, with one data group each.
 struct TakeoverTests {
-    private let main = [1, 2, 3].map { NodeID($0) }
-    private let standby: [NodeID]
-    private let cluster: ScriptedCluster
+    let main = [1, 2, 3].map { NodeID($0) }
+    let standby: [NodeID]
+    let cluster: ScriptedCluster
 
     init() throws { try self.init(standby: [4, 5].map { NodeID($0) }) }
 
-    private init(standby: [NodeID]) throws {
+    init(standby: [NodeID], seed: UInt64 = 1) throws {
         self.standby = standby
-        cluster = try ScriptedCluster.withStandby(seed: 1, standbyNodes: standby.count, groups: 2) {
+        cluster = try ScriptedCluster.withStandby(seed: seed, standbyNodes: standby.count, groups: 2) {
             $0.placement.repairAfterNanoseconds = 600_000_000_000
             ($0.logSegmentBytes, $0.group.retainedLogBytes, $0.tablet.memtableBytes) = (4 << 10, 16 << 10, 2 << 10)
         }
@@ -32,31 +32,37 @@ struct TakeoverTests {
         try cluster.run(for: .seconds(4))
     }
 
-    private func status(at id: NodeID) -> NodeStatus.Standby? { try? cluster.node(id).control.standby.status }
+    func status(at id: NodeID) -> NodeStatus.Standby? { try? cluster.node(id).control.standby.status }
 
-    private func has(_ alarm: NodeAlarm, at id: NodeID) -> Bool {
+    func has(_ alarm: NodeAlarm, at id: NodeID) -> Bool {
         (try? cluster.node(id).standingAlarms.contains { $0.alarm == alarm }) == true
     }
 
-    private func group(on node: NodeID) throws -> GroupID {
+    /// The main site's state of group 0, which is behind the standby's after a return from older images.
+    var state: ControllerState { cluster.cluster.leader(of: .controller)?.node?.controllerState ?? cluster.state }
+
+    func group(on node: NodeID) throws -> GroupID {
         try #require(cluster.state.dataGroups.first { cluster.state.replica(of: $0, on: node) != nil })
     }
 
-    private func key(in group: GroupID) throws -> String {
-        let map = try #require(cluster.state.shardMap)
+    func key(in group: GroupID) throws -> String {
+        let map = try #require(state.shardMap)
         return try #require(
             (0..<64).map { "{job-\($0)}" }.first { map.locate(Slot(key: Array($0.utf8))).group == group }
         )
     }
 
-    private func move(firstShardOf source: GroupID, to target: GroupID) throws {
-        let shard = try #require(cluster.state.shardMap?.shards(of: source).first)
+    func move(firstShardOf source: GroupID, to target: GroupID) throws {
+        try move(try #require(state.shardMap?.shards(of: source).first), to: target)
+    }
+
+    func move(_ shard: ShardID, to target: GroupID) throws {
         try cluster.order { $0.place(.move(shard, to: target), isDryRun: false, completion: $1) }
-        try cluster.wait("the move settles") { cluster.state.moves.isEmpty && cluster.state.unsettledShards.isEmpty }
+        try cluster.wait("the move settles") { state.moves.isEmpty && state.unsettledShards.isEmpty }
     }
 
     /// Writes until a cut-off standby replica needs a snapshot.
-    private func outrunLog(of group: GroupID, on node: NodeID) throws {
+    func outrunLog(of group: GroupID, on node: NodeID) throws {
         let filler = try key(in: group)
         let end = try #require(try cluster.node(node).hostedReplica(of: group)?.lastIndex)
         for number in 0..<2_000 {
@@ -67,7 +73,7 @@ struct TakeoverTests {
     }
 
     @discardableResult
-    private func takeOver(keepsLaterWrites: Bool = false) throws -> ClusterRecovery {
+    func takeOver(keepsLaterWrites: Bool = false) throws -> ClusterRecovery {
         let point = standby.compactMap { status(at: $0)?.recoveryPointMs }.max()
         cluster.lose(main)
         cluster.slowTransfers(to: standby[1], nil)
@@ -174,85 +180,6 @@ struct TakeoverTests {
         #expect(has(.fewVoters, at: standby[0]))
     }
 
-    @Test(arguments: [false, true])
-    func `a main site from older images freezes the standby, which then takes over`(hasOutrunIt: Bool) throws {
-        let key = try key(in: try group(on: standby[0]))
-        let images = try coldImages()
-        for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
-        try cluster.run(for: .seconds(3))
-        cluster.lose(main)
-        let point = status(at: standby[1])?.recoveryPointMs
-        if hasOutrunIt { cluster.isolate(standby) }
-        try cluster.startAgain(main, from: images)
-        try cluster.run(for: .seconds(3))
-        for _ in 0..<10 { try cluster.put(key, "other", at: main[0]) }
-        cluster.heal()
-        try cluster.run(for: .seconds(5))
-        #expect((main + standby).allSatisfy { has(.clusterDiverged, at: $0) })
-        #expect(status(at: main[0])?.recoveryPointMs ?? .max <= (point ?? 0) + 1_000)
-        try takeOver()
-        #expect(try cluster.get(key, at: standby[0]) == "5")
-    }
-
-    @Test(arguments: [0, 4])
-    func `writes that the main site lost survive the replacement of their only replica`(lostTerms: Int) throws {
-        let group = try group(on: standby[1])
-        let key = try key(in: group)
-        let images = try coldImages()
-        for _ in 0..<lostTerms {
-            try cluster.node(cluster.leader(of: group)).transferLeadership(of: group, to: nil) { _ in }
-            try cluster.run(for: .seconds(1))
-        }
-        for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
-        try cluster.run(for: .seconds(3))
-        cluster.lose(main + [standby[1]])
-        let point = try #require(status(at: standby[0])?.recoveryPointMs)
-        for id in main { cluster.cluster.settings[id]?.placement.repairAfterNanoseconds = 5_000_000_000 }
-        try cluster.startAgain(main, from: images)
-        try cluster.run(for: .seconds(3))
-        for _ in 0..<10 { try cluster.put(key, "other", at: main[0]) }
-        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
-        try cluster.run(for: .seconds(40))
-        try #require(status(at: standby[0])?.recoveryPointMs ?? 0 > point + 10_000, "\(cluster.watch.summary)")
-        cluster.start(standby[1])
-        try cluster.run(for: .seconds(5))
-        #expect((main + standby).allSatisfy { has(.clusterDiverged, at: $0) })
-        #expect((main + standby).allSatisfy { status(at: $0)?.recoveryPointMs ?? 0 <= point + 1_000 })
-        cluster.lose(main)
-        let preview = try cluster.previewRecovery(at: standby[0])
-        #expect(preview.recoveryPointMs ?? 0 <= point + 1_000 && preview.standbyInconsistency != nil)
-        #expect(try cluster.finishRecovery(preview, at: standby).stage == .serving)
-        #expect(try cluster.get(key, at: standby[0]) == "5")
-        try cluster.verify(keys: 40)
-    }
-
-    private func coldImages() throws -> [NodeID: SimulatedFileSystem] {
-        cluster.lose(main)
-        let images = Dictionary(uniqueKeysWithValues: main.map { ($0, cluster.disk(of: $0).copy()) })
-        for id in main { cluster.start(id) }
-        try cluster.run(for: .seconds(3))
-        return images
-    }
-
-    @Test func `lost writes are noticed after the main site's log has dropped that index`() throws {
-        let group = try group(on: standby[1])
-        let (key, images) = (try key(in: group), try coldImages())
-        for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
-        try cluster.run(for: .seconds(3))
-        cluster.lose(main)
-        cluster.isolate(standby)
-        try cluster.startAgain(main, from: images)
-        try cluster.run(for: .seconds(3))
-        try cluster.put(key, "other", at: main[0])
-        try outrunLog(of: group, on: standby[1])
-        for id in main { cluster.restart(id) }
-        cluster.heal()
-        try cluster.run(for: .seconds(8))
-        #expect(standby.allSatisfy { has(.clusterDiverged, at: $0) })
-        try takeOver()
-        #expect(try cluster.get(key, at: standby[0]) == "5")
-    }
-
     @Test func `a new group's empty replica does not hide that the standby is inconsistent`() throws {
         let new = cluster.state.nextGroup
         for id in standby { cluster.deafen(id, to: new, for: .seconds(60)) }
@@ -265,96 +192,17 @@ struct TakeoverTests {
         #expect(try cluster.previewRecovery(at: standby[0]).standbyInconsistency != nil)
     }
 
-    @Test func `lost writes survive although the main site has since moved their shard`() throws {
-        let key = try loseWritesAndMoveTheirShard(from: group(on: standby[1]), to: group(on: standby[0]))
+    @Test func `a split does not keep a dead standby node's replica from being replaced`() throws {
+        let (stuck, split) = (try group(on: standby[1]), try group(on: standby[0]))
+        for id in main { cluster.cluster.settings[id]?.placement.repairAfterNanoseconds = 5_000_000_000 }
+        for id in main { cluster.restart(id) }
+        try cluster.run(for: .seconds(3))
         cluster.lose([standby[1]])
-        cluster.heal()
-        try cluster.run(for: .seconds(10))
-        cluster.start(standby[1])
-        try cluster.run(for: .seconds(5))
-        #expect(try valueAfterTakeover(of: key) == "5")
-    }
-
-    @Test func `lost writes survive on a node that also has their shard from the new history`() throws {
-        let single = try Self(standby: [NodeID(4)])
-        let key = try single.loseWritesAndMoveTheirShard(from: GroupID(1), to: GroupID(2))
-        single.cluster.heal()
-        single.cluster.deafen(NodeID(4), to: GroupID(1), for: .seconds(10))
-        try single.cluster.run(for: .seconds(15))
-        #expect(try single.valueAfterTakeover(of: key) == "5")
-    }
-
-    /// Returns a key whose last lost value is 5; the standby is left cut off.
-    private func loseWritesAndMoveTheirShard(from source: GroupID, to target: GroupID) throws -> String {
-        let (key, images) = (try key(in: source), try coldImages())
-        for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
-        try cluster.run(for: .seconds(3))
-        cluster.lose(main)
-        cluster.isolate(standby)
-        try cluster.startAgain(main, from: images)
-        try cluster.run(for: .seconds(3))
-        while cluster.state.shardMap?.shards(of: source).isEmpty == false { try move(firstShardOf: source, to: target) }
-        try outrunLog(of: target, on: standby[0])
-        return key
-    }
-
-    private func valueAfterTakeover(of key: String) throws -> String? {
-        cluster.lose(main)
-        #expect(try cluster.finishRecovery(cluster.previewRecovery(at: standby[0]), at: standby).stage == .serving)
-        return try cluster.get(key, at: standby[0])
-    }
-
-    /// Adds entries to the log of group 0.
-    private func toggle(times: Int) throws {
-        for _ in 0..<times {
-            try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
-            try cluster.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
-        }
-    }
-
-    @Test(arguments: [(3, 0), (1, 15)])
-    func `a takeover continues group 0 from before the loss, although another node has followed the main site`(
-        lostToggles: Int,
-        laterToggles: Int
-    ) throws {
-        let key = try key(in: try group(on: standby[1]))
-        cluster.lose([standby[0]])
-        let images = try coldImages()
-        try toggle(times: lostToggles)
-        try cluster.run(for: .seconds(3))
-        cluster.lose(main + [standby[1]])
-        try cluster.startAgain(main, from: images)
-        cluster.start(standby[0])
-        try cluster.run(for: .seconds(3))
-        try toggle(times: laterToggles)
-        try cluster.put(key, "other", at: main[0])
-        try cluster.run(for: .seconds(3))
-        cluster.start(standby[1])
-        try cluster.run(for: .seconds(5))
-        cluster.lose(main)
-        let preview = try cluster.previewRecovery(at: standby[0])
-        try #require(preview.stage == .preview && preview.groups[0].survivor == standby[1].description, "\(preview)")
-        #expect(try cluster.finishRecovery(preview, at: standby).stage == .serving)
-        try cluster.verify(keys: 40)
-    }
-
-    @Test func `a takeover claims no point that a node reached before it heard of lost writes`() throws {
-        let key = try key(in: try group(on: standby[1]))
-        let images = try coldImages()
-        cluster.isolate([standby[0]])
-        for number in 1...20 { try cluster.put(key, "\(number)", at: main[0]) }
-        try cluster.run(for: .seconds(3))
-        cluster.lose(main + [standby[1]])
-        let lostAt = try cluster.node(standby[0]).steadyClock.wallMilliseconds
-        try cluster.startAgain(main, from: images)
-        try cluster.run(for: .seconds(3))
-        try cluster.put(key, "other", at: main[0])
-        cluster.heal()
-        try cluster.run(for: .seconds(8))
-        cluster.start(standby[1])
-        try cluster.run(for: .seconds(5))
-        cluster.lose(main)
-        #expect(try cluster.previewRecovery(at: standby[0]).recoveryPointMs ?? 0 <= lostAt)
+        try cluster.put(try key(in: stuck), "new", at: main[0])
+        try cluster.splitNow(try #require(cluster.state.shardMap?.shards(of: split).last))
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try cluster.run(for: .seconds(40))
+        #expect(try cluster.node(standby[0]).hostedReplica(of: stuck)?.appliedIndex ?? 0 > 0)
     }
 
     @Test func `empty founders stop serving until the operator accepts their cluster`() throws {

@@ -1,0 +1,293 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVEnvironment
+import KVNode
+import KVNodeCore
+import KVReplication
+import KVRequests
+import KVService
+import KVSimulation
+import KVTestSupport
+import Testing
+
+@testable import KVClusterSimulation
+@testable import KVOperations
+
+// The main site returns from older disk images, and so has lost writes that the standby has.
+
+extension TakeoverTests {
+    @Test(arguments: [false, true])
+    func `a main site from older images freezes the standby, which then takes over`(hasOutrunIt: Bool) throws {
+        let key = try key(in: try group(on: standby[0]))
+        let images = try coldImages()
+        for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main)
+        let point = status(at: standby[1])?.recoveryPointMs
+        if hasOutrunIt { cluster.isolate(standby) }
+        try cluster.startAgain(main, from: images)
+        try cluster.run(for: .seconds(3))
+        for _ in 0..<10 { try cluster.put(key, "other", at: main[0]) }
+        cluster.heal()
+        try cluster.run(for: .seconds(5))
+        #expect((main + standby).allSatisfy { has(.clusterDiverged, at: $0) })
+        #expect(status(at: main[0])?.recoveryPointMs ?? .max <= (point ?? 0) + 1_000)
+        try takeOver()
+        #expect(try cluster.get(key, at: standby[0]) == "5")
+    }
+
+    @Test(arguments: [0, 4])
+    func `writes that the main site lost survive the replacement of their only replica`(lostTerms: Int) throws {
+        let group = try group(on: standby[1])
+        let key = try key(in: group)
+        let images = try coldImages()
+        for _ in 0..<lostTerms {
+            try cluster.node(cluster.leader(of: group)).transferLeadership(of: group, to: nil) { _ in }
+            try cluster.run(for: .seconds(1))
+        }
+        for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main + [standby[1]])
+        let point = try #require(status(at: standby[0])?.recoveryPointMs)
+        for id in main { cluster.cluster.settings[id]?.placement.repairAfterNanoseconds = 5_000_000_000 }
+        try cluster.startAgain(main, from: images)
+        try cluster.run(for: .seconds(3))
+        for _ in 0..<10 { try cluster.put(key, "other", at: main[0]) }
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try cluster.run(for: .seconds(40))
+        try #require(status(at: standby[0])?.recoveryPointMs ?? 0 > point + 10_000, "\(cluster.watch.summary)")
+        cluster.start(standby[1])
+        try cluster.run(for: .seconds(5))
+        #expect((main + standby).allSatisfy { has(.clusterDiverged, at: $0) })
+        #expect((main + standby).allSatisfy { status(at: $0)?.recoveryPointMs ?? 0 <= point + 1_000 })
+        cluster.lose(main)
+        let preview = try cluster.previewRecovery(at: standby[0])
+        #expect(preview.recoveryPointMs ?? 0 <= point + 1_000 && preview.standbyInconsistency != nil)
+        #expect(try cluster.finishRecovery(preview, at: standby).stage == .serving)
+        #expect(try cluster.get(key, at: standby[0]) == "5")
+        try cluster.verify(keys: 40)
+    }
+
+    private func coldImages() throws -> [NodeID: SimulatedFileSystem] {
+        cluster.lose(main)
+        let images = Dictionary(uniqueKeysWithValues: main.map { ($0, cluster.disk(of: $0).copy()) })
+        for id in main { cluster.start(id) }
+        try cluster.run(for: .seconds(3))
+        return images
+    }
+
+    @Test func `lost writes are noticed after the main site's log has dropped that index`() throws {
+        let group = try group(on: standby[1])
+        let key = try loseWrites(of: group)
+        try cluster.put(key, "other", at: main[0])
+        try outrunLog(of: group, on: standby[1])
+        for id in main { cluster.restart(id) }
+        cluster.heal()
+        try cluster.run(for: .seconds(8))
+        #expect(standby.allSatisfy { has(.clusterDiverged, at: $0) })
+        try takeOver()
+        #expect(try cluster.get(key, at: standby[0]) == "5")
+    }
+
+    @Test func `lost writes survive although the main site has since moved their shard`() throws {
+        let key = try loseWritesAndMoveTheirShard(from: group(on: standby[1]), to: group(on: standby[0]))
+        cluster.lose([standby[1]])
+        cluster.heal()
+        try cluster.run(for: .seconds(10))
+        cluster.start(standby[1])
+        try cluster.run(for: .seconds(5))
+        #expect(try valueAfterTakeover(of: key) == "5")
+    }
+
+    @Test func `lost writes survive on a node that also has their shard from the new history`() throws {
+        let single = try Self(standby: [NodeID(4)])
+        let key = try single.loseWritesAndMoveTheirShard(from: GroupID(1), to: GroupID(2))
+        single.cluster.heal()
+        single.cluster.deafen(NodeID(4), to: GroupID(1), for: .seconds(10))
+        try single.cluster.run(for: .seconds(15))
+        #expect(try single.valueAfterTakeover(of: key) == "5")
+    }
+
+    /// Returns a key whose last lost value is 5; the standby is left cut off.
+    private func loseWrites(of group: GroupID) throws -> String {
+        let (key, images) = (try key(in: group), try coldImages())
+        for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
+        try cluster.run(for: .seconds(3))
+        try returnUnseen(from: images)
+        return key
+    }
+
+    private func returnUnseen(from images: [NodeID: SimulatedFileSystem]) throws {
+        cluster.lose(main)
+        cluster.isolate(standby)
+        try cluster.startAgain(main, from: images)
+        try cluster.run(for: .seconds(3))
+    }
+
+    private func loseWritesAndMoveTheirShard(from source: GroupID, to target: GroupID) throws -> String {
+        let key = try loseWrites(of: source)
+        while state.shardMap?.shards(of: source).isEmpty == false { try move(firstShardOf: source, to: target) }
+        try outrunLog(of: target, on: standby[0])
+        return key
+    }
+
+    private func valueAfterTakeover(of key: String) throws -> String? {
+        cluster.lose(main)
+        #expect(try cluster.finishRecovery(cluster.previewRecovery(at: standby[0]), at: standby).stage == .serving)
+        return try cluster.get(key, at: standby[0])
+    }
+
+    /// Adds entries to the log of group 0.
+    private func toggle(times: Int) throws {
+        for _ in 0..<times {
+            try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+            try cluster.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
+        }
+    }
+
+    @Test(arguments: [(3, 0), (1, 15)])
+    func `a takeover continues group 0 from before the loss, although another node has followed the main site`(
+        lostToggles: Int,
+        laterToggles: Int
+    ) throws {
+        let key = try key(in: try group(on: standby[1]))
+        cluster.lose([standby[0]])
+        let images = try coldImages()
+        try toggle(times: lostToggles)
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main + [standby[1]])
+        try cluster.startAgain(main, from: images)
+        cluster.start(standby[0])
+        try cluster.run(for: .seconds(3))
+        try toggle(times: laterToggles)
+        try cluster.put(key, "other", at: main[0])
+        try cluster.run(for: .seconds(3))
+        cluster.start(standby[1])
+        try cluster.run(for: .seconds(5))
+        cluster.lose(main)
+        let preview = try cluster.previewRecovery(at: standby[0])
+        try #require(preview.stage == .preview && preview.groups[0].survivor == standby[1].description, "\(preview)")
+        #expect(try cluster.finishRecovery(preview, at: standby).stage == .serving)
+        try cluster.verify(keys: 40)
+    }
+
+    @Test func `a surviving main node must stop before lost writes are recovered`() throws {
+        let key = try loseWrites(of: group(on: standby[1]))
+        cluster.heal()
+        try cluster.run(for: .seconds(5))
+        cluster.lose([main[1], main[2]])
+        let refusal = try cluster.previewRecovery(at: standby[0])
+        #expect(refusal.stage == .blocked && refusal.detail.contains("to keep them, stop node 1."), "\(refusal)")
+        #expect(try valueAfterTakeover(of: key) == "5")
+    }
+
+    @Test func `a takeover claims no point that a node reached before it heard of lost writes`() throws {
+        let key = try key(in: try group(on: standby[1]))
+        let images = try coldImages()
+        cluster.isolate([standby[0]])
+        for number in 1...20 { try cluster.put(key, "\(number)", at: main[0]) }
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main + [standby[1]])
+        let lostAt = try cluster.node(standby[0]).steadyClock.wallMilliseconds
+        try cluster.startAgain(main, from: images)
+        try cluster.run(for: .seconds(3))
+        try cluster.put(key, "other", at: main[0])
+        cluster.heal()
+        try cluster.run(for: .seconds(8))
+        cluster.start(standby[1])
+        try cluster.run(for: .seconds(5))
+        cluster.lose(main)
+        #expect(try cluster.previewRecovery(at: standby[0]).recoveryPointMs ?? 0 <= lostAt)
+    }
+
+    // MARK: Random histories
+
+    @Test(.thorough, arguments: 1...8) func `lost writes survive the moves and splits of both histories`(
+        seed: UInt64
+    ) throws {
+        try Self.runTwoHistories(seed)
+    }
+
+    @Test(.long, arguments: Seeds.new(40)) func `lost writes survive both histories for many seeds`(
+        seed: UInt64
+    ) throws {
+        try Self.runTwoHistories(seed)
+    }
+
+    private static func runTwoHistories(_ seed: UInt64) throws {
+        let random = SeededRandomness(seed: seed)
+        try Self(standby: random.chance(0.3) ? [NodeID(4)] : [NodeID(4), NodeID(5)], seed: seed).runTwoHistories(random)
+    }
+
+    private func runTwoHistories(_ random: SeededRandomness) throws {
+        let (key, images) = (try key(in: GroupID(1 + UInt32(random.below(2)))), try coldImages())
+        for _ in 0..<random.below(4) { try reshape(around: key, random) }
+        try cluster.put(key, "lost", at: main[0])
+        let writtenAt = try cluster.node(standby[0]).steadyClock.wallMilliseconds
+        try cluster.wait("the point passes") {
+            standby.allSatisfy { status(at: $0)?.recoveryPointMs ?? 0 > writtenAt + 100 }
+        }
+        if random.chance(0.5) { try endDuringMove(of: key, random) }
+        let first = try returnAndReshape(from: images, around: key, random)
+        // The replicas that hear their leaders first may follow the later history before a conflict is known.
+        for id in standby {
+            for group in first where random.chance(0.6) { cluster.deafen(id, to: group, for: .seconds(4)) }
+        }
+        cluster.heal()
+        try cluster.run(for: .seconds(12))
+        #expect(standby.allSatisfy { has(.clusterDiverged, at: $0) })
+        #expect(try valueAfterTakeover(of: key) == "lost")
+        try cluster.verify(keys: 40)
+    }
+
+    /// Starts to move the key's shard, whose new copy then does not reach the standby.
+    private func endDuringMove(of key: String, _ random: SeededRandomness) throws {
+        let (shard, target) = try move(of: key, random)
+        for id in standby { cluster.deafen(id, to: target, for: .seconds(3)) }
+        try cluster.order { $0.place(.move(shard, to: target), isDryRun: false, completion: $1) }
+        try cluster.run(for: .milliseconds(random.below(2_000)))
+    }
+
+    /// Returns the groups of the lost history.
+    private func returnAndReshape(
+        from images: [NodeID: SimulatedFileSystem],
+        around key: String,
+        _ random: SeededRandomness
+    ) throws -> [GroupID] {
+        let groups = state.groups.keys.ordered()
+        try returnUnseen(from: images)
+        for _ in 0..<random.below(5) { try reshape(around: key, random) }
+        try cluster.put(key, "later", at: main[0])
+        for group in state.dataGroups where random.chance(0.7) {
+            let holder = standby.first { (try? cluster.node($0).hostedReplica(of: group)) != nil }
+            if let holder, state.shardMap?.shards(of: group).isEmpty == false {
+                try outrunLog(of: group, on: holder)
+            }
+        }
+        return groups
+    }
+
+    /// The key's shard, and another group than its owner.
+    private func move(of key: String, _ random: SeededRandomness) throws -> (shard: ShardID, target: GroupID) {
+        let place = try #require(state.shardMap?.locate(Slot(key: Array(key.utf8))))
+        return (place.shard, try #require(random.pick(state.dataGroups.filter { $0 != place.group })))
+    }
+
+    /// Splits any shard, or moves the key's shard to an old or a new group.
+    private func reshape(around key: String, _ random: SeededRandomness) throws {
+        guard random.chance(0.6) else {
+            let ranges = try #require(state.shardMap?.ranges)
+            let shard = ShardID(UInt32(random.below(ranges.count)))
+            try cluster.order { $0.split(shard, isDryRun: false, completion: $1) }
+            return try cluster.wait("the shard is split") { state.shardMap?.shardCount != ranges.count }
+        }
+        var (shard, target) = try move(of: key, random)
+        if random.chance(0.3) {
+            target = state.nextGroup
+            try cluster.order { $0.changePlacement(.addGroup(like: GroupID(1)), isDryRun: false, completion: $1) }
+            try cluster.run(for: .seconds(3))
+        }
+        try move(shard, to: target)
+    }
+}
