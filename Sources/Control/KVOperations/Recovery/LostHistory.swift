@@ -10,9 +10,7 @@ struct LostHistory {
     let nodes: [NodeID]
     /// The oldest recovery point of these nodes, in milliseconds since 1970; nil if none has one.
     let point: UInt64?
-    /// Whether other nodes have reached a much later point, while these were away.
-    let isOutrun: Bool
-    /// Whether some replica has writes of the later history.
+    /// Whether a copy has writes of the later history, or other nodes have gone on to a much later point.
     let isMixed: Bool
     /// A write after this logged time counts as part of the later history.
     private let end: UInt64
@@ -27,8 +25,9 @@ struct LostHistory {
         // A replica that no leader has checked may be of the lost history too. It has stopped at the horizon.
         let end = conflicting.reduce(min(standby?.horizon ?? 0, bound)) { max($0, $1.end.milliseconds) }
         self.end = end
-        isMixed = survivors.surveys.contains { $0.copies?.contains { $0.loggedTime > end } == true }
-        isOutrun = standby?.point?.milliseconds ?? 0 > bound && (point != nil || isMixed)
+        isMixed =
+            survivors.surveys.contains { $0.copies?.contains { $0.loggedTime > end } == true }
+            || (point != nil && standby?.point?.milliseconds ?? 0 > bound)
     }
 
     func includes(_ copy: TabletCopy) -> Bool { copy.loggedTime <= end }

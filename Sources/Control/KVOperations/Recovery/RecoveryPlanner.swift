@@ -205,7 +205,7 @@ struct RecoveryPlanner {
                 report.recoveryPointMs = standby.point?.milliseconds
             }
         }
-        if let history = rebuild.lostHistory, history.isMixed || history.isOutrun {
+        if let history = rebuild.lostHistory, history.isMixed {
             isConsistent = false
             show(history, in: &report)
         }
@@ -214,7 +214,7 @@ struct RecoveryPlanner {
 
     private func show(_ history: LostHistory, in report: inout ClusterRecovery) {
         let names = listText("node", history.nodes)
-        if history.isOutrun, report.recoveryPointMs != nil { report.recoveryPointMs = history.point }
+        report.recoveryPointMs = report.recoveryPointMs.flatMap { known in history.point.map { min(known, $0) } }
         report.standbyInconsistency = "some replicas have followed the main site after it lost writes"
         report.warnings.append(
             "The main site has lost writes that are on \(names). They are kept, and its later writes to the same shards"

@@ -52,7 +52,7 @@ final class LeaderTrust: @unchecked Sendable {
         return false
     }
 
-    /// Whether the group's present log continues that of a replica that has left it; asks the leader if necessary.
+    /// Whether the group's present log continues the replica's, even if that has left it; asks the leader if necessary.
     ///
     /// The main site may have lost entries and replaced the replica while this node was down.
     func isContinued(_ group: GroupReplica) -> Bool {

@@ -200,14 +200,27 @@ final class StandbyFollower: @unchecked Sendable {
         openCalls -= 1
         // A frozen node must not delay the point, so the sample ends as soon as it is complete.
         if let missing = sample.missingGroup(of: roster) {
-            if openCalls > 0 { samples[askedAt] = (sample, openCalls) } else { unconfirmed = missing }
-        } else if let regressed = sample.regressedGroup(gate.progress, roster) {
+            guard openCalls == 0 else {
+                samples[askedAt] = (sample, openCalls)
+                return
+            }
+            store.ledger.raiseHorizon(gate.progress)
+            (unconfirmed, store.ledger.isSuspended) = (missing, true)
+            return
+        }
+        if store.ledger.isSuspended, !gate.isFrozen, areAllContinued { store.ledger.isSuspended = false }
+        if let regressed = sample.regressedGroup(gate.progress, roster) {
             unconfirmed = regressed
         } else if !gate.isFrozen, !hasUncheckedReplica {
             unconfirmed = nil
             store.ledger.aim(at: sample.point(for: roster), askedAt: askedAt, loggedTime: sample.loggedTime)
             gate.advance()
         }
+    }
+
+    /// Whether the leaders have confirmed all local replicas; asks those that have not.
+    private var areAllContinued: Bool {
+        core.groups.sorted.count { $0.isLearner && roster.groups[$0.id] != nil && !gate.trust.isContinued($0) } == 0
     }
 
     /// Whether a local replica was replaced, and may have entries that its successor lacks.

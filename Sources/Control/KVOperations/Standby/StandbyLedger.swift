@@ -33,6 +33,8 @@ struct StandbyLedger {
     private(set) var pointAskedAt: UInt64?
     /// When the latest poll began whose entries the standby stores.
     private(set) var storedAskedAt: UInt64 = 0
+    /// Whether the goals that the standby does not store yet must wait, because the main site may return with other entries.
+    var isSuspended = false
 
     init(_ record: StandbyRecord, now: UInt64) { (self.record, doubtedSince, doubtRenewedAt) = (record, now, now) }
 
@@ -86,7 +88,9 @@ struct StandbyLedger {
     ///
     /// A write of that time was proposed before the goal's poll began, so the poll covers all writes that preceded it.
     mutating func raiseHorizon(_ progress: StandbyProgress) {
-        guard let goal = goals.last(where: { $0.askedAt > storedAskedAt && progress.stores($0.point.indexes) }) else {
+        guard !isSuspended,
+            let goal = goals.last(where: { $0.askedAt > storedAskedAt && progress.stores($0.point.indexes) })
+        else {
             return
         }
         storedAskedAt = goal.askedAt
@@ -109,8 +113,9 @@ struct StandbyLedger {
     mutating func advance(_ progress: StandbyProgress, bugs: PlantedBugs = []) {
         let excused = bugs.contains(.pointIgnoresLaggingGroup) ? 1 : 0
         raiseHorizon(progress)
+        let open = goals.prefix { !isSuspended || $0.askedAt <= storedAskedAt }
         // A snapshot can take a replica past a goal, although the standby never got the writes of a shard that has left.
-        guard let last = goals.lastIndex(where: { progress.groups(behind: $0.point.indexes).count <= excused }),
+        guard let last = open.lastIndex(where: { progress.groups(behind: $0.point.indexes).count <= excused }),
             progress.missingShard() == nil
         else { return }
         (pointAskedAt, record.point) = (goals[last].askedAt, goals[last].point)

@@ -203,13 +203,15 @@ extension TakeoverTests {
 
     // MARK: Random histories
 
-    @Test(.thorough, arguments: 1...8) func `lost writes survive the moves and splits of both histories`(
+    /// In the last seed, the later history's entries reach the indexes of a poll from before the loss.
+    @Test(.thorough, arguments: [1, 2, 3, 4, 5, 6, 7, 21_823_070])
+    func `lost writes survive the moves and splits of both histories`(
         seed: UInt64
     ) throws {
         try Self.runTwoHistories(seed)
     }
 
-    @Test(.long, arguments: Seeds.new(40)) func `lost writes survive both histories for many seeds`(
+    @Test(.long, arguments: Seeds.new(200)) func `lost writes survive both histories for many seeds`(
         seed: UInt64
     ) throws {
         try Self.runTwoHistories(seed)
@@ -279,7 +281,11 @@ extension TakeoverTests {
         guard random.chance(0.6) else {
             let ranges = try #require(state.shardMap?.ranges)
             let shard = ShardID(UInt32(random.below(ranges.count)))
-            try cluster.order { $0.split(shard, isDryRun: false, completion: $1) }
+            // A shard that has just been split cannot be split again yet.
+            while (try? cluster.order { $0.split(shard, isDryRun: false, completion: $1) }) == nil {
+                try #require(cluster.world.now < 600_000_000_000)
+                try cluster.run(for: .seconds(1))
+            }
             return try cluster.wait("the shard is split") { state.shardMap?.shardCount != ranges.count }
         }
         var (shard, target) = try move(of: key, random)
