@@ -36,8 +36,10 @@ final class MemoryKeeper: Sendable {
     /// Makes the allocator return large freed blocks to the system.
     ///
     /// By default, each thread's heap keeps blocks of up to 32 MiB for reuse, which is too much for a small memory
-    /// limit.
-    static func fitAllocator(toLimit bytes: Int) { kv_malloc_map_from(Int32(min(bytes / 1024, 32 << 20))) }
+    /// limit. But a block that was returned costs a page fault for every 4 KiB, so most blocks are kept until memory is short.
+    static func fitAllocator(toLimit bytes: Int, isShort: Bool = false) {
+        kv_malloc_map_from(Int32(min(bytes / (isShort ? 1024 : 64), 32 << 20)))
+    }
 
     var replies: ReplyBudget? { node.replyBudget }
 
@@ -66,6 +68,8 @@ final class MemoryKeeper: Sendable {
 
     private func resizeBuffers(to capacity: Int) {
         let withheld = buffers.bytesMax - capacity
-        _ = buffers.add(withheld - withheldBytes.exchange(withheld, ordering: .relaxed))
+        let before = withheldBytes.exchange(withheld, ordering: .relaxed)
+        _ = buffers.add(withheld - before)
+        if (before > 0) != (withheld > 0) { Self.fitAllocator(toLimit: plan.limitBytes, isShort: withheld > 0) }
     }
 }
