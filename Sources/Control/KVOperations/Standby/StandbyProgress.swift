@@ -195,7 +195,9 @@ struct StandbyProgress {
             if group == awaited, let bound, let news, news.prefix.index >= bound { return .lostCause }
             guard let next = news?.awaited else {
                 let seats = roster.groups[group]
-                if news == nil, let seat = seats?.first(where: { !$0.isLeaving && !isUp($0.node) }) {
+                // A successor on a live node may not exist until the waiting entries of group 0 are applied.
+                let staying = seats?.filter { !$0.isLeaving } ?? []
+                if news == nil, let seat = staying.first, !staying.contains(where: { isUp($0.node) }) {
                     return .silentNode(seat.node)
                 }
                 // Further along the chain, the replica that waits for this group gives up instead.

@@ -72,6 +72,17 @@ struct TakeoverTests {
         }
     }
 
+    /// Lets the main site replace the replicas of a standby node that is down.
+    func repairStandby() throws {
+        for id in main {
+            cluster.cluster.settings[id]?.placement.repairAfterNanoseconds = 5_000_000_000
+            cluster.restart(id)
+        }
+        try cluster.run(for: .seconds(3))
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try cluster.run(for: .seconds(40))
+    }
+
     @discardableResult
     func takeOver(keepsLaterWrites: Bool = false) throws -> ClusterRecovery {
         let point = standby.compactMap { status(at: $0)?.recoveryPointMs }.max()
@@ -192,16 +203,13 @@ struct TakeoverTests {
         #expect(try cluster.previewRecovery(at: standby[0]).standbyInconsistency != nil)
     }
 
-    @Test func `a split does not keep a dead standby node's replica from being replaced`() throws {
-        let (stuck, split) = (try group(on: standby[1]), try group(on: standby[0]))
-        for id in main { cluster.cluster.settings[id]?.placement.repairAfterNanoseconds = 5_000_000_000 }
-        for id in main { cluster.restart(id) }
-        try cluster.run(for: .seconds(3))
+    @Test(arguments: [0, 1])
+    func `a split does not keep a dead standby node's replica from being replaced`(splitOn: Int) throws {
+        let (stuck, split) = (try group(on: standby[1]), try group(on: standby[splitOn]))
         cluster.lose([standby[1]])
         try cluster.put(try key(in: stuck), "new", at: main[0])
         try cluster.splitNow(try #require(cluster.state.shardMap?.shards(of: split).last))
-        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
-        try cluster.run(for: .seconds(40))
+        try repairStandby()
         #expect(try cluster.node(standby[0]).hostedReplica(of: stuck)?.appliedIndex ?? 0 > 0)
     }
 
