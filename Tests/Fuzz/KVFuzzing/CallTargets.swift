@@ -33,6 +33,7 @@ enum CallTargets {
         roundTrip(payload, StandbyPoll.init(decoding:), \.encoded)
         roundTrip(payload, PollAnswer.init(decoding:), \.encoded)
         roundTrip(payload, HistoryCheck.init(decoding:), \.encoded)
+        roundTrip(payload, HistoryCheck.Answer.init(decoding:), \.encoded)
         roundTrip(payload, CutAnswer.init(decoding:), \.encoded)
         roundTrip(withChecksum(payload), StandbyRecord.init(decoding:), \.encoded)
         roundTrip(payload, AnswerNotice.init(decoding:), \.encoded)

@@ -30,4 +30,7 @@ package struct TermStarts: Equatable, Sendable {
     package func hasCommands(through index: LogIndex, after time: UInt64) -> Bool {
         starts.contains { $0.index <= index && $0.time > time }
     }
+
+    /// The logged time of the first commands of the earliest term that began after `time`.
+    package func firstTime(after time: UInt64) -> UInt64? { starts.first { $0.time > time }?.time }
 }

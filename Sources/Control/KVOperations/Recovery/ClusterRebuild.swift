@@ -18,8 +18,6 @@ struct ClusterRebuild {
     private(set) var kept: [GroupID: (survivor: ReplicaSurvey, index: LogIndex)] = [:]
     /// The slots of which no copy is left, and that the plan would start empty; nil if there are none.
     private(set) var loss: (slots: [Range<Int>], refusal: String)?
-    /// Nil unless a standby replica has writes that the main site has lost.
-    let lostHistory: LostHistory?
     /// Why a group continues without a replica that survives.
     private var damage: ServiceError?
     /// Whether the chosen replicas form a consistent standby, which a copy from beyond its cut would spoil.
@@ -39,8 +37,7 @@ struct ClusterRebuild {
                 "the node with the newest log of group 0 is not a member of the cluster: stop that node"
             )
         }
-        lostHistory = LostHistory(members, standby)
-        if let lostHistory { try Self.requireOnlyStandby(members, lostHistory) }
+        if let history = members.lostHistory { try Self.requireOnlyStandby(members, history) }
         let replicas = members.surveys.flatMap(\.replicas.values)
         let ids = replicas.flatMap { $0.summary.configuration.replicas + [$0.summary.replica] }.map(\.rawValue)
         layout = RecoveredLayout(
@@ -68,6 +65,8 @@ struct ClusterRebuild {
         try assignShards(projection)
         if let damage, loss == nil { throw damage }
     }
+
+    var lostHistory: LostHistory? { members.lostHistory }
 
     /// Whether shards can come from kept tablets, or start empty.
     var mayUseRemains: Bool { state.placement != nil && members.surveys.allSatisfy { $0.copies != nil } }
@@ -123,7 +122,10 @@ struct ClusterRebuild {
         var chosen: [GroupID: LocatedReplica] = [:]
         for group in dataGroups {
             var replicas = members.replicas(of: group, in: state)
-            if let lostHistory, mayUseRemains { replicas = lostHistory.candidates(of: group, among: replicas, members) }
+            if let lostHistory, mayUseRemains {
+                let newest = lostHistory.newest(of: members.replicas(of: group)).map(\.node)
+                replicas.removeAll { !newest.contains($0.node) }
+            }
             // Prefer one node at a tie, because a shard can finish its move only within a node.
             func rank(_ replica: LocatedReplica) -> (Term, LogIndex, Int) {
                 let end = ends[replica.node]?[group] ?? replica.survey.end
@@ -176,7 +178,7 @@ struct ClusterRebuild {
         steps[survivor.node, default: [:]][group] = .init(standsAlone: true, end: end.index)
         for other in members.replicas(of: group) where other.node != survivor.node {
             let replica = other.survey
-            if group == .controller, members.hasConflict(in: group, on: survivor.node) {
+            if group == .controller, lostHistory != nil {
                 // The two logs may be of different histories, even if their terms are equal.
                 controllerLead = max(controllerLead, replica.heldIndex - min(replica.heldIndex, end.index))
                 steps[other.node, default: [:]][group] = .init(standsAlone: false, end: replica.heldIndex)

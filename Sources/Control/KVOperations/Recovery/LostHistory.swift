@@ -8,34 +8,39 @@ import KVRequests
 struct LostHistory {
     /// The nodes with a conflict, in ascending order.
     let nodes: [NodeID]
-    /// The oldest recovery point of these nodes, in milliseconds since 1970; nil if none has one.
-    let point: UInt64?
-    /// Whether a copy has writes of the later history, or other nodes have gone on to a much later point.
-    let isMixed: Bool
-    /// A write after this logged time counts as part of the later history.
+    /// A write after this logged time is part of the later history.
     private let end: UInt64
 
     /// Fails if no standby replica has a conflict.
-    init?(_ survivors: Survivors, _ standby: SettledStandby?) {
-        nodes = survivors.nodes { !$0.conflicts.isEmpty }
-        guard !nodes.isEmpty else { return nil }
-        point = nodes.compactMap { standby?.ownPoints[$0]?.milliseconds }.min()
-        let bound = point.map { $0 + StandbyBoard.usualLagMillisecondsMax } ?? 0
-        let conflicting = survivors.surveys.flatMap { survey in survey.conflicts.compactMap { survey.replicas[$0] } }
-        // A replica that no leader has checked may be of the lost history too. It has stopped at the horizon.
-        let end = conflicting.reduce(min(standby?.horizon ?? 0, bound)) { max($0, $1.end.milliseconds) }
-        self.end = end
-        isMixed =
-            survivors.surveys.contains { $0.copies?.contains { $0.loggedTime > end } == true }
-            || (point != nil && standby?.point?.milliseconds ?? 0 > bound)
+    init?(_ surveys: [NodeSurvey]) {
+        guard let forkTime = surveys.flatMap(\.conflicts.values).min() else { return nil }
+        nodes = surveys.filter { !$0.conflicts.isEmpty }.map(\.node)
+        // The clocks of the returned main site may be behind.
+        let conflicting = surveys.flatMap { survey in survey.conflicts.keys.compactMap { survey.replicas[$0] } }
+        end = conflicting.reduce(max(forkTime, 1) - 1) { max($0, $1.end.milliseconds) }
     }
 
     func includes(_ copy: TabletCopy) -> Bool { copy.loggedTime <= end }
 
-    /// The replicas from which a group may continue: those with a conflict, or else those without later writes.
-    func candidates(of group: GroupID, among replicas: [LocatedReplica], _ survivors: Survivors) -> [LocatedReplica] {
-        let holders = survivors.nodes { $0.conflicts.contains(group) }
-        return replicas.filter { holders.isEmpty ? $0.survey.end.milliseconds <= end : holders.contains($0.node) }
+    /// Whether a copy has writes of the later history, or a node has reached a point in it.
+    func isMixed(in surveys: [NodeSurvey], _ standby: SettledStandby?) -> Bool {
+        surveys.contains { $0.copies?.allSatisfy(includes) == false }
+            || standby?.point?.milliseconds ?? 0 > standby.flatMap(point) ?? 0
+    }
+
+    /// The newest recovery point that a node has reached in the lost history, in milliseconds since 1970.
+    func point(of standby: SettledStandby) -> UInt64? {
+        standby.ownPoints.filter { nodes.contains($0.key) || $0.value.milliseconds <= end }.map(\.value.milliseconds)
+            .max()
+    }
+
+    /// Those of a group's replicas that have most of the lost history, and no later writes.
+    ///
+    /// Terms do not help, because an election in the later history gives a replica a new term without a write.
+    func newest(of replicas: [LocatedReplica]) -> [LocatedReplica] {
+        let intact = replicas.filter(\.survey.isIntact)
+        let time = intact.map(\.survey.end.milliseconds).filter { $0 <= end }.max()
+        return intact.filter { $0.survey.end.milliseconds == time }
     }
 
     /// Orders the copies that share a slot; any copy of the lost history is better than one of the later history.

@@ -14,8 +14,8 @@ struct NodeSurvey: Sendable, Equatable {
     var replicas: [GroupID: ReplicaSurvey] = [:]
     /// The kept tablets, and on a standby node the tablets of all replicas; nil if the node's release keeps none.
     var copies: [TabletCopy]?
-    /// The groups whose standby replica on this node has entries that the main site has lost.
-    var conflicts: [GroupID] = []
+    /// The groups whose standby replica on this node has entries that the main site has lost, with their fork times.
+    var conflicts: [GroupID: UInt64] = [:]
 }
 
 /// An entry at which a log could end; positions compare like logs in an election.

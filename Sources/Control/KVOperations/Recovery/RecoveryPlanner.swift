@@ -205,7 +205,7 @@ struct RecoveryPlanner {
                 report.recoveryPointMs = standby.point?.milliseconds
             }
         }
-        if let history = rebuild.lostHistory, history.isMixed {
+        if let history = rebuild.lostHistory, history.isMixed(in: rebuild.members.surveys, standby) {
             isConsistent = false
             show(history, in: &report)
         }
@@ -214,7 +214,7 @@ struct RecoveryPlanner {
 
     private func show(_ history: LostHistory, in report: inout ClusterRecovery) {
         let names = listText("node", history.nodes)
-        report.recoveryPointMs = report.recoveryPointMs.flatMap { known in history.point.map { min(known, $0) } }
+        if report.recoveryPointMs != nil { report.recoveryPointMs = standby.flatMap(history.point) }
         report.standbyInconsistency = "some replicas have followed the main site after it lost writes"
         report.warnings.append(
             "The main site has lost writes that are on \(names). They are kept, and its later writes to the same shards"

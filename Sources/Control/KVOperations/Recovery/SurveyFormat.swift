@@ -37,7 +37,7 @@ extension NodeSurvey {
                 }
                 survey.copies?.append(copy)
             }
-            survey.conflicts = try reader.readIDs()
+            survey.conflicts = try reader.readTable { reader throws(DecodingError) in try reader.readVarint() }
             return survey
         }
     }

@@ -33,7 +33,7 @@ final class Surveyor: @unchecked Sendable {
             core.controller.state.groups.keys.contains(where: core.groups.isOpening)
             || core.groups.sorted.contains { $0.stopReason == nil && !$0.hasSettledLog }
         if listsCopies { survey.copies = kept.all + standbyTablets.map(TabletCopy.init) }
-        survey.conflicts = (core.host.applyGate as? CauseGate)?.conflictingGroups ?? []
+        survey.conflicts = (core.host.applyGate as? CauseGate)?.conflicts ?? [:]
         var ends: [GroupID: LogIndex] = [:]
         for group in core.groups.sorted {
             survey.replicas[group.id] = appliedPart(of: group)

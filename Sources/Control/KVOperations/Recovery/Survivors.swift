@@ -5,8 +5,13 @@ import KVNodeCore
 /// The surveys of all nodes that the coordinator of a recovery reaches, in the order of their ids.
 struct Survivors {
     let surveys: [NodeSurvey]
+    /// Nil unless a standby replica has writes that the main site has lost.
+    let lostHistory: LostHistory?
 
-    init(_ surveys: [NodeSurvey]) { self.surveys = surveys.ordered { $0.node < $1.node } }
+    init(_ surveys: [NodeSurvey]) {
+        self.surveys = surveys.ordered { $0.node < $1.node }
+        lostHistory = LostHistory(self.surveys)
+    }
 
     var nodes: [NodeID] { surveys.map(\.node) }
 
@@ -23,19 +28,15 @@ struct Survivors {
 
     /// The intact replica with a group's newest log.
     ///
-    /// A replica with entries that the main site has lost comes first, however far the others have followed since.
+    /// A replica of the lost history comes first, however far the others have followed since.
     func newestReplica(of group: GroupID) -> LocatedReplica? {
         let intact = replicas(of: group).filter(\.survey.isIntact)
-        let conflicting = intact.filter { hasConflict(in: group, on: $0.node) }
-        return (conflicting.isEmpty ? intact : conflicting).max { $0.survey.end < $1.survey.end }
+        let lost = lostHistory?.newest(of: intact) ?? []
+        return (lost.isEmpty ? intact : lost).max { $0.survey.end < $1.survey.end }
     }
 
     /// Only this replica's node knows enough to plan a new cluster.
     var newestController: LocatedReplica? { newestReplica(of: .controller) }
-
-    func hasConflict(in group: GroupID, on node: NodeID) -> Bool {
-        surveys.contains { $0.node == node && $0.conflicts.contains(group) }
-    }
 
     var controllerLeader: LocatedReplica? {
         replicas(of: .controller).filter { $0.survey.summary.condition == .leading }

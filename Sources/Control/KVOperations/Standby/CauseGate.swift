@@ -163,7 +163,8 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     /// Whether the main site has lost committed entries, so that no group may follow it.
     var isFrozen: Bool { hasHeardOfConflict || !store.record.conflicts.isEmpty }
 
-    var conflictingGroups: [GroupID] { store.record.conflicts.keys.ordered() }
+    /// The fork time of each local replica with a conflict.
+    var conflicts: [GroupID: UInt64] { store.record.conflicts.mapValues(\.forkTime) }
 
     /// A frozen standby takes only a roster without the conflicting nodes, which the operator has then given up.
     func mayFollow(_ roster: StandbyRoster) -> Bool {

@@ -18,6 +18,12 @@ struct HistoryCheck: Sendable, Equatable {
         case otherEntry = 4
     }
 
+    struct Answer: Sendable, Equatable {
+        var verdict: Verdict
+        /// If the leader lacks the entry: the logged time from which its group has been in another history.
+        var forkTime: UInt64 = 0
+    }
+
     /// The parts of an entry that tell it from another entry with the same index and term.
     struct Fingerprint: Sendable, Equatable {
         var time: UInt64
@@ -39,7 +45,19 @@ struct HistoryCheck: Sendable, Equatable {
     var loggedTime: UInt64 = 0
 
     /// Judges the local replica's log; `completion` runs on the home scheduler.
-    func answer(at core: NodeCore, completion: @escaping @Sendable (Verdict) -> Void) {
+    ///
+    /// `startedAt` is when this process started, in milliseconds since 1970.
+    func answer(at core: NodeCore, startedAt: UInt64, completion: @escaping @Sendable (Answer) -> Void) {
+        judge(at: core) { verdict in
+            guard verdict == .shorterLog || verdict == .otherEntry else { return completion(Answer(verdict: verdict)) }
+            // A return from older images restarts the process, and begins a new term. Either may have happened again.
+            let times = [startedAt, core.groups[group]?.termStarts.firstTime(after: loggedTime) ?? 0]
+            let forkTime = times.filter { $0 > loggedTime }.min() ?? core.host.clock.wallMilliseconds
+            completion(Answer(verdict: verdict, forkTime: forkTime))
+        }
+    }
+
+    private func judge(at core: NodeCore, completion: @escaping @Sendable (Verdict) -> Void) {
         guard let leader = core.groups[group], leader.isLeader,
             leader.configuration.contains(replica)
                 || (group != .controller && !core.controller.state.hasGivenUp(replica, of: group))

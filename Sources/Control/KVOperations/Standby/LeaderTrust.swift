@@ -80,18 +80,18 @@ final class LeaderTrust: @unchecked Sendable {
         HistoryCheck.Fingerprint.read(at: index, of: group.id, core.host.log) { [weak self] fingerprint in
             var check = question
             check.fingerprint = fingerprint
-            self?.core.calls.call(node, .standbyHistory, check.encoded) { [weak self] answer in
+            self?.core.calls.call(node, .standbyHistory, check.encoded) { [weak self] reply in
                 guard let self, disconnections[node] == connection,
                     core.groups[question.group]?.replica == question.replica,
-                    let verdict = (try? answer.get().first).flatMap(HistoryCheck.Verdict.init)
+                    let answer = try? HistoryCheck.Answer(decoding: reply.get())
                 else { return }
-                take(verdict, from: node, question)
+                take(answer, from: node, question)
             }
         }
     }
 
-    private func take(_ verdict: HistoryCheck.Verdict, from node: NodeID, _ check: HistoryCheck) {
-        let known = store.record.conflicts[check.group]
+    private func take(_ answer: HistoryCheck.Answer, from node: NodeID, _ check: HistoryCheck) {
+        let (known, verdict) = (store.record.conflicts[check.group], answer.verdict)
         switch verdict {
         case .notLeader: return
         // Only the entry itself refutes a conflict.
@@ -107,7 +107,7 @@ final class LeaderTrust: @unchecked Sendable {
                 "node \(node) leads group \(check.group), but \(verdict == .shorterLog ? "lacks" : "has another")"
                 + " entry \(check.index), which is committed on standby node \(core.settings.node)"
             core.log.critical("the standby has stopped following the main site", metadata: ["reason": "\(text)"])
-            store.ledger.note(conflict: text, of: check.group)
+            store.ledger.note(conflict: .init(text: text, forkTime: answer.forkTime), of: check.group)
         }
         store.save {}
     }

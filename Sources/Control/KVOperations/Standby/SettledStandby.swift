@@ -34,8 +34,6 @@ package struct SettledStandby: Sendable, Equatable {
 
     /// The point that each node has stored.
     var ownPoints: [NodeID: RecoveryPoint] = [:]
-    /// The newest horizon of any node.
-    var horizon: UInt64 = 0
 
     package struct Point: Sendable, Equatable {
         package var milliseconds: UInt64
@@ -131,7 +129,6 @@ struct Settling {
         result.groups = groups.compactMap { best[$0] }
         result.spares = replicas.filter { best[$0.group] != $0 || !groups.contains($0.group) }
         result.ownPoints = answers.compactMapValues(\.point)
-        result.horizon = answers.values.compactMap(\.horizon).max() ?? 0
         result.missingGroups = groups.filter { best[$0] == nil }
         if answers.values.contains(where: \.awaitsHorizon) {
             for replica in result.groups where replica.commitIndex > replica.appliedIndex {

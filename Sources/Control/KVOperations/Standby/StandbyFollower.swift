@@ -241,8 +241,8 @@ final class StandbyFollower: @unchecked Sendable {
         let absent = roster.groups.keys.filter { gate.progress.best(of: $0) == nil }.min()
         let absence = absent.map { "group \($0) has no standby replica with data yet" }
         report.inconsistency = silence ?? absence ?? doubt ?? ""
-        report.conflict = store.record.conflicts.min { $0.key < $1.key }?.value ?? ""
-        report.isReplaced = gate.conflictingGroups.contains { core.groups[$0].map(isReplaced) == true }
+        report.conflict = store.record.conflicts.min { $0.key < $1.key }?.value.text ?? ""
+        report.isReplaced = store.record.conflicts.keys.contains { core.groups[$0].map(isReplaced) == true }
         if lag ?? .max > StandbyBoard.usualLagMillisecondsMax { report.hindrance = silence ?? absence ?? delay }
         return report
     }

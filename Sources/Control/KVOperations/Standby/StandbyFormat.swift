@@ -14,7 +14,8 @@ extension StandbyRecord {
     var encoded: [UInt8] {
         var body = [UInt8](fields: StandbyFormat.fileVersion, cluster, roster, learners, doubt ?? "")
         body.append(ifPresent: point)
-        body.append(fields: horizon, conflicts)
+        body.append(fields: horizon)
+        body.append(table: conflicts) { $0.append(fields: $1.text, $1.forkTime) }
         var bytes: [UInt8] = []
         bytes.append(littleEndian: CRC32C.checksum(body))
         return bytes + body
@@ -42,7 +43,9 @@ extension StandbyRecord {
                 return record
             }
             record.horizon = try reader.readVarint()
-            record.conflicts = try reader.readTable { reader throws(DecodingError) in try reader.readText() }
+            record.conflicts = try reader.readTable { reader throws(DecodingError) in
+                Conflict(text: try reader.readText(), forkTime: try reader.readVarint())
+            }
             return record
         }
     }
@@ -248,7 +251,7 @@ extension ByteReader {
         return items
     }
 
-    fileprivate mutating func readTable<ID: RawRepresentable & Hashable, Value>(
+    mutating func readTable<ID: RawRepresentable & Hashable, Value>(
         _ read: (inout ByteReader) throws(DecodingError) -> Value
     ) throws(DecodingError) -> [ID: Value] where ID.RawValue: FixedWidthInteger {
         var table: [ID: Value] = [:]
@@ -302,5 +305,19 @@ extension ByteReader {
             },
             removedGroups: Set(readIDs() as [GroupID])
         )
+    }
+}
+
+extension HistoryCheck.Answer {
+    var encoded: [UInt8] { [UInt8](fields: verdict.rawValue, forkTime) }
+
+    init(decoding payload: [UInt8]) throws(DecodingError) {
+        self = try ByteReader.decode(payload) { reader throws(DecodingError) in
+            let code = try reader.readByte()
+            guard let verdict = HistoryCheck.Verdict(rawValue: code) else {
+                throw .invalid(offset: 0, what: "verdict \(code)")
+            }
+            return Self(verdict: verdict, forkTime: try reader.readVarint())
+        }
     }
 }

@@ -27,13 +27,15 @@ package final class StandbyKeeper: @unchecked Sendable {
     private let core: NodeCore
     private let store: LedgerStore
     private let kept: KeptTablets
+    /// In milliseconds since 1970.
+    private let startedAt: UInt64
     private var follower: StandbyFollower?
     private var board = StandbyBoard()
     private var isStarted = false
 
     /// Closes the gate before any replica runs, if the record or the flushed state of group 0 says so.
     init(_ core: NodeCore, _ kept: KeptTablets) {
-        (self.core, self.kept) = (core, kept)
+        (self.core, self.kept, startedAt) = (core, kept, core.host.clock.wallMilliseconds)
         store = LedgerStore(core)
         controllerChanged()
         followRole()
@@ -126,7 +128,7 @@ package final class StandbyKeeper: @unchecked Sendable {
 
     package func answerHistoryCheck(_ payload: [UInt8], reply: @escaping CallCompletion) throws {
         assert(core.home.isCurrentOrIdle)
-        try HistoryCheck(decoding: payload).answer(at: core) { reply(.success([$0.rawValue])) }
+        try HistoryCheck(decoding: payload).answer(at: core, startedAt: startedAt) { reply(.success($0.encoded)) }
     }
 
     package func peerDisconnected(_ node: NodeID) { follower?.gate.trust.peerDisconnected(node) }

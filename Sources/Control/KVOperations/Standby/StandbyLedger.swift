@@ -2,6 +2,13 @@ import KVBase
 
 /// The state that a standby node keeps across restarts; see docs/formats/standby.md.
 struct StandbyRecord: Sendable, Equatable {
+    /// How a leader's log differs from the committed entries of a local replica.
+    struct Conflict: Sendable, Equatable {
+        var text: String
+        /// See `HistoryCheck.Answer`.
+        var forkTime: UInt64
+    }
+
     var cluster: ClusterID
     var roster = StandbyRoster()
     /// The local replicas that apply entries only after their causes.
@@ -11,8 +18,7 @@ struct StandbyRecord: Sendable, Equatable {
     var point: RecoveryPoint?
     /// The standby stores all writes that were acknowledged before this logged time, in milliseconds since 1970.
     var horizon: UInt64 = 0
-    /// For each local replica whose leader lacks its committed entries, a description of the difference.
-    var conflicts: [GroupID: String] = [:]
+    var conflicts: [GroupID: Conflict] = [:]
 }
 
 /// Decides a standby node's recovery point, and when the node doubts that the standby is consistent.
@@ -80,7 +86,7 @@ struct StandbyLedger {
     }
 
     /// Records how the leader's log differs from the local replica's, or that it does not.
-    mutating func note(conflict: String?, of group: GroupID) { record.conflicts[group] = conflict }
+    mutating func note(conflict: StandbyRecord.Conflict?, of group: GroupID) { record.conflicts[group] = conflict }
 
     // MARK: The horizon
 

@@ -172,6 +172,27 @@ extension TakeoverTests {
         try cluster.verify(keys: 40)
     }
 
+    @Test func `a stale replica with a conflict does not replace a newer one that no leader has checked`() throws {
+        let (key, images) = (try key(in: try group(on: standby[1])), try coldImages())
+        try cluster.put(key, "stale", at: main[0])
+        try cluster.run(for: .seconds(3))
+        cluster.lose([standby[1]])
+        try repairStandby()
+        try cluster.put(key, "newest", at: main[0])
+        try cluster.run(for: .seconds(5))
+        let point = try #require(status(at: standby[0])?.recoveryPointMs)
+        cluster.lose(main + [standby[0]])
+        try cluster.startAgain(main, from: images)
+        cluster.start(standby[1])
+        try cluster.wait("the conflict is named") { has(.clusterDiverged, at: standby[1]) }
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main)
+        cluster.start(standby[0])
+        try cluster.run(for: .seconds(3))
+        #expect(try cluster.previewRecovery(at: standby[0]).recoveryPointMs ?? 0 >= point - 3_000)
+        #expect(try valueAfterTakeover(of: key) == "newest")
+    }
+
     @Test func `a surviving main node must stop before lost writes are recovered`() throws {
         let key = try loseWrites(of: group(on: standby[1]))
         cluster.heal()

@@ -235,8 +235,8 @@ struct StandbyRulesTests {
         var old: [UInt8] = []
         old.append(littleEndian: CRC32C.checksum([1] + cluster + rest))
         #expect(try StandbyRecord(decoding: old + [1] + cluster + rest) == record)
-        (record.horizon, record.conflicts) = (7, [one: "b"])
-        #expect(Array(record.encoded.dropFirst(4)) == [2] + cluster + rest + [7, 1, 1, 1, 98])
+        (record.horizon, record.conflicts) = (7, [one: .init(text: "b", forkTime: 9)])
+        #expect(Array(record.encoded.dropFirst(4)) == [2] + cluster + rest + [7, 1, 1, 1, 98, 9])
         #expect(try StandbyRecord(decoding: record.encoded) == record)
         for position in record.encoded.indices {
             var bytes = record.encoded
