@@ -25,21 +25,19 @@ final class MemoryKeeper: Sendable {
     private let hasShrunk = Atomic(false)
     /// The part of the `buffers` budget that is held back from clients while memory is short.
     private let withheldBytes = Atomic(0)
+    /// The size from which the allocator returns freed blocks.
+    private let returnedBytes: Atomic<Int>
 
     init(_ plan: MemoryPlan, _ node: Node, workers: any WorkerPool) {
         self.plan = plan
         self.node = node
         self.workers = workers
         buffers = ByteBudget(bytesMax: plan.bufferBytes)
+        returnedBytes = Atomic(plan.returnedBlockBytes(uncachedBytes: 0))
     }
 
-    /// Makes the allocator return large freed blocks to the system.
-    ///
-    /// By default, each thread's heap keeps blocks of up to 32 MiB for reuse, which is too much for a small memory
-    /// limit. But a block that was returned costs a page fault for every 4 KiB, so most blocks are kept until memory is short.
-    static func fitAllocator(toLimit bytes: Int, isShort: Bool = false) {
-        kv_malloc_map_from(Int32(min(bytes / (isShort ? 1024 : 64), 32 << 20)))
-    }
+    /// Tells the allocator which freed blocks to return to the system.
+    static func fitAllocator(returning bytes: Int) { kv_malloc_map_from(Int32(bytes)) }
 
     var replies: ReplyBudget? { node.replyBudget }
 
@@ -50,6 +48,7 @@ final class MemoryKeeper: Sendable {
     func look() {
         let (resident, cached) = (Int(clamping: HostProcess.residentBytes), node.blockCacheBytes)
         resizeBuffers(to: plan.bufferCapacity(uncachedBytes: resident - cached, bufferedBytes: bufferedBytes))
+        refitAllocator(returning: plan.returnedBlockBytes(uncachedBytes: resident - cached))
         let withinLimit = plan.cacheCapacity(residentBytes: resident, cachedBytes: cached)
         let isOverLimit = resident > plan.targetBytes
         let mayOutgrow = withinLimit < min(plan.blockCacheBytes, cached + Self.growthBytesMax)
@@ -68,8 +67,10 @@ final class MemoryKeeper: Sendable {
 
     private func resizeBuffers(to capacity: Int) {
         let withheld = buffers.bytesMax - capacity
-        let before = withheldBytes.exchange(withheld, ordering: .relaxed)
-        _ = buffers.add(withheld - before)
-        if (before > 0) != (withheld > 0) { Self.fitAllocator(toLimit: plan.limitBytes, isShort: withheld > 0) }
+        _ = buffers.add(withheld - withheldBytes.exchange(withheld, ordering: .relaxed))
+    }
+
+    private func refitAllocator(returning bytes: Int) {
+        if returnedBytes.exchange(bytes, ordering: .relaxed) != bytes { Self.fitAllocator(returning: bytes) }
     }
 }

@@ -30,7 +30,9 @@ func runNode(_ loaded: LoadedConfiguration, join: [String] = []) async throws {
     for number in [SIGTERM, SIGINT] { signal(number) { _exit(128 + $0) } }
     HostProcess.prepare()
     HostProcess.restoreName()
-    if let limit = configuration.memoryLimitBytes { MemoryKeeper.fitAllocator(toLimit: limit) }
+    if configuration.memoryLimitBytes != nil {
+        MemoryKeeper.fitAllocator(returning: configuration.memoryPlan.returnedBlockBytes(uncachedBytes: 0))
+    }
     // These settings also apply to the loggers of libraries.
     let format = configuration.logging.format
     LogLevelControl.shared.level = configuration.loggerLevel

@@ -127,4 +127,13 @@ package struct MemoryPlan: Sendable, Equatable {
         let free = limitBytes / 4 * 3 - uncachedBytes
         return min(bufferBytes, max(bufferBytes / 3, bufferedBytes + free / 2))
     }
+
+    /// Computes the size from which the allocator returns a freed block to the system at once.
+    ///
+    /// By default, each thread's heap keeps blocks of up to 32 MiB for reuse, which is too much for a small memory
+    /// limit. But a returned block costs a page fault for every 4 KiB, so most blocks are kept until memory is short.
+    package func returnedBlockBytes(uncachedBytes: Int) -> Int {
+        let isShort = uncachedBytes > limitBytes / 8 * 5
+        return min(limitBytes / (isShort ? 1024 : 32), 32 << 20)
+    }
 }

@@ -89,4 +89,10 @@ struct MemoryPlanTests {
         #expect(capacities.map { $0 >> 20 } == [64, 50, 30, 21])
         #expect(capacities.allSatisfy { $0 > Limits.batchBytesMax })
     }
+
+    @Test func `the allocator keeps the buffer of a 2 MiB reply until memory is short`() throws {
+        let (small, large) = (try plan("memory.limit=256MiB"), try plan("memory.limit=4GiB"))
+        #expect([50, 160, 161].map { small.returnedBlockBytes(uncachedBytes: $0 << 20) >> 10 } == [8192, 8192, 256])
+        #expect(large.returnedBlockBytes(uncachedBytes: 0) == 32 << 20)
+    }
 }
