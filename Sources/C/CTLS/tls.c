@@ -306,7 +306,8 @@ kv_tls_usages kv_tls_certificate_usages(const uint8_t *certificate, size_t count
     X509 *parsed = parse(certificate, count);
     uint32_t usages = parsed ? X509_get_extended_key_usage(parsed) : UINT32_MAX;
     release(parsed);
-    return (kv_tls_usages){usages & (XKU_SSL_SERVER | XKU_ANYEKU), usages & (XKU_SSL_CLIENT | XKU_ANYEKU)};
+    // A handshake does not accept anyExtendedKeyUsage for either purpose.
+    return (kv_tls_usages){usages & XKU_SSL_SERVER, usages & XKU_SSL_CLIENT};
 }
 
 bool kv_tls_certificate_belongs(const uint8_t *certificate, size_t count, const uint8_t *authority,

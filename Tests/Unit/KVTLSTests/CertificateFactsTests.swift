@@ -21,7 +21,7 @@ import Testing
         .enabled(if: Certificates.canBeMade, "openssl is not installed"),
         arguments: [
             (nil, []), ("serverAuth", ["clientAuth"]), ("critical,clientAuth", ["serverAuth"]),
-            ("serverAuth,clientAuth", []), ("anyExtendedKeyUsage", []),
+            ("serverAuth,clientAuth", []), ("anyExtendedKeyUsage", ["serverAuth", "clientAuth"]),
             // The list is longer than 127 bytes, so its length takes two bytes.
             ((1...20).map { "1.3.6.1.4.1.99999.\($0)" }.joined(separator: ","), ["serverAuth", "clientAuth"]),
         ] as [(String?, [String])]
