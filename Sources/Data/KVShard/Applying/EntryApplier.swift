@@ -283,7 +283,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             for machine in touched { machine.entry.commands.removeAll() }
             touched.removeAll()
         }
-        let time = localClock?.wallMilliseconds ?? entry.time
+        let time = PlantedBugs.areCompiledIn ? localClock?.wallMilliseconds ?? entry.time : entry.time
         let stamp = EntryStamp(index: entry.index, term: entry.term, time: time)
         var missing: [MissingRows<Store>] = []
         // Each shard limits its own work. Once the shards together have done that much, workers take the others.

@@ -85,7 +85,7 @@ final class ViewReader: @unchecked Sendable {
                 next == position + 1
                 ? serve(items[position], bytes, to: sink) : serve(position..<next, items, bytes, to: sink)
             if !isServed {
-                if !limits.overtakesRoutedReads { next = end }
+                if !(PlantedBugs.areCompiledIn && limits.overtakesRoutedReads) { next = end }
                 handBack(position..<next, to: sink)
             }
             position = next
