@@ -10,6 +10,8 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
+# The image records this commit, because .git is not copied: --build-arg KV_COMMIT=$(git rev-parse HEAD)
+ARG KV_COMMIT
 RUN scripts/dist --image-root /image
 
 FROM scratch

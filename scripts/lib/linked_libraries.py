@@ -7,6 +7,7 @@
 import argparse
 import dataclasses
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -45,7 +46,7 @@ def toolchain() -> Path:
 def commit() -> str:
     head = output_of("git", "-C", ROOT, "rev-parse", "--verify", "-q", "HEAD")
     if not head:
-        return "unknown"
+        return os.environ.get("KV_COMMIT") or "unknown"
     return head + ("-modified" if output_of("git", "-C", ROOT, "status", "--porcelain", "-uno") else "")
 
 
