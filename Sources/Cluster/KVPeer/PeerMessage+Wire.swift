@@ -24,6 +24,7 @@ extension PeerMessage {
         case .replies(let replies): return overhead + replies.payload.count
         case .snapshotChunk(let chunk):
             return overhead + chunk.file.utf8.count + chunk.bytes.count + 8 * chunk.tableUIDs.count
+                + 10 * chunk.termStarts.count
         case .snapshotProgress(let progress):
             return overhead + progress.reason.utf8.count + 5 * progress.heldFiles.count
         case .call(let call): return overhead + call.payload.count
@@ -143,6 +144,7 @@ extension SnapshotChunk {
         wire.payloadBytes = UInt32(clamping: bytes.count)
         wire.tableUids = tableUIDs
         wire.loggedTime = loggedTime
+        wire.termStarts = termStarts
         return wire
     }
 
@@ -159,7 +161,8 @@ extension SnapshotChunk {
             checksum: wire.checksum,
             bytes: try payload.takePayload(wire.payloadBytes),
             tableUIDs: wire.tableUids,
-            loggedTime: wire.loggedTime
+            loggedTime: wire.loggedTime,
+            termStarts: wire.termStarts
         )
     }
 }

@@ -67,6 +67,10 @@ package struct SnapshotChunk: Sendable, Equatable {
     ///
     /// Older nodes leave this 0.
     package var loggedTime: UInt64
+    /// Sent with the manifest: four numbers that describe the start of each recent term.
+    ///
+    /// Older nodes leave this empty.
+    package var termStarts: [UInt64]
 
     package init(
         group: GroupID,
@@ -80,7 +84,8 @@ package struct SnapshotChunk: Sendable, Equatable {
         checksum: UInt32,
         bytes: [UInt8],
         tableUIDs: [UInt64] = [],
-        loggedTime: UInt64 = 0
+        loggedTime: UInt64 = 0,
+        termStarts: [UInt64] = []
     ) {
         self.group = group
         self.transfer = transfer
@@ -94,6 +99,7 @@ package struct SnapshotChunk: Sendable, Equatable {
         self.bytes = bytes
         self.tableUIDs = tableUIDs
         self.loggedTime = loggedTime
+        self.termStarts = termStarts
     }
 }
 

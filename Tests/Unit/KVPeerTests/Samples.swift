@@ -120,7 +120,8 @@ enum Samples {
             checksum: 77,
             bytes: bytes,
             tableUIDs: tableUIDs,
-            loggedTime: loggedTime
+            loggedTime: loggedTime,
+            termStarts: loggedTime == 0 ? [] : [3, 40, loggedTime, 0]
         )
     }
 }

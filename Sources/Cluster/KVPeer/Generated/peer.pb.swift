@@ -468,6 +468,9 @@ nonisolated struct WireSnapshotChunk: Sendable {
   /// With the manifest: the group's logged time at `index`, in milliseconds since 1970.
   var loggedTime: UInt64 = 0
 
+  /// With the manifest: four numbers for each recent term, as in the group manifest's tag 23.
+  var termStarts: [UInt64] = []
+
   var unknownFields = SwiftProtobuf.UnknownStorage()
 
   init() {}
@@ -1271,7 +1274,7 @@ nonisolated extension WireReplies: SwiftProtobuf.Message, SwiftProtobuf._Message
 
 nonisolated extension WireSnapshotChunk: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   static let protoMessageName: String = _protobuf_package + ".SnapshotChunk"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0\u{1}transfer\0\u{1}index\0\u{1}term\0\u{1}file\0\u{1}offset\0\u{3}ends_file\0\u{3}ends_snapshot\0\u{1}checksum\0\u{3}payload_bytes\0\u{3}table_uids\0\u{3}logged_time\0")
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0\u{1}transfer\0\u{1}index\0\u{1}term\0\u{1}file\0\u{1}offset\0\u{3}ends_file\0\u{3}ends_snapshot\0\u{1}checksum\0\u{3}payload_bytes\0\u{3}table_uids\0\u{3}logged_time\0\u{3}term_starts\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1291,6 +1294,7 @@ nonisolated extension WireSnapshotChunk: SwiftProtobuf.Message, SwiftProtobuf._M
       case 10: try { try decoder.decodeSingularUInt32Field(value: &self.payloadBytes) }()
       case 11: try { try decoder.decodeRepeatedFixed64Field(value: &self.tableUids) }()
       case 12: try { try decoder.decodeSingularUInt64Field(value: &self.loggedTime) }()
+      case 13: try { try decoder.decodeRepeatedUInt64Field(value: &self.termStarts) }()
       default: break
       }
     }
@@ -1333,6 +1337,9 @@ nonisolated extension WireSnapshotChunk: SwiftProtobuf.Message, SwiftProtobuf._M
     if self.loggedTime != 0 {
       try visitor.visitSingularUInt64Field(value: self.loggedTime, fieldNumber: 12)
     }
+    if !self.termStarts.isEmpty {
+      try visitor.visitPackedUInt64Field(value: self.termStarts, fieldNumber: 13)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1349,6 +1356,7 @@ nonisolated extension WireSnapshotChunk: SwiftProtobuf.Message, SwiftProtobuf._M
     if lhs.payloadBytes != rhs.payloadBytes {return false}
     if lhs.tableUids != rhs.tableUids {return false}
     if lhs.loggedTime != rhs.loggedTime {return false}
+    if lhs.termStarts != rhs.termStarts {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -136,7 +136,9 @@ package struct GroupManifestState: Equatable, Sendable {
         if isFilePadded { field(Tag.filePadded, []) }
         if versionsIndex != 0 { field(Tag.versions, [versionsIndex, versionsFrom]) }
         if loggedTime != 0 { field(Tag.loggedTime, [loggedTime]) }
-        for start in termStarts.starts { field(Tag.termStart, [start.term, start.index, start.time]) }
+        for start in termStarts.starts {
+            field(Tag.termStart, start.numbers)
+        }
         if recoveryTerm != 0 { field(Tag.recovery, [peerReplicaMin, recoveryTerm]) }
         return bytes
     }
@@ -178,7 +180,8 @@ package struct GroupManifestState: Equatable, Sendable {
                 versionsFrom = try field.readVarint()
             case Tag.loggedTime: loggedTime = try field.readVarint()
             case Tag.termStart:
-                termStarts.add(try .init(term: field.readVarint(), index: field.readVarint(), time: field.readVarint()))
+                let (term, index, time) = (try field.readVarint(), try field.readVarint(), try field.readVarint())
+                termStarts.add(.init(term: term, index: index, time: time, previousTime: try field.readVarint()))
             case Tag.recovery:
                 peerReplicaMin = try field.readVarint()
                 recoveryTerm = try field.readVarint()

@@ -45,6 +45,8 @@ struct SnapshotManifest: Equatable, Sendable {
     /// The time travels in a field of the snapshot's first chunk. It is not in the encoded manifest, because older
     /// nodes refuse a manifest with extra bytes.
     var loggedTime: UInt64 = 0
+    /// Travels like `loggedTime`, and is empty if the sender runs an older release.
+    var termStarts = TermStarts()
 
     /// All files in the order in which they are sent.
     var files: [SentFile] {

@@ -253,7 +253,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             throw Refusal(reason: "the transfer does not begin with its manifest")
         }
         var manifest = try SnapshotManifest(decoding: chunk.bytes)
-        manifest.loggedTime = chunk.loggedTime
+        (manifest.loggedTime, manifest.termStarts) = (chunk.loggedTime, TermStarts(numbers: chunk.termStarts))
         guard manifest.index == chunk.index, manifest.term == chunk.term else {
             throw Refusal(reason: "the manifest's index differs from the snapshot's")
         }

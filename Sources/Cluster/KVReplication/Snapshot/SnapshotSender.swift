@@ -141,7 +141,7 @@ final class SnapshotSender: @unchecked Sendable {
             endsSnapshot: isAll
         )
         first.tableUIDs = manifest.files.map(\.tableUID)
-        first.loggedTime = manifest.loggedTime
+        (first.loggedTime, first.termStarts) = (manifest.loggedTime, manifest.termStarts.numbers)
         leave(first)
         if isAll { total = 1 }
     }

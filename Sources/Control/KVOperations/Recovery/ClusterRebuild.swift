@@ -123,7 +123,7 @@ struct ClusterRebuild {
         for group in dataGroups {
             var replicas = members.replicas(of: group, in: state)
             if let lostHistory, mayUseRemains {
-                let newest = lostHistory.newest(of: members.replicas(of: group)).map(\.node)
+                let newest = lostHistory.newest(of: group, among: members.replicas(of: group)).map(\.node)
                 replicas.removeAll { !newest.contains($0.node) }
             }
             // Prefer one node at a tie, because a shard can finish its move only within a node.
@@ -223,7 +223,8 @@ struct ClusterRebuild {
     // MARK: Shards
 
     private mutating func assignShards(_ projection: ShardProjection) throws(ServiceError) {
-        let copies = mayUseRemains ? members.surveys.flatMap { own in (own.copies ?? []).map { (own.node, $0) } } : []
+        let copies: [LocatedCopy] =
+            mayUseRemains ? members.surveys.flatMap { own in (own.copies ?? []).map { (own.node, $0) } } : []
         let halves =
             projection.halves
             + copies.compactMap { _, copy in
@@ -239,7 +240,7 @@ struct ClusterRebuild {
         layout.missedCuts = cuts
         if let lostHistory, var ranges = state.shardMap?.ranges {
             for cut in cuts { ranges.split(at: cut) }
-            layout.missedCuts += lostHistory.cuts(missingFrom: ranges, for: copies.map(\.1))
+            layout.missedCuts += lostHistory.cuts(missingFrom: ranges, for: copies)
         }
         var draft = state
         if case .refused(let reason) = draft.apply(.clusterRecovered(layout)) { throw Self.refusal(reason, state, []) }
@@ -274,13 +275,13 @@ struct ClusterRebuild {
     /// The copy that should replace the shard's tablet in the chosen replicas; nil if there is none.
     private func betterCopy(
         of shard: ShardID,
-        among copies: [(node: NodeID, copy: TabletCopy)],
+        among copies: [LocatedCopy],
         _ ranges: ShardRanges,
         _ projection: ShardProjection,
         _ missing: [ShardID]
-    ) -> (node: NodeID, copy: TabletCopy)? {
+    ) -> LocatedCopy? {
         let best = copies.filter { $0.copy.covers(shard, among: ranges) }.max {
-            lostHistory?.isWorse($0.copy, than: $1.copy) ?? ($0.copy.version < $1.copy.version)
+            lostHistory?.isWorse($0, than: $1) ?? ($0.copy.version < $1.copy.version)
         }
         guard let best, !missing.contains(shard), let present = projection.version(of: shard, among: ranges) else {
             return best

@@ -16,6 +16,8 @@ struct NodeSurvey: Sendable, Equatable {
     var copies: [TabletCopy]?
     /// The groups whose standby replica on this node has entries that the main site has lost, with their fork times.
     var conflicts: [GroupID: UInt64] = [:]
+    /// The logged times at which the recent terms of each replica ended.
+    var termEnds: [GroupID: [UInt64]] = [:]
 }
 
 /// An entry at which a log could end; positions compare like logs in an election.
@@ -83,6 +85,9 @@ struct ReplicaSurvey: Sendable, Equatable {
         }
     }
 }
+
+/// A surveyed copy with its node.
+typealias LocatedCopy = (node: NodeID, copy: TabletCopy)
 
 /// A surveyed replica with its node.
 struct LocatedReplica {

@@ -13,6 +13,7 @@ extension NodeSurvey {
         guard let copies else { return bytes }
         bytes.append(list: copies) { $0.append(fields: $1.name) }
         bytes.append(fields: conflicts)
+        bytes.append(table: termEnds) { bytes, times in bytes.append(list: times) { $0.append(fields: $1) } }
         return bytes
     }
 
@@ -38,6 +39,11 @@ extension NodeSurvey {
                 survey.copies?.append(copy)
             }
             survey.conflicts = try reader.readTable { reader throws(DecodingError) in try reader.readVarint() }
+            survey.termEnds = try reader.readTable { reader throws(DecodingError) in
+                var times: [UInt64] = []
+                for _ in 0..<(try reader.readListCount()) { times.append(try reader.readVarint()) }
+                return times
+            }
             return survey
         }
     }

@@ -37,6 +37,7 @@ final class Surveyor: @unchecked Sendable {
         var ends: [GroupID: LogIndex] = [:]
         for group in core.groups.sorted {
             survey.replicas[group.id] = appliedPart(of: group)
+            if listsCopies { survey.termEnds[group.id] = group.termStarts.previousTimes }
             // The standby may lack the causes of the entries that it has not applied.
             var end = survey.replicas[group.id]?.standbyIndex ?? core.host.log.lastIndex(group.id)
             if core.settings.plantedBugs.contains(.recoversEntryWithoutCause) { end = max(end, group.commitIndex) }

@@ -31,7 +31,7 @@ struct Survivors {
     /// A replica of the lost history comes first, however far the others have followed since.
     func newestReplica(of group: GroupID) -> LocatedReplica? {
         let intact = replicas(of: group).filter(\.survey.isIntact)
-        let lost = lostHistory?.newest(of: intact) ?? []
+        let lost = lostHistory?.newest(of: group, among: intact) ?? []
         return (lost.isEmpty ? intact : lost).max { $0.survey.end < $1.survey.end }
     }
 

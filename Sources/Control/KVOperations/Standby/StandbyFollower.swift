@@ -185,9 +185,18 @@ final class StandbyFollower: @unchecked Sendable {
         for node in nodes {
             let payload = knowsCuts(node) ? poll.encoded : poll.encodedForLevel13
             core.calls.call(node, .standbyPoll, payload, timeoutNanoseconds: StandbyBoard.silenceNanoseconds) {
-                [weak self, askedAt = sample.askedAt] in self?.take(try? PollAnswer(decoding: $0.get()), askedAt)
+                [weak self, askedAt = sample.askedAt] in
+                guard let self else { return }
+                let answer = try? PollAnswer(decoding: $0.get())
+                take(answer?.roster.map { mayBelieve($0, from: node) } == false ? nil : answer, askedAt)
             }
         }
+    }
+
+    /// A main site from older images may not know the standby, so its word that a node has left needs a history check.
+    private func mayBelieve(_ newer: StandbyRoster, from node: NodeID) -> Bool {
+        roster.nodes.contains(node) || roster.nodes.allSatisfy(newer.nodes.contains)
+            || core.groups[.controller].map(gate.trust.isContinued) != false
     }
 
     private func take(_ answer: PollAnswer?, _ askedAt: UInt64) {

@@ -193,6 +193,76 @@ extension TakeoverTests {
         #expect(try valueAfterTakeover(of: key) == "newest")
     }
 
+    @Test func `a replica that was replaced before the images does not win over its successor`() throws {
+        let wide = try Self(standby: [4, 5, 6].map { NodeID($0) })
+        let (cluster, groups) = (wide.cluster, wide.state.dataGroups)
+        func holder(of group: GroupID) throws -> NodeID {
+            try #require(wide.standby.first { wide.state.replica(of: group, on: $0) != nil })
+        }
+        let (shared, lost, replaced) = (
+            try wide.key(in: groups[0]), try wide.key(in: groups[1]), try holder(of: groups[0])
+        )
+        cluster.lose([replaced])
+        try wide.repairStandby()
+        let absent = try holder(of: groups[1])
+        try #require(try holder(of: groups[0]) != absent)
+        try cluster.put(shared, "shared", at: main[0])
+        let images = try wide.coldImages()
+        try cluster.put(lost, "lost", at: main[0])
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main + [absent])
+        for id in main { cluster.cluster.settings[id]?.placement.repairAfterNanoseconds = 600_000_000_000 }
+        try cluster.startAgain(main, from: images)
+        try cluster.run(for: .seconds(3))
+        try cluster.put(shared + "2", "later", at: main[0])
+        try cluster.run(for: .seconds(10))
+        cluster.start(absent)
+        try cluster.wait("the conflict is named") { wide.has(.clusterDiverged, at: absent) }
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main)
+        cluster.start(replaced)
+        try cluster.run(for: .seconds(3))
+        #expect(try wide.valueAfterTakeover(of: shared) == "shared")
+        #expect(try cluster.get(lost, at: absent) == "lost")
+    }
+
+    @Test func `a leader that has caught up from a snapshot knows when the histories parted`() throws {
+        let group = try group(on: standby[1])
+        let key = try loseWrites(of: group)
+        cluster.lose([standby[1], main[2]])
+        cluster.heal()
+        try repairStandby(without: main[2])
+        try cluster.put(key, "later", at: main[0])
+        try outrunLog(of: group, on: standby[0])
+        try cluster.run(for: .seconds(3))
+        cluster.start(main[2])
+        try cluster.run(for: .seconds(10))
+        try cluster.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
+        try cluster.lead(group, at: main[2])
+        cluster.start(standby[1])
+        try cluster.wait("the conflict is named") { has(.clusterDiverged, at: standby[1]) }
+        #expect(try valueAfterTakeover(of: key) == "5")
+    }
+
+    @Test func `a main node from older images cannot make the standby forget a node`() throws {
+        let (first, added) = (NodeID(4), NodeID(5))
+        let small = try Self(standby: [first], spares: 1)
+        let (cluster, images) = (small.cluster, try small.coldImages())
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try cluster.add(added)
+        try cluster.waitForRoles()
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main + [first, added])
+        try cluster.startAgain(main, from: images)
+        try cluster.run(for: .seconds(3))
+        try small.toggle(times: 30)
+        cluster.lose([main[1], main[2]])
+        try cluster.run(for: .seconds(3))
+        cluster.start(first)
+        try cluster.run(for: .seconds(3))
+        #expect(try cluster.node(first).control.standby.nodes == [first, added])
+    }
+
     @Test func `a surviving main node must stop before lost writes are recovered`() throws {
         let key = try loseWrites(of: group(on: standby[1]))
         cluster.heal()

@@ -21,9 +21,9 @@ struct TakeoverTests {
 
     init() throws { try self.init(standby: [4, 5].map { NodeID($0) }) }
 
-    init(standby: [NodeID], seed: UInt64 = 1) throws {
+    init(standby: [NodeID], spares: Int = 0, seed: UInt64 = 1) throws {
         self.standby = standby
-        cluster = try ScriptedCluster.withStandby(seed: seed, standbyNodes: standby.count, groups: 2) {
+        cluster = try ScriptedCluster.withStandby(seed: seed, standbyNodes: standby.count, spares: spares, groups: 2) {
             $0.placement.repairAfterNanoseconds = 600_000_000_000
             ($0.logSegmentBytes, $0.group.retainedLogBytes, $0.tablet.memtableBytes) = (4 << 10, 16 << 10, 2 << 10)
         }
@@ -73,8 +73,8 @@ struct TakeoverTests {
     }
 
     /// Lets the main site replace the replicas of a standby node that is down.
-    func repairStandby() throws {
-        for id in main {
+    func repairStandby(without absent: NodeID? = nil) throws {
+        for id in main where id != absent {
             cluster.cluster.settings[id]?.placement.repairAfterNanoseconds = 5_000_000_000
             cluster.restart(id)
         }

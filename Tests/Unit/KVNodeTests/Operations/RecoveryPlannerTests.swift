@@ -282,6 +282,9 @@ extension ShardOrder {
         scene.surveys[0].record.plan = plan
         scene.surveys[0].replicas[GroupID(1)]?.tablets[shard]?.slots = 5..<9
         #expect(try NodeSurvey(decoding: scene.surveys[0].encoded) == scene.surveys[0])
+        (scene.surveys[0].copies, scene.surveys[0].conflicts) = ([], [GroupID(1): 9])
+        scene.surveys[0].termEnds = [GroupID(1): [3, 7], GroupID(2): []]
+        #expect(try NodeSurvey(decoding: scene.surveys[0].encoded) == scene.surveys[0])
     }
 }
 

@@ -81,7 +81,9 @@ extension GroupReplica {
             return true
         case .commands:
             if entry.term > termStarts.lastTerm {
-                termStarts.add(.init(term: entry.term, index: entry.index, time: entry.time))
+                termStarts.add(
+                    .init(term: entry.term, index: entry.index, time: entry.time, previousTime: machine.loggedTime)
+                )
             }
             let order = id == .controller ? nil : ShardOrderEntry(entry.payload)
             handover.beginEntry(orderAbout: order?.shard)

@@ -32,6 +32,7 @@ struct GroupCheckpoint: Sendable {
             )
         }
         let (host, names, loggedTime) = (group.host, tablets.map(\.name), group.machine.loggedTime)
+        let termStarts = group.termStarts
         // Count one extra step, so that the collector also completes for a group without tablets.
         let collector = CheckpointCollector(count: tablets.count + 1) { [membership = group.membership] failure in
             workers.submit {
@@ -43,7 +44,7 @@ struct GroupCheckpoint: Sendable {
                     }
                     let parts = try parts(in: folder, names: names, host.fileSystem)
                     var made = SnapshotManifest(index: index, term: term, membership: membership.encoded, parts: parts)
-                    made.loggedTime = loggedTime
+                    (made.loggedTime, made.termStarts) = (loggedTime, termStarts)
                     return GroupCheckpoint(folder: folder, manifest: made)
                 }
                 host.home.execute { completion(result) }

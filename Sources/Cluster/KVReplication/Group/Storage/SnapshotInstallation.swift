@@ -85,7 +85,7 @@ struct SnapshotInstallation: Sendable {
             state.nextNumber = max(state.nextNumber, (tablets.map(\.name.number).max() ?? 0) + 1)
             state.truncatedIndex = manifest.index
             state.truncatedTerm = manifest.term
-            state.loggedTime = loggedTime
+            (state.loggedTime, state.termStarts) = (loggedTime, manifest.termStarts)
             state.installedIndex = manifest.index
             state.membership = manifest.membership
             state.membershipIndex = manifest.index
@@ -117,7 +117,7 @@ struct SnapshotInstallation: Sendable {
             return group.stop("the installed snapshot cannot be read: \(error)")
         }
         group.machine.advanceTime(to: group.store.state.loggedTime)
-        group.membership = received
+        (group.membership, group.termStarts) = (received, manifest.termStarts)
         group.pipeline.discardEntries()
         group.failApplying("this node installed a snapshot and cannot tell the result")
         group.loggedWrites.failAll()
