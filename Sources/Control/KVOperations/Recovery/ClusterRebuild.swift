@@ -227,8 +227,8 @@ struct ClusterRebuild {
             mayUseRemains ? members.surveys.flatMap { own in (own.copies ?? []).map { (own.node, $0) } } : []
         let halves =
             projection.halves
-            + copies.compactMap { _, copy in
-                lostHistory?.includes(copy) == false ? nil : copy.markedSlots.map { (copy.shard, $0) }
+            + copies.compactMap { node, copy in
+                lostHistory?.includes((node, copy)) == false ? nil : copy.markedSlots.map { (copy.shard, $0) }
             }
         guard let cuts = MissedSplits(halves: halves).cuts(missingFrom: state, maySubstitute: mayUseRemains) else {
             throw Self.refusal(

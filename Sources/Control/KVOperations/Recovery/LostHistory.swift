@@ -3,13 +3,14 @@ import KVRequests
 
 /// Tells the writes that a main site has lost from those that it took afterwards, so that a takeover keeps the former.
 ///
-/// The two histories reuse terms, indexes, epochs and ids. Only their logged times differ: all of the lost history's
-/// are earlier. See docs/design/recovery-point.md.
+/// The two histories reuse terms, indexes, epochs and ids. Only their logged times differ: the lost history's are
+/// earlier, if the clocks are right. See docs/design/recovery-point.md.
 struct LostHistory {
     /// The nodes with a conflict, in ascending order.
     let nodes: [NodeID]
-    /// A write after this logged time is part of the later history.
+    /// A write after this logged time is part of the later history, unless it is in a replica with a conflict.
     private let end: UInt64
+    private let surveys: [NodeID: NodeSurvey]
     /// For each group, the time through which a replica of the later history is known to have all earlier writes too.
     private var sharedTimes: [GroupID: UInt64] = [:]
     /// Each node's copies that stopped before the two histories parted, and so have no lost write.
@@ -19,11 +20,10 @@ struct LostHistory {
     init?(_ surveys: [NodeSurvey]) {
         guard let forkTime = surveys.flatMap(\.conflicts.values).min() else { return nil }
         nodes = surveys.filter { !$0.conflicts.isEmpty }.map(\.node)
-        // The clocks of the returned main site may be behind.
-        let conflicting = surveys.flatMap { survey in survey.conflicts.keys.compactMap { survey.replicas[$0] } }
-        end = conflicting.reduce(max(forkTime, 1) - 1) { max($0, $1.end.milliseconds) }
+        end = max(forkTime, 1) - 1
+        self.surveys = Dictionary(surveys.map { ($0.node, $0) }) { first, _ in first }
         for survey in surveys {
-            for (group, replica) in survey.replicas where replica.isIntact && replica.end.milliseconds > end {
+            for (group, replica) in survey.replicas where replica.isIntact && !includes(group, on: survey.node) {
                 // The later history begins with a new term.
                 let times = survey.termEnds[group, default: []].filter { $0 <= end }
                 sharedTimes[group] = times.reduce(sharedTimes[group] ?? 0, max)
@@ -39,11 +39,24 @@ struct LostHistory {
         return Set((survey.copies ?? []).filter { $0.loggedTime < time && !current.contains($0.shard) })
     }
 
-    func includes(_ copy: TabletCopy) -> Bool { copy.loggedTime <= end }
+    /// Whether a node's replica has no later writes.
+    private func includes(_ group: GroupID, on node: NodeID) -> Bool {
+        guard let survey = surveys[node], let replica = survey.replicas[group] else { return false }
+        return replica.end.milliseconds <= end || survey.conflicts[group] != nil
+    }
+
+    /// Whether a copy has no later writes.
+    func includes(_ located: LocatedCopy) -> Bool {
+        let (node, copy) = located
+        guard copy.loggedTime > end, let survey = surveys[node] else { return true }
+        return survey.conflicts.keys.compactMap { survey.replicas[$0] }.contains {
+            $0.tablets[copy.shard]?.epoch == copy.version.epoch && copy.loggedTime <= $0.end.milliseconds
+        }
+    }
 
     /// Whether a copy has writes of the later history, or a node has reached a point in it.
-    func isMixed(in surveys: [NodeSurvey], _ standby: SettledStandby?) -> Bool {
-        surveys.contains { $0.copies?.allSatisfy(includes) == false }
+    func isMixed(_ standby: SettledStandby?) -> Bool {
+        surveys.contains { node, survey in survey.copies?.allSatisfy { includes((node, $0)) } == false }
             || standby?.point?.milliseconds ?? 0 > standby.flatMap(point) ?? 0
     }
 
@@ -58,9 +71,9 @@ struct LostHistory {
     /// Terms do not help, because an election in the later history gives a replica a new term without a write.
     /// The result is empty if a replica with later writes has all that the others have.
     func newest(of group: GroupID, among replicas: [LocatedReplica]) -> [LocatedReplica] {
-        let intact = replicas.filter(\.survey.isIntact)
-        let time = intact.map(\.survey.end.milliseconds).filter { $0 <= end }.reduce(sharedTimes[group] ?? 0, max)
-        return intact.filter { $0.survey.end.milliseconds == time }
+        let lost = replicas.filter { $0.survey.isIntact && includes(group, on: $0.node) }
+        let time = lost.map(\.survey.end.milliseconds).reduce(sharedTimes[group] ?? 0, max)
+        return lost.filter { $0.survey.end.milliseconds == time }
     }
 
     private func isOutdated(_ located: LocatedCopy) -> Bool {
@@ -71,7 +84,7 @@ struct LostHistory {
     func isWorse(_ one: LocatedCopy, than other: LocatedCopy) -> Bool {
         func rank(_ located: LocatedCopy) -> (Int, Epoch, Int, UInt64, TabletCopy.Version) {
             let (copy, version) = (located.copy, located.copy.version)
-            let history = isOutdated(located) ? 0 : includes(copy) ? 2 : 1
+            let history = isOutdated(located) ? 0 : includes(located) ? 2 : 1
             return (history, version.epoch, version.isFrozen ? 0 : 1, copy.loggedTime, version)
         }
         return rank(one) < rank(other)
@@ -79,9 +92,9 @@ struct LostHistory {
 
     /// The cuts that shards need if their only copies are parts into which the later history has split them.
     func cuts(missingFrom ranges: ShardRanges, for located: [LocatedCopy]) -> [Int] {
-        let copies = located.filter { !isOutdated($0) }.map(\.copy)
-        let uncovered = ranges.shards.filter { shard in !copies.contains { $0.covers(shard, among: ranges) } }
-        let starts = Set(copies.filter { !includes($0) }.compactMap(\.markedSlots?.lowerBound)).ordered()
+        let copies = located.filter { !isOutdated($0) }
+        let uncovered = ranges.shards.filter { shard in !copies.contains { $0.copy.covers(shard, among: ranges) } }
+        let starts = Set(copies.filter { !includes($0) }.compactMap(\.copy.markedSlots?.lowerBound)).ordered()
         return uncovered.flatMap { shard in starts.filter(ranges.slots(of: shard).dropFirst().contains) }
     }
 }

@@ -205,7 +205,7 @@ struct RecoveryPlanner {
                 report.recoveryPointMs = standby.point?.milliseconds
             }
         }
-        if let history = rebuild.lostHistory, history.isMixed(in: rebuild.members.surveys, standby) {
+        if let history = rebuild.lostHistory, history.isMixed(standby) {
             isConsistent = false
             show(history, in: &report)
         }

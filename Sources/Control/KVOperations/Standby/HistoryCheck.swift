@@ -51,8 +51,8 @@ struct HistoryCheck: Sendable, Equatable {
         judge(at: core) { verdict in
             guard verdict == .shorterLog || verdict == .otherEntry else { return completion(Answer(verdict: verdict)) }
             // A return from older images restarts the process, and begins a new term. Either may have happened again.
-            let times = [startedAt, core.groups[group]?.termStarts.firstTime(after: loggedTime) ?? 0]
-            let forkTime = times.filter { $0 > loggedTime }.min() ?? core.host.clock.wallMilliseconds
+            // If the clock is behind, the process seems to have started before the lost entries, and still counts.
+            let forkTime = min(startedAt, core.groups[group]?.termStarts.firstTime(after: loggedTime) ?? .max)
             completion(Answer(verdict: verdict, forkTime: forkTime))
         }
     }

@@ -244,6 +244,25 @@ extension TakeoverTests {
         #expect(try valueAfterTakeover(of: key) == "5")
     }
 
+    @Test func `lost writes survive a return with clocks that are behind`() throws {
+        let (source, target) = (try group(on: standby[1]), try group(on: standby[0]))
+        let (key, images) = (try key(in: source), try coldImages())
+        try cluster.run(for: .seconds(30))
+        try cluster.put(key, "lost", at: main[0])
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main + [standby[1]])
+        for id in main { cluster.cluster.host(id).clock.wallOffsetMilliseconds -= 300_000 }
+        try cluster.startAgain(main, from: images)
+        try repairStandby()
+        try cluster.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
+        try move(try #require(state.shardMap?.locate(Slot(key: Array(key.utf8))).shard), to: target)
+        try cluster.put(key, "later", at: main[0])
+        try cluster.run(for: .seconds(3))
+        cluster.start(standby[1])
+        try cluster.wait("the conflict is named") { has(.clusterDiverged, at: standby[1]) }
+        #expect(try valueAfterTakeover(of: key) == "lost")
+    }
+
     @Test func `a main node from older images cannot make the standby forget a node`() throws {
         let (first, added) = (NodeID(4), NodeID(5))
         let small = try Self(standby: [first], spares: 1)
