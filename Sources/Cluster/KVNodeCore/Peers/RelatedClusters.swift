@@ -46,7 +46,7 @@ package struct RelatedClusters {
                 return
                     "\(node) still runs in cluster \(cluster), from which this cluster was recovered, and may have writes that"
                     + " this cluster lacks. If this cluster is only a practice copy, stop it. Otherwise stop that node and keep its data"
-                    + " directory; the host can --join with an empty one"
+                    + " directory; 'kvctl host reset' prepares the host's return"
             case .successor:
                 return
                     "\(node) runs in cluster \(cluster), which was recovered from this cluster's data, and both clusters may take"
