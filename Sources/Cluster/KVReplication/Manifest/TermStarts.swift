@@ -38,6 +38,11 @@ package struct TermStarts: Equatable, Sendable {
         starts.contains { $0.index <= index && $0.time > time }
     }
 
+    /// Whether `time` lies between the last commands of one term and the first of the next.
+    package func lacksCommands(at time: UInt64) -> Bool {
+        starts.contains { $0.previousTime < time && time < $0.time }
+    }
+
     /// The logged time of the first commands of the earliest term that began after `time`.
     package func firstTime(after time: UInt64) -> UInt64? { starts.first { $0.time > time }?.time }
 }

@@ -8,19 +8,22 @@ import KVRequests
 struct LostHistory {
     /// The nodes with a conflict, in ascending order.
     let nodes: [NodeID]
-    /// A write after this logged time is part of the later history, unless it is in a replica with a conflict.
+    /// A write after this logged time is part of the later history.
     private let end: UInt64
+    private let conflicting: [ReplicaSurvey]
     private let surveys: [NodeID: NodeSurvey]
     /// For each group, the time through which a replica of the later history is known to have all earlier writes too.
     private var sharedTimes: [GroupID: UInt64] = [:]
-    /// Each node's copies that stopped before the two histories parted, and so have no lost write.
+    /// Each node's copies that another replica of their group has overtaken, so that they have no write of their own.
     private var outdatedCopies: [NodeID: Set<TabletCopy>] = [:]
 
     /// Fails if no standby replica has a conflict.
     init?(_ surveys: [NodeSurvey]) {
         guard let forkTime = surveys.flatMap(\.conflicts.values).min() else { return nil }
         nodes = surveys.filter { !$0.conflicts.isEmpty }.map(\.node)
-        end = max(forkTime, 1) - 1
+        conflicting = surveys.flatMap { survey in survey.conflicts.keys.compactMap { survey.replicas[$0] } }
+        // The clocks of the returned main site may be behind.
+        end = conflicting.reduce(max(forkTime, 1) - 1) { max($0, $1.end.milliseconds) }
         self.surveys = Dictionary(surveys.map { ($0.node, $0) }) { first, _ in first }
         for survey in surveys {
             for (group, replica) in survey.replicas where replica.isIntact && !includes(group, on: survey.node) {
@@ -35,22 +38,49 @@ struct LostHistory {
     private func findOutdatedCopies(in survey: NodeSurvey) -> Set<TabletCopy> {
         let behind = survey.replicas.filter { $0.value.end.milliseconds < sharedTimes[$0.key] ?? 0 }
         let time = behind.keys.compactMap { sharedTimes[$0] }.max() ?? 0
-        let current = Set(survey.replicas.filter { behind[$0.key] == nil }.values.flatMap(\.tablets.keys))
-        return Set((survey.copies ?? []).filter { $0.loggedTime < time && !current.contains($0.shard) })
+        // The replica that is ahead may have passed a shard on to another group.
+        let overtaken = survey.replicas.filter {
+            behind[$0.key] != nil || $0.value.end.milliseconds < lostTime(of: $0.key)
+        }
+        let current = Set(survey.replicas.filter { overtaken[$0.key] == nil }.values.flatMap(\.tablets.keys))
+        return Set(
+            (survey.copies ?? []).filter { copy in
+                !current.contains(copy.shard)
+                    && (copy.loggedTime < time || overtaken.values.contains { $0.holds(copy) })
+            }
+        )
+    }
+
+    /// The time of a group's last write in any intact replica without later writes.
+    private func lostTime(of group: GroupID) -> UInt64 {
+        surveys.values.reduce(0) { time, survey in
+            guard let replica = survey.replicas[group], replica.isIntact, includes(group, on: survey.node) else {
+                return time
+            }
+            return max(time, replica.end.milliseconds)
+        }
     }
 
     /// Whether a node's replica has no later writes.
     private func includes(_ group: GroupID, on node: NodeID) -> Bool {
-        guard let survey = surveys[node], let replica = survey.replicas[group] else { return false }
-        return replica.end.milliseconds <= end || survey.conflicts[group] != nil
+        surveys[node]?.replicas[group].map { $0.end.milliseconds <= end && !isBackdated($0) } == true
     }
 
     /// Whether a copy has no later writes.
     func includes(_ located: LocatedCopy) -> Bool {
-        let (node, copy) = located
-        guard copy.loggedTime > end, let survey = surveys[node] else { return true }
-        return survey.conflicts.keys.compactMap { survey.replicas[$0] }.contains {
-            $0.tablets[copy.shard]?.epoch == copy.version.epoch && copy.loggedTime <= $0.end.milliseconds
+        located.copy.loggedTime <= end
+            && surveys[located.node]?.replicas.values.contains { $0.holds(located.copy) && isBackdated($0) } != true
+    }
+
+    /// Whether a replica has moved or split a shard at a time when the lost history still served that shard unchanged.
+    ///
+    /// That happens only in a later history whose clocks are behind.
+    private func isBackdated(_ replica: ReplicaSurvey) -> Bool {
+        conflicting.contains { lost in
+            replica.end.milliseconds < lost.end.milliseconds
+                && lost.tablets.contains { shard, tablet in
+                    !tablet.isFrozen && !tablet.isReleased && replica.tablets[shard]?.epoch ?? Epoch(0) > tablet.epoch
+                }
         }
     }
 
@@ -71,9 +101,10 @@ struct LostHistory {
     /// Terms do not help, because an election in the later history gives a replica a new term without a write.
     /// The result is empty if a replica with later writes has all that the others have.
     func newest(of group: GroupID, among replicas: [LocatedReplica]) -> [LocatedReplica] {
-        let lost = replicas.filter { $0.survey.isIntact && includes(group, on: $0.node) }
-        let time = lost.map(\.survey.end.milliseconds).reduce(sharedTimes[group] ?? 0, max)
-        return lost.filter { $0.survey.end.milliseconds == time }
+        let time = max(lostTime(of: group), sharedTimes[group] ?? 0)
+        return replicas.filter {
+            $0.survey.isIntact && includes(group, on: $0.node) && $0.survey.end.milliseconds == time
+        }
     }
 
     private func isOutdated(_ located: LocatedCopy) -> Bool {

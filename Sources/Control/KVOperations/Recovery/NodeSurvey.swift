@@ -77,6 +77,11 @@ struct ReplicaSurvey: Sendable, Equatable {
     /// An empty replica has no configuration yet, so it cannot know that it is a standby replica.
     var isStandbyOrEmpty: Bool { standbyIndex != nil || end.index == 0 }
 
+    /// Whether a copy on the replica's node is one of its tablets.
+    func holds(_ copy: TabletCopy) -> Bool {
+        tablets[copy.shard]?.epoch == copy.version.epoch && copy.loggedTime <= end.milliseconds
+    }
+
     var end: LogEnd {
         get { LogEnd(term: summary.lastTerm, index: summary.lastIndex, milliseconds: summary.lastMilliseconds) }
         set {

@@ -43,6 +43,8 @@ struct HistoryCheck: Sendable, Equatable {
     var fingerprint: Fingerprint?
     /// The standby replica has no commands that were logged after this time.
     var loggedTime: UInt64 = 0
+    /// The standby replica has applied commands that were logged at this time.
+    var appliedTime: UInt64 = 0
 
     /// Judges the local replica's log; `completion` runs on the home scheduler.
     ///
@@ -51,8 +53,8 @@ struct HistoryCheck: Sendable, Equatable {
         judge(at: core) { verdict in
             guard verdict == .shorterLog || verdict == .otherEntry else { return completion(Answer(verdict: verdict)) }
             // A return from older images restarts the process, and begins a new term. Either may have happened again.
-            // If the clock is behind, the process seems to have started before the lost entries, and still counts.
-            let forkTime = min(startedAt, core.groups[group]?.termStarts.firstTime(after: loggedTime) ?? .max)
+            let times = [startedAt, core.groups[group]?.termStarts.firstTime(after: loggedTime) ?? 0]
+            let forkTime = times.filter { $0 > loggedTime }.min() ?? core.host.clock.wallMilliseconds
             completion(Answer(verdict: verdict, forkTime: forkTime))
         }
     }
@@ -80,8 +82,10 @@ struct HistoryCheck: Sendable, Equatable {
             return completion(.otherEntry)
         }
         if leader.termStarts.hasCommands(through: index, after: loggedTime) { return completion(.otherEntry) }
+        // Elections and changes of members may have filled the indexes of the lost commands.
+        let unseen: Verdict = leader.termStarts.lacksCommands(at: appliedTime) ? .otherEntry : .truncated
         Fingerprint.read(at: index, of: group, core.host.log) { [fingerprint] own in
-            completion(own == nil || fingerprint == nil ? .truncated : own == fingerprint ? .sameEntry : .otherEntry)
+            completion(own == nil || fingerprint == nil ? unseen : own == fingerprint ? .sameEntry : .otherEntry)
         }
     }
 }

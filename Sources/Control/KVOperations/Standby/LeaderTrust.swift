@@ -74,7 +74,8 @@ final class LeaderTrust: @unchecked Sendable {
             term: group.term,
             index: index,
             entryTerm: core.host.log.term(group.id, at: index) ?? 0,
-            loggedTime: group.lastLoggedTime
+            loggedTime: group.lastLoggedTime,
+            appliedTime: group.appliedTime
         )
         let connection = disconnections[node]
         HistoryCheck.Fingerprint.read(at: index, of: group.id, core.host.log) { [weak self] fingerprint in

@@ -200,7 +200,7 @@ extension HistoryCheck {
     var encoded: [UInt8] {
         var bytes = [UInt8](fields: group, replica, term, index, entryTerm, fingerprint != nil)
         if let fingerprint { bytes.append(fields: fingerprint.time, fingerprint.checksum) }
-        bytes.append(fields: loggedTime)
+        bytes.append(fields: loggedTime, appliedTime)
         return bytes
     }
 
@@ -215,7 +215,8 @@ extension HistoryCheck {
                 fingerprint: reader.readFlag()
                     ? Fingerprint(time: reader.readVarint(), checksum: reader.readVarint())
                     : nil,
-                loggedTime: reader.readVarint()
+                loggedTime: reader.readVarint(),
+                appliedTime: reader.readVarint()
             )
         }
     }

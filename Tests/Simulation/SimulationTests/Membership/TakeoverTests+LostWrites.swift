@@ -193,7 +193,8 @@ extension TakeoverTests {
         #expect(try valueAfterTakeover(of: key) == "newest")
     }
 
-    @Test func `a replica that was replaced before the images does not win over its successor`() throws {
+    @Test(arguments: [false, true])
+    func `a replica that was replaced before the images does not win over its successor`(movesShard: Bool) throws {
         let wide = try Self(standby: [4, 5, 6].map { NodeID($0) })
         let (cluster, groups) = (wide.cluster, wide.state.dataGroups)
         func holder(of group: GroupID) throws -> NodeID {
@@ -206,6 +207,13 @@ extension TakeoverTests {
         try wide.repairStandby()
         let absent = try holder(of: groups[1])
         try #require(try holder(of: groups[0]) != absent)
+        if movesShard {
+            let (shard, added) = (try wide.move(of: shared, SeededRandomness(seed: 1)).shard, wide.state.nextGroup)
+            try cluster.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
+            try cluster.order { $0.changePlacement(.addGroup(like: groups[0]), isDryRun: false, completion: $1) }
+            try cluster.run(for: .seconds(3))
+            try wide.move(shard, to: added)
+        }
         try cluster.put(shared, "shared", at: main[0])
         let images = try wide.coldImages()
         try cluster.put(lost, "lost", at: main[0])
