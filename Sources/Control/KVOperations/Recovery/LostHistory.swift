@@ -32,7 +32,23 @@ struct LostHistory {
                 sharedTimes[group] = times.reduce(sharedTimes[group] ?? 0, max)
             }
         }
+        sharedTimes.merge(inheritedTimes(in: surveys), uniquingKeysWith: max)
         for survey in surveys { outdatedCopies[survey.node] = findOutdatedCopies(in: survey) }
+    }
+
+    /// A group with only one replica may have been removed, so it takes the shared time of the groups that have its shards.
+    private func inheritedTimes(in surveys: [NodeSurvey]) -> [GroupID: UInt64] {
+        let replicas = surveys.flatMap(\.replicas)
+        let conflicts = Set(surveys.flatMap(\.conflicts.keys))
+        var times: [GroupID: UInt64] = [:]
+        for (group, lone) in replicas
+        where !conflicts.contains(group) && replicas.count(where: { $0.key == group }) == 1 {
+            let heirs = replicas.filter { _, heir in
+                lone.tablets.contains { heir.tablets[$0.key]?.epoch ?? Epoch(0) > $0.value.epoch }
+            }
+            times[group] = heirs.compactMap { sharedTimes[$0.key] }.max()
+        }
+        return times
     }
 
     private func findOutdatedCopies(in survey: NodeSurvey) -> Set<TabletCopy> {

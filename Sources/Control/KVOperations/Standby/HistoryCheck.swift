@@ -45,6 +45,8 @@ struct HistoryCheck: Sendable, Equatable {
     var loggedTime: UInt64 = 0
     /// The standby replica has applied commands that were logged at this time.
     var appliedTime: UInt64 = 0
+    /// The standby node's recovery point, in milliseconds since 1970; 0 if it has none.
+    var pointTime: UInt64 = 0
 
     /// Judges the local replica's log; `completion` runs on the home scheduler.
     ///
@@ -53,7 +55,10 @@ struct HistoryCheck: Sendable, Equatable {
         judge(at: core) { verdict in
             guard verdict == .shorterLog || verdict == .otherEntry else { return completion(Answer(verdict: verdict)) }
             // A return from older images restarts the process, and begins a new term. Either may have happened again.
-            let times = [startedAt, core.groups[group]?.termStarts.firstTime(after: loggedTime) ?? 0]
+            // A process that already ran at the standby's point has not returned.
+            let times = [
+                startedAt > pointTime ? startedAt : 0, core.groups[group]?.termStarts.firstTime(after: loggedTime) ?? 0,
+            ]
             let forkTime = times.filter { $0 > loggedTime }.min() ?? core.host.clock.wallMilliseconds
             completion(Answer(verdict: verdict, forkTime: forkTime))
         }

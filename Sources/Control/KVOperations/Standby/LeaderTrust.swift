@@ -75,7 +75,8 @@ final class LeaderTrust: @unchecked Sendable {
             index: index,
             entryTerm: core.host.log.term(group.id, at: index) ?? 0,
             loggedTime: group.lastLoggedTime,
-            appliedTime: group.appliedTime
+            appliedTime: group.appliedTime,
+            pointTime: store.record.point?.milliseconds ?? 0
         )
         let connection = disconnections[node]
         HistoryCheck.Fingerprint.read(at: index, of: group.id, core.host.log) { [weak self] fingerprint in

@@ -200,7 +200,7 @@ extension HistoryCheck {
     var encoded: [UInt8] {
         var bytes = [UInt8](fields: group, replica, term, index, entryTerm, fingerprint != nil)
         if let fingerprint { bytes.append(fields: fingerprint.time, fingerprint.checksum) }
-        bytes.append(fields: loggedTime, appliedTime)
+        bytes.append(fields: loggedTime, appliedTime, pointTime)
         return bytes
     }
 
@@ -216,7 +216,8 @@ extension HistoryCheck {
                     ? Fingerprint(time: reader.readVarint(), checksum: reader.readVarint())
                     : nil,
                 loggedTime: reader.readVarint(),
-                appliedTime: reader.readVarint()
+                appliedTime: reader.readVarint(),
+                pointTime: reader.readVarint()
             )
         }
     }

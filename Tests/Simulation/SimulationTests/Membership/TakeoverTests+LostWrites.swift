@@ -193,8 +193,11 @@ extension TakeoverTests {
         #expect(try valueAfterTakeover(of: key) == "newest")
     }
 
-    @Test(arguments: [false, true])
-    func `a replica that was replaced before the images does not win over its successor`(movesShard: Bool) throws {
+    enum Succession: CaseIterable { case sameGroup, movedShard, removedGroup }
+
+    @Test(arguments: Succession.allCases)
+    func `a replica that was replaced before the images does not win over its successor`(succession: Succession) throws
+    {
         let wide = try Self(standby: [4, 5, 6].map { NodeID($0) })
         let (cluster, groups) = (wide.cluster, wide.state.dataGroups)
         func holder(of group: GroupID) throws -> NodeID {
@@ -207,12 +210,21 @@ extension TakeoverTests {
         try wide.repairStandby()
         let absent = try holder(of: groups[1])
         try #require(try holder(of: groups[0]) != absent)
-        if movesShard {
+        if succession != .sameGroup {
             let (shard, added) = (try wide.move(of: shared, SeededRandomness(seed: 1)).shard, wide.state.nextGroup)
             try cluster.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
             try cluster.order { $0.changePlacement(.addGroup(like: groups[0]), isDryRun: false, completion: $1) }
             try cluster.run(for: .seconds(3))
             try wide.move(shard, to: added)
+            if succession == .removedGroup {
+                while wide.state.shardMap?.shards(of: groups[0]).isEmpty == false {
+                    try wide.move(firstShardOf: groups[0], to: added)
+                }
+                try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+                try cluster.run(for: .seconds(1))
+                try cluster.order { $0.changePlacement(.removeGroup(groups[0]), isDryRun: false, completion: $1) }
+                try cluster.wait("the group is removed") { wide.state.groups[groups[0]] == nil }
+            }
         }
         try cluster.put(shared, "shared", at: main[0])
         let images = try wide.coldImages()
