@@ -12,6 +12,9 @@ COMPUTING = {
     "CrashTests", "FuzzTests", "KVBenchTests", "KVCollectionsTests", "KVPlacementTests", "KVRaftTests",
     "KVReplicationTests", "KVScriptTests", "KVShardTests", "KVStandaloneTests", "KVStorageTests", "SimulationTests",
 }
+# The objects of a node refer to each other, so a process keeps a few MB for each node that it has simulated.
+CLUSTER_SIMULATIONS = "SimulationTests"
+CLUSTER_PARTS = 8
 # This suite keeps seven nodes busy. Next to other clusters, their groups would lose one leader after another.
 ALONE = "long runs in short"
 # A seed repeats a run only if dictionaries always have the same order.
@@ -57,6 +60,20 @@ def module_of(test: str) -> str:
     return test.partition(".")[0]
 
 
+def suite_of(test: str) -> str:
+    return test.partition("/")[0]
+
+
+def computing_groups(tests: list[str]) -> dict[str, list[str]]:
+    """Deals the suites that simulate clusters out to several processes, which bounds the memory of each."""
+    suites = sorted({suite_of(test) for test in tests if module_of(test) == CLUSTER_SIMULATIONS})
+    names = {suite: f"whole clusters {number % CLUSTER_PARTS + 1}" for number, suite in enumerate(suites)}
+    groups: dict[str, list[str]] = collections.defaultdict(list)
+    for test in tests:
+        groups[names.get(suite_of(test), "storage and Raft")].append(test)
+    return groups
+
+
 def lanes(tests: list[str], clusters: int, end_to_end_set: str) -> list[Lane]:
     """The lanes run side by side. The end-to-end tests get their own value of KV_TEST_SET."""
     units: list[str] = []
@@ -72,8 +89,10 @@ def lanes(tests: list[str], clusters: int, end_to_end_set: str) -> list[Lane]:
                   for name in sorted(suites, key=lambda one: -len(suites[one]))]
     unit_parts = [Part("unit", "protocols, nodes and tools", units, NARROW)] if units else []
     environment = REPEATABLE | fast_allocator()
-    computing_parts = [Part(SIMULATION, "storage, Raft and whole clusters", computing, environment, True)]
+    computing_parts = [Part(SIMULATION, name, group, environment, True)
+                       for name, group in computing_groups(computing).items()]
     # Unit tests take any free port, and so would take those of a node that an end-to-end test has stopped.
     together = Lane([part for part in end_to_end if part.name != ALONE], clusters, tuple(unit_parts))
     alone = Lane([part for part in end_to_end if part.name == ALONE], 1, (*unit_parts, *together.parts))
-    return [Lane(unit_parts), together, alone, Lane(computing_parts if computing else [])]
+    # The second process uses the processors while the first ends its longest test.
+    return [Lane(unit_parts), together, alone, Lane(computing_parts, 2)]

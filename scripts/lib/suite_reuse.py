@@ -74,8 +74,9 @@ def forget(modules: set[str]) -> None:
 
 
 def remember(digests: dict[str, str], outcomes: list[Outcome]) -> None:
-    """Remembers the modules of the parts in which no test failed."""
-    passed = {module_of(test) for outcome in outcomes if not outcome.failures for test in outcome.part.tests}
+    """Remembers the modules in none of whose parts a test failed."""
+    passed = {module_of(test) for outcome in outcomes for test in outcome.part.tests}
+    passed -= {module_of(test) for outcome in outcomes if outcome.failures for test in outcome.part.tests}
     PASSED.write_text(json.dumps(passed_digests() | {name: digests[name] for name in passed & digests.keys()}))
 
 

@@ -67,6 +67,13 @@ class Reuse(unittest.TestCase):
         self.run_tests({"a test": ["failed"]})
         self.assertEqual(self.reusable(), set())
 
+    def test_a_failure_in_one_part_repeats_the_whole_module(self):
+        digests = suite_reuse.input_digests(MODULES)
+        suite_reuse.forget(MODULES)
+        part = Part("simulation", "half", ["KVRaftTests.Suite/test()"])
+        suite_reuse.remember(digests, [Outcome(part, Results(), 0, self.root, one) for one in ({}, {"a": ["failed"]})])
+        self.assertEqual(self.reusable(), set())
+
     def test_an_interrupted_run_is_repeated(self):
         suite_reuse.forget({"KVRaftTests"})
         self.assertEqual(self.reusable(), {"FuzzTests"})
