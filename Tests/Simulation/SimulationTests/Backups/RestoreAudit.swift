@@ -3,10 +3,12 @@ import KVBase
 import KVController
 import KVInspection
 import KVNode
+import KVReplication
 import KVRequests
 import KVRestore
 import KVService
 import KVSimulation
+import KVStorage
 
 @testable import KVClusterSimulation
 
@@ -76,14 +78,18 @@ struct RestoreAudit {
             }
             plain.start(host.id)
         }
+        // The replay of the log may have compacted the backup's tables into the older format.
+        let tablets = try plain.founders.flatMap { try plain.node($0).hostedReplica(of: GroupID(1))?.tablets ?? [] }
+        let hasExtendedTables = tablets.contains(where: \.tablet.hasExtendedTables)
         try plain.run(for: .seconds(2))
         try plain.requireReady()
         let node = try plain.node(plain.leader(of: .controller))
         // Check the level first, because a request could raise it.
         let count = node.controllerState.shardMap?.shardCount ?? 0
         let manifest = try backup.folder.manifest()
-        let level = manifest.hasExtendedTables ? 14 : count > 8 ? 11 : 8
-        guard manifest.rounds == nil || node.clusterFeatureLevel == level else {
+        let level = hasExtendedTables ? 14 : count > 8 ? 11 : 8
+        let levels = manifest.hasExtendedTables ? [level, 14] : [level]
+        guard manifest.rounds == nil || levels.contains(Int(node.clusterFeatureLevel)) else {
             let detail = "level \(node.clusterFeatureLevel) instead of \(level); \(node.summary)"
             throw SimulationViolation("a restored cluster can finish its transactions", detail)
         }
