@@ -102,9 +102,9 @@ def large(bed: Testbed, plan: Plan) -> Figures:
     yield Figure("large/stored", "the leader's tables, relative to keys and values", tables / written, RATIO,
                  f"{written:,.0f} MB in {tables:,.0f} MB of tables and {memtables:,.0f} MB of memtables")
     yield compare_sizes("get-as-loaded", "get", "GET, while the block cache fills")
-    # A block holds 28 rows, so these reads reach 99 % of the blocks.
-    Strings(keys, "get").run(target_of(cluster), requests=keys // 6, pipeline=16)
-    yield compare_sizes("get", "get", "GET, after one key in six has been read")
+    # A block holds 28 rows, so these reads reach 99 % of the blocks. Each node serves its reads from its own cache.
+    Strings(keys, "get", is_spread=True).run(target_of(cluster), requests=keys // 2, pipeline=16)
+    yield compare_sizes("get", "get", "GET, after each node has read one key in six")
     after_reads = resident_bytes(leader.pid) / 1e6
     yield compare_sizes("set", "set", "SET")
     peak = peak_resident_bytes(leader.pid) / 1e6
