@@ -88,7 +88,7 @@ struct ClusterRecoverCommand: AsyncParsableCommand {
         guard alive.isEmpty else {
             throw conflict(
                 "the recovery would give up \(nodesText(alive)), which kvctl can reach: connect them with the other nodes,"
-                    + " or stop them"
+                    + " or stop them. A node that has not finished joining must be stopped"
             )
         }
         if let plan, plan != preview.plan {
