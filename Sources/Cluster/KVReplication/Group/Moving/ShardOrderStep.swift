@@ -104,12 +104,12 @@ struct ShardOrderStep {
         else { return false }
         let newOwner = group.observer?.taking(step.shard, step.epoch, by: next) ?? .settled
         // During a recovery no new owner catches up, and the plan may need this copy.
-        if newOwner == .settled || !group.core.isFenced,
-            group.handover.mayRelease(step.shard, newOwner: newOwner, at: now),
-            group.gate?.mayRelease(held, of: group) != false
-        {
-            return false
-        }
+        let isDue =
+            (newOwner == .settled || !group.core.isFenced)
+            && group.handover.mayRelease(step.shard, newOwner: newOwner, at: now)
+        // If another tablet holds a later entry, the wait has ended before, and the log can no longer end here.
+        let isReplay = entry.index < group.heldIndex && newOwner != .underWay
+        if isDue || isReplay, group.gate?.mayRelease(held, of: group) != false { return false }
         group.block(forNanoseconds: Self.checkNanoseconds)
         return true
     }
