@@ -102,10 +102,13 @@ struct Settling {
         } else if before != replicas {
             applyingRounds += 1
         }
+        // A node without data has nothing to apply, and the others may not know it yet.
+        let hearers = all.filter { !$0.replicas.isEmpty }
         let isHeard = all.allSatisfy { sender in
-            sender.announced.allSatisfy { group, index in all.allSatisfy { $0.heard[group] ?? 0 >= index } }
+            sender.announced.allSatisfy { group, index in hearers.allSatisfy { $0.heard[group] ?? 0 >= index } }
         }
-        let hasOneHorizon = Set(all.compactMap(\.horizon)).count <= 1
+        let horizon = all.compactMap(\.horizon).max()
+        let hasOneHorizon = hearers.compactMap(\.horizon).allSatisfy { $0 == horizon }
         let isFinal = before == replicas && isHeard && hasOneHorizon && all.allSatisfy(\.isAtRest)
         guard isFinal || isApplying || busyRounds >= Self.busyRoundsMax || stuckRounds >= Self.stuckRoundsMax else {
             return nil

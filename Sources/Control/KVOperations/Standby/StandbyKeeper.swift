@@ -196,7 +196,7 @@ package final class StandbyKeeper: @unchecked Sendable {
 
     package func describeCut(_ payload: [UInt8]) -> [UInt8] {
         assert(core.home.isCurrentOrIdle)
-        guard let follower else { return CutAnswer(doubt: "node \(core.settings.node) has left the standby").encoded }
+        guard let follower else { return CutAnswer(doubt: "node \(core.settings.node) is not in the standby").encoded }
         let question = payload.first.flatMap(CutQuestion.init)
         if question == .keepLaterWrites { follower.keepLaterWrites() }
         var answer = CutAnswer(groups: core.controller.state.groups.keys.ordered())

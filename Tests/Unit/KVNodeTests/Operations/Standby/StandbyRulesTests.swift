@@ -308,6 +308,14 @@ struct StandbyRulesTests {
         #expect(cut.groups.map(\.node) == [five, four, five] && cut.spares.map(\.node) == [four])
     }
 
+    @Test func `the cut does not wait for a node without data to hear the others`() {
+        var settling = Settling([four, five])
+        var full = answer(four, [zero: 5, one: 5, two: 5])
+        (full.heard, full.horizon) = ([zero: 5, one: 5, two: 5], 7)
+        let answers = [four: full, five: CutAnswer(horizon: 0)]
+        #expect((0..<2).map { _ in settling.take(answers)?.isFinal } == [nil, true])
+    }
+
     @Test func `a silent node leaves the cut without its groups and without a point`() throws {
         var settling = Settling([four, five])
         let results = (0..<2).map { _ in settling.take([four: answer(four, [zero: 5, one: 5])]) }
