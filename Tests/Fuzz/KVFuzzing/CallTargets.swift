@@ -100,7 +100,7 @@ enum CallTargets {
         replica.standbyIndex = 3
         survey.replicas[GroupID(2)] = replica
         survey.copies = [TabletCopy(shard: ShardID(1), version: .init(epoch: Epoch(2), index: 7), markedSlots: 5..<9)]
-        survey.termEnds = [GroupID(2): [1, 4]]
+        survey.replicas[GroupID(2)]?.termStarts = .init(numbers: [2, 3, 4, 1])
         return [record.encoded, survey.encoded, RecoveryOrder.prepare(plan).encoded]
     }
 

@@ -18,6 +18,8 @@ package struct TermStarts: Equatable, Sendable {
 
     static let countMax = 32
 
+    package init() {}
+
     /// In ascending order.
     private(set) var starts: [Start] = []
     /// Every applied entry is compared with this.
@@ -28,6 +30,11 @@ package struct TermStarts: Equatable, Sendable {
         if starts.count == Self.countMax { starts.removeFirst() }
         starts.append(start)
         lastTerm = start.term
+    }
+
+    /// Notes the next commands, before which the replica's logged time was `previousTime`.
+    package mutating func note(_ entry: Entry, previousTime: UInt64) {
+        add(Start(term: entry.term, index: entry.index, time: entry.time, previousTime: previousTime))
     }
 
     /// The logged times at which the earlier terms ended, in ascending order.
@@ -47,16 +54,68 @@ package struct TermStarts: Equatable, Sendable {
     package func firstTime(after time: UInt64) -> UInt64? { starts.first { $0.time > time }?.time }
 }
 
+// MARK: Comparing two replicas
+
+extension TermStarts {
+    /// How the commands of one replica relate to those of another.
+    package enum Kinship: Sendable {
+        /// The other replica has all of them, and more.
+        case behind
+        /// Each has commands that the other lacks.
+        case diverged
+        /// The other replica has no further commands, or the two remember no common term.
+        case other
+    }
+
+    /// Compares a replica whose log ends at `end` with one whose last commands have `otherTime`.
+    ///
+    /// No clock has to be right for that.
+    package func kinship(
+        at end: (index: LogIndex, time: UInt64),
+        with other: TermStarts,
+        at otherTime: UInt64
+    ) -> Kinship {
+        guard let (next, otherNext) = startsAfterLastCommonTerm(with: other) else { return .other }
+        guard let otherNext else {
+            guard otherTime > next?.previousTime ?? end.time else { return .other }
+            return next == nil ? .behind : .diverged
+        }
+        let isWithinTerm = end.index < otherNext.index && end.time <= min(otherNext.previousTime, otherNext.time)
+        return next == nil && isWithinTerm ? .behind : .diverged
+    }
+
+    /// The logged time of the first commands after the last term that `other` has too.
+    package func firstTime(notIn other: TermStarts) -> UInt64? { startsAfterLastCommonTerm(with: other)?.own?.time }
+
+    private func startsAfterLastCommonTerm(with other: TermStarts) -> (own: Start?, other: Start?)? {
+        for (position, start) in starts.enumerated().reversed() {
+            let isSame = { (one: Start) in (one.term, one.index, one.time) == (start.term, start.index, start.time) }
+            guard let common = other.starts.firstIndex(where: isSame) else { continue }
+            return (starts.dropFirst(position + 1).first, other.starts.dropFirst(common + 1).first)
+        }
+        return nil
+    }
+}
+
 // The field `term_starts` of a snapshot's first chunk. docs/formats/peer-frame.md
 
 extension TermStarts {
     var numbers: [UInt64] { starts.flatMap(\.numbers) }
 
     /// Ignores an incomplete start at the end.
-    init(numbers: [UInt64]) {
+    package init(numbers: [UInt64]) {
         self.init()
         for at in stride(from: 0, to: numbers.count - 3, by: 4) {
             add(Start(term: numbers[at], index: numbers[at + 1], time: numbers[at + 2], previousTime: numbers[at + 3]))
         }
+    }
+
+    /// Appends the same numbers as a list, for the payload of a call.
+    package func write(to bytes: inout [UInt8]) { bytes.append(list: numbers) { $0.append(fields: $1) } }
+
+    package init(_ reader: inout ByteReader) throws(DecodingError) {
+        var numbers: [UInt64] = []
+        for _ in 0..<(try reader.readListCount()) { numbers.append(try reader.readVarint()) }
+        self.init(numbers: numbers)
     }
 }

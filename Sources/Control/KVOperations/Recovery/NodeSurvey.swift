@@ -1,5 +1,6 @@
 import KVBase
 import KVNodeCore
+import KVReplication
 import KVShard
 
 /// A node's answer to the coordinator of a recovery.
@@ -16,8 +17,10 @@ struct NodeSurvey: Sendable, Equatable {
     var copies: [TabletCopy]?
     /// The groups whose standby replica on this node has entries that the main site has lost, with their fork times.
     var conflicts: [GroupID: UInt64] = [:]
-    /// The logged times at which the recent terms of each replica ended.
-    var termEnds: [GroupID: [UInt64]] = [:]
+    /// The node's recovery point, in milliseconds since 1970; 0 if it has none.
+    var pointTime: UInt64 = 0
+    /// How many shards the cluster had before its first split.
+    var initialShardCount: UInt64 = 0
 }
 
 /// An entry at which a log could end; positions compare like logs in an election.
@@ -73,13 +76,21 @@ struct ReplicaSurvey: Sendable, Equatable {
     var standbyIndex: LogIndex?
     var tablets: [ShardID: Tablet] = [:]
     var orders: [Order] = []
+    /// Empty if the node's release keeps none.
+    var termStarts = TermStarts()
 
     /// An empty replica has no configuration yet, so it cannot know that it is a standby replica.
     var isStandbyOrEmpty: Bool { standbyIndex != nil || end.index == 0 }
 
     /// Whether a copy on the replica's node is one of its tablets.
     func holds(_ copy: TabletCopy) -> Bool {
-        tablets[copy.shard]?.epoch == copy.version.epoch && copy.loggedTime <= end.milliseconds
+        guard let tablet = tablets[copy.shard], !tablet.isReleased else { return false }
+        return tablet.epoch == copy.version.epoch && tablet.isFrozen == copy.version.isFrozen
+            && copy.loggedTime <= end.milliseconds
+    }
+
+    func kinship(with other: ReplicaSurvey) -> TermStarts.Kinship {
+        termStarts.kinship(at: (end.index, end.milliseconds), with: other.termStarts, at: other.end.milliseconds)
     }
 
     var end: LogEnd {

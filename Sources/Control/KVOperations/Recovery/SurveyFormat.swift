@@ -1,5 +1,6 @@
 import KVBase
 import KVNodeCore
+import KVReplication
 
 // The encoding of the answer to a peer call whose topic is `recoverySurvey`. See docs/formats/recovery.md.
 
@@ -12,8 +13,8 @@ extension NodeSurvey {
         bytes.append(table: replicas) { $1.write(to: &$0) }
         guard let copies else { return bytes }
         bytes.append(list: copies) { $0.append(fields: $1.name) }
-        bytes.append(fields: conflicts)
-        bytes.append(table: termEnds) { bytes, times in bytes.append(list: times) { $0.append(fields: $1) } }
+        bytes.append(fields: conflicts, pointTime, initialShardCount)
+        bytes.append(table: replicas) { $1.termStarts.write(to: &$0) }
         return bytes
     }
 
@@ -39,10 +40,10 @@ extension NodeSurvey {
                 survey.copies?.append(copy)
             }
             survey.conflicts = try reader.readTable { reader throws(DecodingError) in try reader.readVarint() }
-            survey.termEnds = try reader.readTable { reader throws(DecodingError) in
-                var times: [UInt64] = []
-                for _ in 0..<(try reader.readListCount()) { times.append(try reader.readVarint()) }
-                return times
+            (survey.pointTime, survey.initialShardCount) = (try reader.readVarint(), try reader.readVarint())
+            for _ in 0..<(try reader.readListCount()) {
+                let (group, starts): (GroupID, TermStarts) = (try reader.readID(), try TermStarts(&reader))
+                survey.replicas[group]?.termStarts = starts
             }
             return survey
         }

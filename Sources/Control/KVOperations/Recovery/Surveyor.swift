@@ -33,11 +33,13 @@ final class Surveyor: @unchecked Sendable {
             core.controller.state.groups.keys.contains(where: core.groups.isOpening)
             || core.groups.sorted.contains { $0.stopReason == nil && !$0.hasSettledLog }
         if listsCopies { survey.copies = kept.all + standbyTablets.map(TabletCopy.init) }
-        survey.conflicts = (core.host.applyGate as? CauseGate)?.conflicts ?? [:]
+        if let gate = core.host.applyGate as? CauseGate {
+            (survey.conflicts, survey.pointTime) = (gate.conflicts, gate.pointTime)
+        }
+        survey.initialShardCount = UInt64(core.controller.state.shardMap?.ranges.initialCount ?? 0)
         var ends: [GroupID: LogIndex] = [:]
         for group in core.groups.sorted {
             survey.replicas[group.id] = appliedPart(of: group)
-            if listsCopies { survey.termEnds[group.id] = group.termStarts.previousTimes }
             // The standby may lack the causes of the entries that it has not applied.
             var end = survey.replicas[group.id]?.standbyIndex ?? core.host.log.lastIndex(group.id)
             if core.settings.plantedBugs.contains(.recoversEntryWithoutCause) { end = max(end, group.commitIndex) }
@@ -75,7 +77,7 @@ final class Surveyor: @unchecked Sendable {
         )
         (survey.term, survey.heldIndex, survey.commitIndex) = (group.term, group.heldIndex, group.commitIndex)
         survey.controllerIndex = group.membershipStamp?.controllerIndex ?? 0
-        survey.lowestPeerReplica = group.lowestPeerReplica
+        (survey.lowestPeerReplica, survey.termStarts) = (group.lowestPeerReplica, group.termStarts)
         survey.isIntact = group.stopReason == nil && !group.isQuarantined
         survey.isServing = group.hasAppliedItsTerm && !group.mayBeReplaced
         if core.host.applyGate != nil, group.isLearner {
@@ -163,6 +165,7 @@ extension ReplicaSurvey {
         case .empty: break
         case .configuration: isChangingMembers = true
         case .commands:
+            termStarts.note(entry, previousTime: time)
             time = max(time, entry.time)
             if group != .controller, let order = Order(entry.payload, after: end) { orders.append(order) }
         }

@@ -174,6 +174,10 @@ package final class ShardMover: @unchecked Sendable {
             pending = .gone("the standby gets no more entries of group \(group)")
         }
         guard let former = core.groups[group] else {
+            // The entry of group 0 that creates the source may be waiting for the entries after this adoption.
+            if (core.host.applyGate as? CauseGate)?.hasGivenUp == true, group >= core.controller.state.nextGroup {
+                return .gone("the standby has not reached the creation of group \(group)")
+            }
             // A standby settles a move only after this adoption, and would stand still meanwhile.
             let isDue = isSettled || core.host.standbyNodes.contains(core.settings.node)
             return isDue && isElsewhere(group) ? .gone("group \(group) has no replica on this node") : pending
@@ -206,7 +210,7 @@ package final class ShardMover: @unchecked Sendable {
         guard state.voterNodes(of: map.owner(of: shard).group) == [core.settings.node],
             let copy = copies.max(by: { $0.version < $1.version })
         else { return .gone("this node does not have the tablet that the recovery chose") }
-        let tablet = (kept.directory(of: copy), copy.slots(among: map.ranges))
+        let tablet = (kept.directory(of: copy), copy.slots(initialCount: map.ranges.initialCount))
         return .remains(ShardRemains(of: shard, among: map.ranges, kept: tablet))
     }
 

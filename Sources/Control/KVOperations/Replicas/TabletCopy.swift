@@ -14,10 +14,10 @@ struct TabletCopy: Sendable, Hashable {
         var term: Term = 0
         var index: LogIndex = 0
 
+        var stage: ShardStage { ShardStage(epoch, isFrozen ? .changing : .settled) }
+
         static func < (one: Self, other: Self) -> Bool {
-            (one.epoch, one.isFrozen ? 0 : 1, one.term, one.index) < (
-                other.epoch, other.isFrozen ? 0 : 1, other.term, other.index
-            )
+            (one.stage, one.term, one.index) < (other.stage, other.term, other.index)
         }
     }
 
@@ -28,14 +28,14 @@ struct TabletCopy: Sendable, Hashable {
     /// The time of the last entry that changed the tablet, in milliseconds since 1970.
     var loggedTime: UInt64 = 0
 
-    func slots(among ranges: ShardRanges) -> Range<Int> {
-        markedSlots ?? ShardRanges.initialSlots(of: shard, among: ranges.initialCount) ?? 0..<0
+    func slots(initialCount: Int) -> Range<Int> {
+        markedSlots ?? ShardRanges.initialSlots(of: shard, among: initialCount) ?? 0..<0
     }
 
     /// Whether the copy has all slots of a shard.
     func covers(_ other: ShardID, among ranges: ShardRanges) -> Bool {
         let wanted = ranges.slots(of: other)
-        return wanted.clamped(to: slots(among: ranges)) == wanted
+        return wanted.clamped(to: slots(initialCount: ranges.initialCount)) == wanted
     }
 }
 

@@ -166,6 +166,9 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     /// The fork time of each local replica with a conflict.
     var conflicts: [GroupID: UInt64] { store.record.conflicts.mapValues(\.forkTime) }
 
+    /// The node's recovery point, in milliseconds since 1970; 0 if it has none.
+    var pointTime: UInt64 { store.record.point?.milliseconds ?? 0 }
+
     /// A frozen standby takes only a roster without the conflicting nodes, which the operator has then given up.
     func mayFollow(_ roster: StandbyRoster) -> Bool {
         !isFrozen || (store.record.conflicts.isEmpty && progress.conflictingNodes.isDisjoint(with: roster.nodes))

@@ -22,6 +22,8 @@ struct HistoryCheck: Sendable, Equatable {
         var verdict: Verdict
         /// If the leader lacks the entry: the logged time from which its group has been in another history.
         var forkTime: UInt64 = 0
+        /// If the leader lacks the entry: its term starts, which show an earlier fork if its clock was behind.
+        var termStarts = TermStarts()
     }
 
     /// The parts of an entry that tell it from another entry with the same index and term.
@@ -56,11 +58,10 @@ struct HistoryCheck: Sendable, Equatable {
             guard verdict == .shorterLog || verdict == .otherEntry else { return completion(Answer(verdict: verdict)) }
             // A return from older images restarts the process, and begins a new term. Either may have happened again.
             // A process that already ran at the standby's point has not returned.
-            let times = [
-                startedAt > pointTime ? startedAt : 0, core.groups[group]?.termStarts.firstTime(after: loggedTime) ?? 0,
-            ]
+            let starts = core.groups[group]?.termStarts ?? TermStarts()
+            let times = [startedAt > pointTime ? startedAt : 0, starts.firstTime(after: loggedTime) ?? 0]
             let forkTime = times.filter { $0 > loggedTime }.min() ?? core.host.clock.wallMilliseconds
-            completion(Answer(verdict: verdict, forkTime: forkTime))
+            completion(Answer(verdict: verdict, forkTime: forkTime, termStarts: starts))
         }
     }
 

@@ -109,7 +109,9 @@ final class LeaderTrust: @unchecked Sendable {
                 "node \(node) leads group \(check.group), but \(verdict == .shorterLog ? "lacks" : "has another")"
                 + " entry \(check.index), which is committed on standby node \(core.settings.node)"
             core.log.critical("the standby has stopped following the main site", metadata: ["reason": "\(text)"])
-            store.ledger.note(conflict: .init(text: text, forkTime: answer.forkTime), of: check.group)
+            let departure = core.groups[check.group].flatMap { answer.termStarts.firstTime(notIn: $0.termStarts) }
+            let forkTime = min(answer.forkTime, departure ?? .max)
+            store.ledger.note(conflict: .init(text: text, forkTime: forkTime), of: check.group)
         }
         store.save {}
     }

@@ -1,4 +1,5 @@
 import KVBase
+import KVReplication
 import KVShard
 
 // The standby's file, and the payloads of its calls. docs/formats/standby.md
@@ -311,7 +312,11 @@ extension ByteReader {
 }
 
 extension HistoryCheck.Answer {
-    var encoded: [UInt8] { [UInt8](fields: verdict.rawValue, forkTime) }
+    var encoded: [UInt8] {
+        var bytes = [UInt8](fields: verdict.rawValue, forkTime)
+        termStarts.write(to: &bytes)
+        return bytes
+    }
 
     init(decoding payload: [UInt8]) throws(DecodingError) {
         self = try ByteReader.decode(payload) { reader throws(DecodingError) in
@@ -319,7 +324,7 @@ extension HistoryCheck.Answer {
             guard let verdict = HistoryCheck.Verdict(rawValue: code) else {
                 throw .invalid(offset: 0, what: "verdict \(code)")
             }
-            return Self(verdict: verdict, forkTime: try reader.readVarint())
+            return Self(verdict: verdict, forkTime: try reader.readVarint(), termStarts: try TermStarts(&reader))
         }
     }
 }

@@ -172,7 +172,10 @@ extension TakeoverTests {
         try cluster.verify(keys: 40)
     }
 
-    @Test func `a stale replica with a conflict does not replace a newer one that no leader has checked`() throws {
+    @Test(arguments: [0, 120])
+    func `a stale replica with a conflict does not replace a newer one that no leader has checked`(
+        secondsBehind: Int
+    ) throws {
         let (key, images) = (try key(in: try group(on: standby[1])), try coldImages())
         try cluster.put(key, "stale", at: main[0])
         try cluster.run(for: .seconds(3))
@@ -182,6 +185,7 @@ extension TakeoverTests {
         try cluster.run(for: .seconds(5))
         let point = try #require(status(at: standby[0])?.recoveryPointMs)
         cluster.lose(main + [standby[0]])
+        setMainClocksBack(seconds: secondsBehind)
         try cluster.startAgain(main, from: images)
         cluster.start(standby[1])
         try cluster.wait("the conflict is named") { has(.clusterDiverged, at: standby[1]) }
@@ -189,8 +193,24 @@ extension TakeoverTests {
         cluster.lose(main)
         cluster.start(standby[0])
         try cluster.run(for: .seconds(3))
-        #expect(try cluster.previewRecovery(at: standby[0]).recoveryPointMs ?? 0 >= point - 3_000)
+        #expect(try cluster.previewRecovery(at: standby[0]).recoveryPointMs ?? 0 >= point - 3_000 || secondsBehind > 0)
         #expect(try valueAfterTakeover(of: key) == "newest")
+    }
+
+    private func holder(of group: GroupID) throws -> NodeID {
+        try #require(standby.first { state.replica(of: group, on: $0) != nil })
+    }
+
+    /// Stops the standby node with a group's replica until another node has one, and returns the stopped node.
+    private func replaceHolder(of group: GroupID) throws -> NodeID {
+        let replaced = try holder(of: group)
+        cluster.lose([replaced])
+        try repairStandby()
+        return replaced
+    }
+
+    private func setMainClocksBack(seconds: Int) {
+        for id in main { cluster.cluster.host(id).clock.wallOffsetMilliseconds -= UInt64(seconds) * 1_000 }
     }
 
     enum Succession: CaseIterable { case sameGroup, movedShard, removedGroup }
@@ -200,16 +220,9 @@ extension TakeoverTests {
     {
         let wide = try Self(standby: [4, 5, 6].map { NodeID($0) })
         let (cluster, groups) = (wide.cluster, wide.state.dataGroups)
-        func holder(of group: GroupID) throws -> NodeID {
-            try #require(wide.standby.first { wide.state.replica(of: group, on: $0) != nil })
-        }
-        let (shared, lost, replaced) = (
-            try wide.key(in: groups[0]), try wide.key(in: groups[1]), try holder(of: groups[0])
-        )
-        cluster.lose([replaced])
-        try wide.repairStandby()
-        let absent = try holder(of: groups[1])
-        try #require(try holder(of: groups[0]) != absent)
+        let (shared, lost) = (try wide.key(in: groups[0]), try wide.key(in: groups[1]))
+        let (replaced, absent) = (try wide.replaceHolder(of: groups[0]), try wide.holder(of: groups[1]))
+        try #require(try wide.holder(of: groups[0]) != absent)
         if succession != .sameGroup {
             let (shard, added) = (try wide.move(of: shared, SeededRandomness(seed: 1)).shard, wide.state.nextGroup)
             try cluster.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
@@ -246,6 +259,103 @@ extension TakeoverTests {
         #expect(try cluster.get(lost, at: absent) == "lost")
     }
 
+    @Test func `a kept tablet on a replaced node does not win over the shard's new owner`() throws {
+        let wide = try Self(standby: [4, 5, 6].map { NodeID($0) })
+        let (cluster, source, added) = (wide.cluster, wide.state.dataGroups[0], wide.state.nextGroup)
+        let (moved, lost) = (try wide.key(in: source), try wide.key(in: wide.state.dataGroups[1]))
+        try cluster.order { $0.changePlacement(.addGroup(like: source), isDryRun: false, completion: $1) }
+        try cluster.run(for: .seconds(3))
+        let (replaced, heir) = (try wide.holder(of: source), try wide.holder(of: added))
+        let witness = try wide.holder(of: wide.state.dataGroups[1])
+        try #require(Set([replaced, heir, witness]).count == 3)
+        cluster.slowTransfers(to: heir, .seconds(5))
+        while wide.state.shardMap?.shards(of: source).isEmpty == false {
+            try wide.move(firstShardOf: source, to: added)
+        }
+        try cluster.wait("a tablet is kept") { (try? cluster.node(replaced).control.standby.keptTabletCount) ?? 0 > 0 }
+        cluster.slowTransfers(to: heir, nil)
+        _ = try wide.replaceHolder(of: source)
+        try cluster.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
+        try cluster.put(moved, "shared", at: main[0])
+        let images = try wide.coldImages()
+        try cluster.put(lost, "lost", at: main[0])
+        try cluster.run(for: .seconds(3))
+        cluster.lose(main + [witness])
+        try cluster.startAgain(main, from: images)
+        try cluster.run(for: .seconds(3))
+        try cluster.put(moved + "2", "later", at: main[0])
+        try cluster.run(for: .seconds(10))
+        cluster.start(witness)
+        try cluster.wait("the conflict is named") { wide.has(.clusterDiverged, at: witness) }
+        cluster.lose(main)
+        cluster.start(replaced)
+        try cluster.run(for: .seconds(3))
+        #expect(try wide.valueAfterTakeover(of: moved) == "shared")
+    }
+
+    /// An idle group has the conflict; no leader checks the successor, which is past the point if it is busy.
+    @Test(arguments: [false, true])
+    func `a replaced replica does not win after a return with slow clocks that has lost elections`(isBusy: Bool) throws
+    {
+        let wide = try Self(standby: [4, 5, 6].map { NodeID($0) })
+        let (cluster, groups) = (wide.cluster, wide.state.dataGroups)
+        let (key, replaced) = (try wide.key(in: groups[0]), try wide.replaceHolder(of: groups[0]))
+        let (heir, witness) = (try wide.holder(of: groups[0]), try wide.holder(of: groups[1]))
+        try cluster.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
+        let images = try wide.coldImages()
+        for _ in 0..<4 {
+            try cluster.node(cluster.leader(of: groups[1])).transferLeadership(of: groups[1], to: nil) { _ in }
+            try cluster.run(for: .seconds(1))
+        }
+        try cluster.put(key, "kept", at: main[0])
+        try cluster.run(for: .seconds(3))
+        if isBusy {
+            cluster.lose([witness])
+            try cluster.put(key + "2", "after the point", at: main[0])
+            try cluster.run(for: .seconds(1))
+        }
+        cluster.lose(main + [heir])
+        wide.setMainClocksBack(seconds: 60)
+        try cluster.startAgain(main, from: images)
+        cluster.start(witness)
+        try cluster.wait("the conflict is named") { wide.has(.clusterDiverged, at: witness) }
+        cluster.lose(main)
+        for id in [heir, replaced] { cluster.start(id) }
+        try cluster.run(for: .seconds(3))
+        #expect(try wide.valueAfterTakeover(of: key) == "kept")
+    }
+
+    @Test func `a replay over newer tablets notes when each term ended`() throws {
+        let group = try group(on: standby[0])
+        let key = try key(in: group)
+        try cluster.node(cluster.leader(of: group)).transferLeadership(of: group, to: nil) { _ in }
+        try cluster.run(for: .seconds(1))
+        try cluster.put(key, "first", at: main[0])
+        // The flush of one tablet does not let the log drop the other tablet's entries.
+        for number in 0..<20 { try cluster.put(key + "\(number)", String(repeating: "x", count: 500), at: main[0]) }
+        try cluster.run(for: .seconds(2))
+        let before = try cluster.node(standby[0]).hostedReplica(of: group)?.termStarts
+        cluster.restart(standby[0])
+        try cluster.run(for: .seconds(2))
+        #expect(try cluster.node(standby[0]).hostedReplica(of: group)?.termStarts == before)
+    }
+
+    @Test func `a successor in a later history with slow clocks does not win over lost writes`() throws {
+        let group = try group(on: standby[1])
+        let (key, images) = (try key(in: group), try coldImages())
+        try cluster.put(key, "lost", at: main[0])
+        try cluster.run(for: .seconds(90))
+        cluster.lose(main + [standby[1]])
+        setMainClocksBack(seconds: 80)
+        try cluster.startAgain(main, from: images)
+        try repairStandby()
+        try cluster.put(key, "later", at: main[0])
+        try cluster.run(for: .seconds(3))
+        cluster.start(standby[1])
+        try cluster.wait("the conflict is named") { has(.clusterDiverged, at: standby[1]) }
+        #expect(try valueAfterTakeover(of: key) == "lost")
+    }
+
     @Test func `a leader that has caught up from a snapshot knows when the histories parted`() throws {
         let group = try group(on: standby[1])
         let key = try loseWrites(of: group)
@@ -264,19 +374,23 @@ extension TakeoverTests {
         #expect(try valueAfterTakeover(of: key) == "5")
     }
 
-    @Test func `lost writes survive a return with clocks that are behind`() throws {
+    /// The later writes may go on until their clock has passed the lost ones.
+    @Test(arguments: [(0, false), (300, false), (300, true)])
+    func `lost writes survive a return with clocks that are behind`(pause: Int, writesKeyAgain: Bool) throws {
         let (source, target) = (try group(on: standby[1]), try group(on: standby[0]))
-        let (key, images) = (try key(in: source), try coldImages())
+        let (key, other, images) = (try key(in: source), try key(in: target), try coldImages())
         try cluster.run(for: .seconds(30))
         try cluster.put(key, "lost", at: main[0])
         try cluster.run(for: .seconds(3))
         cluster.lose(main + [standby[1]])
-        for id in main { cluster.cluster.host(id).clock.wallOffsetMilliseconds -= 300_000 }
+        setMainClocksBack(seconds: 300)
         try cluster.startAgain(main, from: images)
         try repairStandby()
         try cluster.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
         try move(try #require(state.shardMap?.locate(Slot(key: Array(key.utf8))).shard), to: target)
         try cluster.put(key, "later", at: main[0])
+        try cluster.run(for: .seconds(pause))
+        try cluster.put(writesKeyAgain ? key : other, "later", at: main[0])
         try cluster.run(for: .seconds(3))
         cluster.start(standby[1])
         try cluster.wait("the conflict is named") { has(.clusterDiverged, at: standby[1]) }

@@ -282,8 +282,9 @@ extension ShardOrder {
         scene.surveys[0].record.plan = plan
         scene.surveys[0].replicas[GroupID(1)]?.tablets[shard]?.slots = 5..<9
         #expect(try NodeSurvey(decoding: scene.surveys[0].encoded) == scene.surveys[0])
-        (scene.surveys[0].copies, scene.surveys[0].conflicts) = ([], [GroupID(1): 9])
-        scene.surveys[0].termEnds = [GroupID(1): [3, 7], GroupID(2): []]
+        (scene.surveys[0].copies, scene.surveys[0].conflicts, scene.surveys[0].pointTime) = ([], [GroupID(1): 9], 8)
+        scene.surveys[0].initialShardCount = 4
+        scene.surveys[0].replicas[GroupID(1)]?.termStarts = .init(numbers: [1, 2, 3, 0, 2, 9, 7, 5])
         #expect(try NodeSurvey(decoding: scene.surveys[0].encoded) == scene.surveys[0])
     }
 }

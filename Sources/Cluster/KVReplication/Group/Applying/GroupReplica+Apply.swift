@@ -81,10 +81,9 @@ extension GroupReplica {
             return true
         case .commands:
             if entry.term > termStarts.lastTerm {
-                termStarts.add(
-                    .init(term: entry.term, index: entry.index, time: entry.time, previousTime: machine.loggedTime)
-                )
+                termStarts.note(entry, previousTime: entry.index <= heldIndex ? replayedTime : machine.loggedTime)
             }
+            replayedTime = max(replayedTime, entry.time)
             let order = id == .controller ? nil : ShardOrderEntry(entry.payload)
             handover.beginEntry(orderAbout: order?.shard)
             guard let order else { return applyCommands(entry) }
