@@ -20,9 +20,9 @@ struct HistoryCheck: Sendable, Equatable {
 
     struct Answer: Sendable, Equatable {
         var verdict: Verdict
-        /// If the leader lacks the entry: the logged time from which its group has been in another history.
+        /// If the leader cannot show the entry: the logged time from which its group may have been in another history.
         var forkTime: UInt64 = 0
-        /// If the leader lacks the entry: its term starts, which show an earlier fork if its clock was behind.
+        /// Likewise, the leader's term starts, which show a fork even if its clock was behind.
         var termStarts = TermStarts()
     }
 
@@ -55,7 +55,7 @@ struct HistoryCheck: Sendable, Equatable {
     /// `startedAt` is when this process started, in milliseconds since 1970.
     func answer(at core: NodeCore, startedAt: UInt64, completion: @escaping @Sendable (Answer) -> Void) {
         judge(at: core) { verdict in
-            guard verdict == .shorterLog || verdict == .otherEntry else { return completion(Answer(verdict: verdict)) }
+            if verdict == .notLeader || verdict == .sameEntry { return completion(Answer(verdict: verdict)) }
             // A return from older images restarts the process, and begins a new term. Either may have happened again.
             // A process that already ran at the standby's point has not returned.
             let starts = core.groups[group]?.termStarts ?? TermStarts()

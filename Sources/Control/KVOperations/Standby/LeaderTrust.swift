@@ -85,8 +85,11 @@ final class LeaderTrust: @unchecked Sendable {
             self?.core.calls.call(node, .standbyHistory, check.encoded) { [weak self] reply in
                 guard let self, disconnections[node] == connection,
                     core.groups[question.group]?.replica == question.replica,
-                    let answer = try? HistoryCheck.Answer(decoding: reply.get())
+                    var answer = try? HistoryCheck.Answer(decoding: reply.get())
                 else { return }
+                if answer.verdict == .truncated, core.groups[question.group]?.hasLeft(answer.termStarts) == true {
+                    answer.verdict = .otherEntry
+                }
                 take(answer, from: node, question)
             }
         }
@@ -114,5 +117,14 @@ final class LeaderTrust: @unchecked Sendable {
             store.ledger.note(conflict: .init(text: text, forkTime: forkTime), of: check.group)
         }
         store.save {}
+    }
+}
+
+extension GroupReplica {
+    /// Whether this replica has applied entries that a leader with these term starts cannot have.
+    fileprivate func hasLeft(_ leader: TermStarts) -> Bool {
+        // In a replay, the tablets' time is ahead of the applied entries.
+        let end = (appliedIndex, heldIndex > appliedIndex ? 0 : appliedTime)
+        return termStarts.kinship(at: end, with: leader, at: 0) == .diverged
     }
 }

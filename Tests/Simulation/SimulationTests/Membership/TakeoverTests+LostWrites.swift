@@ -77,9 +77,10 @@ extension TakeoverTests {
         return images
     }
 
-    @Test func `lost writes are noticed after the main site's log has dropped that index`() throws {
+    @Test(arguments: [0, 120])
+    func `lost writes are noticed after the main site's log has dropped that index`(secondsBehind: Int) throws {
         let group = try group(on: standby[1])
-        let key = try loseWrites(of: group)
+        let key = try loseWrites(of: group, secondsBehind: secondsBehind)
         try cluster.put(key, "other", at: main[0])
         try outrunLog(of: group, on: standby[1])
         for id in main { cluster.restart(id) }
@@ -110,17 +111,18 @@ extension TakeoverTests {
     }
 
     /// Returns a key whose last lost value is 5; the standby is left cut off.
-    private func loseWrites(of group: GroupID) throws -> String {
+    private func loseWrites(of group: GroupID, secondsBehind: Int = 0) throws -> String {
         let (key, images) = (try key(in: group), try coldImages())
         for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
         try cluster.run(for: .seconds(3))
-        try returnUnseen(from: images)
+        try returnUnseen(from: images, secondsBehind: secondsBehind)
         return key
     }
 
-    private func returnUnseen(from images: [NodeID: SimulatedFileSystem]) throws {
+    private func returnUnseen(from images: [NodeID: SimulatedFileSystem], secondsBehind: Int = 0) throws {
         cluster.lose(main)
         cluster.isolate(standby)
+        setMainClocksBack(seconds: secondsBehind)
         try cluster.startAgain(main, from: images)
         try cluster.run(for: .seconds(3))
     }
@@ -260,21 +262,25 @@ extension TakeoverTests {
     }
 
     @Test func `a kept tablet on a replaced node does not win over the shard's new owner`() throws {
-        let wide = try Self(standby: [4, 5, 6].map { NodeID($0) })
-        let (cluster, source, added) = (wide.cluster, wide.state.dataGroups[0], wide.state.nextGroup)
-        let (moved, lost) = (try wide.key(in: source), try wide.key(in: wide.state.dataGroups[1]))
-        try cluster.order { $0.changePlacement(.addGroup(like: source), isDryRun: false, completion: $1) }
-        try cluster.run(for: .seconds(3))
-        let (replaced, heir) = (try wide.holder(of: source), try wide.holder(of: added))
-        let witness = try wide.holder(of: wide.state.dataGroups[1])
+        let wide = try Self(standby: [4, 5, 6].map { NodeID($0) }, groups: 3)
+        let (cluster, groups) = (wide.cluster, wide.state.dataGroups)
+        let (source, target) = (groups[2], groups[1])
+        let (moved, lost) = (try wide.key(in: source), try wide.key(in: groups[0]))
+        let (replaced, heir) = (try wide.holder(of: source), try wide.holder(of: target))
+        let witness = try wide.holder(of: groups[0])
         try #require(Set([replaced, heir, witness]).count == 3)
-        cluster.slowTransfers(to: heir, .seconds(5))
+        cluster.lose([heir])
+        cluster.isolate([replaced])
+        try wide.outrunLog(of: source, on: replaced)
         while wide.state.shardMap?.shards(of: source).isEmpty == false {
-            try wide.move(firstShardOf: source, to: added)
+            try wide.move(firstShardOf: source, to: target)
         }
+        cluster.heal()
         try cluster.wait("a tablet is kept") { (try? cluster.node(replaced).control.standby.keptTabletCount) ?? 0 > 0 }
-        cluster.slowTransfers(to: heir, nil)
-        _ = try wide.replaceHolder(of: source)
+        try cluster.run(for: .seconds(3))
+        cluster.lose([replaced])
+        cluster.start(heir)
+        try wide.repairStandby()
         try cluster.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }
         try cluster.put(moved, "shared", at: main[0])
         let images = try wide.coldImages()

@@ -21,9 +21,14 @@ struct TakeoverTests {
 
     init() throws { try self.init(standby: [4, 5].map { NodeID($0) }) }
 
-    init(standby: [NodeID], spares: Int = 0, seed: UInt64 = 1) throws {
+    init(standby: [NodeID], spares: Int = 0, groups: Int = 2, seed: UInt64 = 1) throws {
         self.standby = standby
-        cluster = try ScriptedCluster.withStandby(seed: seed, standbyNodes: standby.count, spares: spares, groups: 2) {
+        cluster = try ScriptedCluster.withStandby(
+            seed: seed,
+            standbyNodes: standby.count,
+            spares: spares,
+            groups: groups
+        ) {
             $0.placement.repairAfterNanoseconds = 600_000_000_000
             ($0.logSegmentBytes, $0.group.retainedLogBytes, $0.tablet.memtableBytes) = (4 << 10, 16 << 10, 2 << 10)
         }
