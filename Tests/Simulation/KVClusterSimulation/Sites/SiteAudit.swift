@@ -52,7 +52,8 @@ struct SiteAudit {
             )
         }
         try SiteInvariant.invented.require(values.isEmpty, "no client has written \(values)")
-        let setting = history.controller.value(at: kept[.controller] ?? 0)?.records[SiteOperator.recordName].version
+        let index = min(kept[.controller] ?? 0, history.lastControllerIndex)
+        let setting = history.controller.value(at: index)?.records[SiteOperator.recordName].version
         try SiteInvariant.preview.require(
             state.records[SiteOperator.recordName].version >= setting ?? 0,
             "group 0 lacks version \(setting ?? 0) of a setting"

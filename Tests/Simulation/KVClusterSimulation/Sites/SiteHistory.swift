@@ -52,6 +52,8 @@ final class SiteHistory {
     private(set) var receipts: [SiteBank.Receipt: Position] = [:]
     /// When each entry was first applied, in virtual nanoseconds.
     private(set) var times: [GroupID: [LogIndex: UInt64]] = [:]
+    /// After a return from older images, the standby's later entries of group 0 are not those recorded here.
+    var lastControllerIndex = LogIndex.max
     private let bank: SiteBank
 
     init(_ bank: SiteBank) { self.bank = bank }

@@ -189,6 +189,8 @@ final class SiteRun {
         standby.end()
         placed.permitDataLoss()
         bank.isPaused = true
+        let replicas = state.standbyNodes.compactMap { cluster.host($0).node?.hostedReplica(of: .controller) }
+        standby.history.lastControllerIndex = replicas.map(\.commitIndex).max() ?? .max
         try placed.startAgain(lost, from: images)
         let (alarm, invariant): (NodeAlarm, SiteInvariant) =
             relapse == .emptyDisks ? (.foundedAgain, .foundedAgain) : (.clusterDiverged, .conflict)
