@@ -11,7 +11,8 @@ import Logging
 /// SENDABLE: touched on the home scheduler only.
 final class LeaderTrust: @unchecked Sendable {
     private enum Standing {
-        case asked(at: UInt64)
+        /// `appliedIndex` is the replica's at that time.
+        case asked(at: UInt64, appliedIndex: LogIndex)
         case trusted
     }
 
@@ -36,9 +37,11 @@ final class LeaderTrust: @unchecked Sendable {
     func trusts(_ node: NodeID, toLead group: GroupReplica) -> Bool {
         assert(core.home.isCurrentOrIdle)
         let (now, hasConflict) = (core.clock.monotonicNanoseconds, store.record.conflicts[group.id] != nil)
+        var formerIndex: LogIndex?
         switch standings[node]?[group.id] {
         case .trusted where !hasConflict: return true
-        case .asked(let at) where now < at + Self.repeatNanoseconds: return false
+        case .asked(let at, _) where now < at + Self.repeatNanoseconds: return false
+        case .asked(_, let appliedIndex): formerIndex = appliedIndex
         default: break
         }
         guard let peer = core.cluster.connected[node] else { return false }
@@ -47,8 +50,8 @@ final class LeaderTrust: @unchecked Sendable {
             if !hasConflict { standings[node, default: [:]][group.id] = .trusted }
             return !hasConflict
         }
-        standings[node, default: [:]][group.id] = .asked(at: now)
-        ask(node, about: group)
+        standings[node, default: [:]][group.id] = .asked(at: now, appliedIndex: group.appliedIndex)
+        ask(node, about: group, formerIndex: formerIndex)
         return false
     }
 
@@ -66,7 +69,8 @@ final class LeaderTrust: @unchecked Sendable {
         return leader.map { trusts($0, toLead: group) } == true
     }
 
-    private func ask(_ node: NodeID, about group: GroupReplica) {
+    /// `formerIndex` is the replica's applied index when the node was last asked.
+    private func ask(_ node: NodeID, about group: GroupReplica, formerIndex: LogIndex?) {
         let index = min(group.commitIndex, core.host.log.lastIndex(group.id))
         let question = HistoryCheck(
             group: group.id,
@@ -84,11 +88,14 @@ final class LeaderTrust: @unchecked Sendable {
             check.fingerprint = fingerprint
             self?.core.calls.call(node, .standbyHistory, check.encoded) { [weak self] reply in
                 guard let self, disconnections[node] == connection,
-                    core.groups[question.group]?.replica == question.replica,
+                    let group = core.groups[question.group], group.replica == question.replica,
                     var answer = try? HistoryCheck.Answer(decoding: reply.get())
                 else { return }
-                if answer.verdict == .truncated, core.groups[question.group]?.hasLeft(answer.termStarts) == true {
+                if answer.verdict == .truncated, group.hasLeft(answer.termStarts) {
                     answer.verdict = .otherEntry
+                } else if answer.verdict == .truncated, group.appliedIndex < index, group.appliedIndex != formerIndex {
+                    // Term starts cover only applied entries, so ask again until the replica has stopped replaying.
+                    return
                 }
                 take(answer, from: node, question)
             }
