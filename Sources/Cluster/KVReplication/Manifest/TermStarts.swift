@@ -10,7 +10,7 @@ package struct TermStarts: Equatable, Sendable {
         var index: LogIndex
         /// The logged time, in milliseconds since 1970.
         var time: UInt64
-        /// The replica's logged time before these commands.
+        /// The replica's logged time before these commands; after a replay, it may be too late.
         var previousTime: UInt64
 
         var numbers: [UInt64] { [term, index, time, previousTime] }
@@ -35,6 +35,13 @@ package struct TermStarts: Equatable, Sendable {
     /// Notes the next commands, before which the replica's logged time was `previousTime`.
     package mutating func note(_ entry: Entry, previousTime: UInt64) {
         add(Start(term: entry.term, index: entry.index, time: entry.time, previousTime: previousTime))
+    }
+
+    /// The starts at or before an index.
+    func through(_ index: LogIndex) -> TermStarts {
+        var kept = TermStarts()
+        for start in starts where start.index <= index { kept.add(start) }
+        return kept
     }
 
     /// The logged times at which the earlier terms ended, in ascending order.
@@ -80,7 +87,7 @@ extension TermStarts {
             guard otherTime > next?.previousTime ?? end.time else { return .other }
             return next == nil ? .behind : .diverged
         }
-        let isWithinTerm = end.index < otherNext.index && end.time <= min(otherNext.previousTime, otherNext.time)
+        let isWithinTerm = end.index < otherNext.index && end.time <= otherNext.previousTime
         return next == nil && isWithinTerm ? .behind : .diverged
     }
 

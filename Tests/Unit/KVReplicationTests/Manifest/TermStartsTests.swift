@@ -39,6 +39,15 @@ import Testing
         #expect(later.firstTime(notIn: later) == nil && later.firstTime(notIn: TermStarts()) == nil)
     }
 
+    @Test func `a term may end after the next has begun, because an adopted tablet brings its own time`() {
+        #expect(kinship(first, at: 250, first + [2, 9, 200, 250], at: 260) == .behind)
+    }
+
+    @Test func `a term that was cut off can begin again`() {
+        let cut = TermStarts(numbers: first + [2, 9, 200, 150]).through(8)
+        #expect(cut == TermStarts(numbers: first) && cut.lastTerm == 1)
+    }
+
     @Test func `an index tells commands of the same millisecond apart`() {
         #expect(kinship(first, at: 150, index: 9, first + [2, 9, 200, 150], at: 200) == .diverged)
     }

@@ -91,6 +91,8 @@ extension GroupReplica {
             if case .adopt(let former, let revision, let chainedHash) = order.order {
                 guard step.adopt(from: former, revision: revision, chainedHash: chainedHash) else { return false }
                 machine.advanceTime(to: entry.time)
+                // The tablet has brought the time of its former group, which may be later.
+                replayedTime = max(replayedTime, tablet(of: order.shard)?.tablet.mark.loggedTime ?? 0)
                 _ = loggedWrites.takeWaiter(at: entry.index, term: entry.term)
                 return true
             }

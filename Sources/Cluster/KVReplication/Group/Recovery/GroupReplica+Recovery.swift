@@ -128,8 +128,11 @@ extension GroupReplica {
             .init(newcomers: [replica: node], stamp: controllerIndex.map { .init(controllerIndex: $0) })
         )
         let end = end ?? lastIndex
-        store.change { state in
+        // The unapplied entries may have been cut off. Those that remain are noted again.
+        termStarts = termStarts.through(appliedIndex)
+        store.change { [termStarts] state in
             overwrite(&state, with: alone, at: end)
+            state.termStarts = termStarts
             // The lost entries may have issued key versions, so the shards' revision counters must skip ahead. They do
             // so when the first entry of the next term is applied. Only this replica applies that entry; new members
             // start from a later snapshot.
