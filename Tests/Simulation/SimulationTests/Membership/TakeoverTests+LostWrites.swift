@@ -91,6 +91,31 @@ extension TakeoverTests {
         #expect(try cluster.get(key, at: standby[0]) == "5")
     }
 
+    @Test func `lost writes are noticed although their group has since logged only elections`() throws {
+        let group = try group(on: standby[1])
+        let filler = try self.key(in: try self.group(on: standby[0]))
+        let key = try loseWrites(of: group)
+        let end = try #require(try cluster.node(standby[1]).hostedReplica(of: group)?.lastIndex)
+        for _ in 0..<12 {
+            try cluster.node(cluster.leader(of: group)).transferLeadership(of: group, to: nil) { _ in }
+            try cluster.run(for: .seconds(1))
+        }
+        for number in 0..<400 {
+            try cluster.put("\(filler)\(number % 10)", String(repeating: "x", count: 500), at: main[0])
+            try cluster.run(for: .milliseconds(20))
+        }
+        try #require(try cluster.node(cluster.leader(of: group)).hostedReplica(of: group)?.firstIndex ?? 0 > end + 1)
+        // The other group has lost an election, and must not be the one that names the conflict.
+        cluster.lose([standby[0]])
+        cluster.heal()
+        cluster.deafen(standby[1], to: .controller, for: .seconds(8))
+        try cluster.run(for: .seconds(8))
+        #expect(has(.clusterDiverged, at: standby[1]))
+        cluster.start(standby[0])
+        try cluster.run(for: .seconds(5))
+        #expect(try valueAfterTakeover(of: key) == "5")
+    }
+
     @Test func `lost writes survive although the main site has since moved their shard`() throws {
         let key = try loseWritesAndMoveTheirShard(from: group(on: standby[1]), to: group(on: standby[0]))
         cluster.lose([standby[1]])
