@@ -174,10 +174,6 @@ package final class ShardMover: @unchecked Sendable {
             pending = .gone("the standby gets no more entries of group \(group)")
         }
         guard let former = core.groups[group] else {
-            // The entry of group 0 that creates the source may be waiting for the entries after this adoption.
-            if (core.host.applyGate as? CauseGate)?.hasGivenUp == true, group >= core.controller.state.nextGroup {
-                return .gone("the standby has not reached the creation of group \(group)")
-            }
             // A standby settles a move only after this adoption, and would stand still meanwhile.
             let isDue = isSettled || core.host.standbyNodes.contains(core.settings.node)
             return isDue && isElsewhere(group) ? .gone("group \(group) has no replica on this node") : pending

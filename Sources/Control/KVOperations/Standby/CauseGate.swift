@@ -276,7 +276,10 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
 
     // MARK: Giving up
 
-    func hasGivenUp(on group: GroupID) -> Bool { excused.contains(group) }
+    func hasGivenUp(on group: GroupID) -> Bool {
+        // The entry of group 0 that creates a group may be waiting for the replica that asks.
+        excused.contains(group) || (hasGivenUp && group >= controller.state.nextGroup)
+    }
 
     /// Moves the horizon and the recovery point forward, and ends the node's doubt if it may.
     func advance() {
