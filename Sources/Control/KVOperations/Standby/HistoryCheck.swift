@@ -89,7 +89,7 @@ struct HistoryCheck: Sendable, Equatable {
         }
         if leader.termStarts.hasCommands(through: index, after: loggedTime) { return completion(.otherEntry) }
         // Elections and changes of members may have filled the indexes of the lost commands.
-        let hasNoneSince = leader.appliedIndex >= index && leader.lastLoggedTime < appliedTime
+        let hasNoneSince = leader.appliedIndex >= index && leader.appliedTime < appliedTime
         let unseen: Verdict =
             hasNoneSince || leader.termStarts.lacksCommands(at: appliedTime) ? .otherEntry : .truncated
         Fingerprint.read(at: index, of: group, core.host.log) { [fingerprint] own in
