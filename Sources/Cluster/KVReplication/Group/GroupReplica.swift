@@ -65,8 +65,8 @@ package final class GroupReplica: @unchecked Sendable {
     var durability = LogDurability()
     var retention: LogRetention
     package internal(set) var termStarts: TermStarts
-    /// The time of the last applied commands; in a replay, the tablets are ahead of it.
-    var replayedTime: UInt64
+    /// The time of the last commands that this process has applied.
+    var replayedTime: UInt64 = 0
     var pressure = StoragePressure()
     var pipeline = ApplyPipeline()
     var handover = ShardHandover()
@@ -117,7 +117,7 @@ package final class GroupReplica: @unchecked Sendable {
         self.core = core
         self.membership = membership
         self.store = store
-        (termStarts, replayedTime) = (store.state.termStarts, store.state.loggedTime)
+        termStarts = store.state.termStarts
         peerReplicaMin = store.state.peerReplicaMin
         self.openTablet = openTablet
         self.observer = observer

@@ -53,11 +53,11 @@ package struct GroupManifestState: Equatable, Sendable {
     package var truncatedIndex: LogIndex = 0
     /// The term of the entry at `truncatedIndex`.
     package var truncatedTerm: Term = 0
-    /// The group's logged time when the truncation point last moved, in milliseconds since 1970.
+    /// The group's logged time when the truncation point last moved or a tablet arrived, in milliseconds since 1970.
     ///
     /// The times in the tablets' marks may be earlier, because entries for frozen or absent shards do not advance them.
     package var loggedTime: UInt64 = 0
-    /// As far as this replica had applied them when the truncation point last moved.
+    /// As far as this replica had applied them at `loggedTime`, so that a replay can continue both.
     package var termStarts = TermStarts()
     /// The index of the last installed snapshot.
     ///

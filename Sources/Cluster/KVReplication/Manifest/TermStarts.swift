@@ -10,7 +10,7 @@ package struct TermStarts: Equatable, Sendable {
         var index: LogIndex
         /// The logged time, in milliseconds since 1970.
         var time: UInt64
-        /// The replica's logged time before these commands; after a replay, it may be too late.
+        /// The replica's logged time before these commands.
         var previousTime: UInt64
 
         var numbers: [UInt64] { [term, index, time, previousTime] }

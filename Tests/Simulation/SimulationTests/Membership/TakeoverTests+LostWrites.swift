@@ -8,6 +8,7 @@ import KVReplication
 import KVRequests
 import KVService
 import KVSimulation
+import KVStorage
 import KVTestSupport
 import Testing
 
@@ -356,19 +357,38 @@ extension TakeoverTests {
         #expect(try wide.valueAfterTakeover(of: key) == "kept")
     }
 
-    @Test func `a replay over newer tablets notes when each term ended`() throws {
-        let group = try group(on: standby[0])
-        let key = try key(in: group)
+    @Test(arguments: [false, true])
+    func `a replay over newer tablets notes when each term ended`(replaysAdoption: Bool) throws {
+        let (group, node) = (GroupID(2), main[0])
+        let (unflushed, adopted) = (try key(in: group), try key(in: GroupID(1)))
+        let shard = try #require(state.shardMap?.locate(Slot(key: Array(adopted.utf8))).shard)
+        if !replaysAdoption { try move(shard, to: group) }
+        // A snapshot for the standby, or a short log, would flush all tablets.
+        cluster.lose(standby)
+        cluster.cluster.settings[node]?.group.retainedLogBytes = 1 << 20
+        cluster.restart(node)
+        try cluster.run(for: .seconds(3))
+        let replica = try #require(try cluster.node(node).hostedReplica(of: group))
+        cluster.cluster.host(node).home?.execute { replica.flush(through: replica.appliedIndex) }
+        try cluster.run(for: .seconds(1))
+        // This write keeps all later entries in the log.
+        try cluster.put(unflushed, "first", at: node)
+        let firstKept = replica.lastIndex
+        if replaysAdoption { try move(shard, to: group) }
         try cluster.node(cluster.leader(of: group)).transferLeadership(of: group, to: nil) { _ in }
         try cluster.run(for: .seconds(1))
-        try cluster.put(key, "first", at: main[0])
-        // The flush of one tablet does not let the log drop the other tablet's entries.
-        for number in 0..<20 { try cluster.put(key + "\(number)", String(repeating: "x", count: 500), at: main[0]) }
+        try cluster.put(adopted, "later", at: node)
+        try cluster.run(for: .seconds(1))
+        let tablet = try #require(replica.tablet(of: shard)?.tablet)
+        cluster.cluster.host(node).home?.execute { tablet.flush(through: replica.appliedIndex) }
+        try cluster.run(for: .seconds(1))
+        try #require(tablet.firstUnflushedIndex == nil)
+        try #require(replica.durableTruncatedIndex <= firstKept)
+        let before = replica.termStarts.previousTimes
+        cluster.restart(node)
         try cluster.run(for: .seconds(2))
-        let before = try cluster.node(standby[0]).hostedReplica(of: group)?.termStarts
-        cluster.restart(standby[0])
-        try cluster.run(for: .seconds(2))
-        #expect(try cluster.node(standby[0]).hostedReplica(of: group)?.termStarts == before)
+        let after = try #require(try cluster.node(node).hostedReplica(of: group)).termStarts.previousTimes
+        #expect(after.starts(with: before))
     }
 
     @Test func `a successor in a later history with slow clocks does not win over lost writes`() throws {

@@ -80,9 +80,7 @@ extension GroupReplica {
             applyConfiguration(entry)
             return true
         case .commands:
-            if entry.term > termStarts.lastTerm {
-                termStarts.note(entry, previousTime: entry.index <= heldIndex ? replayedTime : machine.loggedTime)
-            }
+            if entry.term > termStarts.lastTerm { termStarts.note(entry, previousTime: timeAtAppliedIndex) }
             replayedTime = max(replayedTime, entry.time)
             let order = id == .controller ? nil : ShardOrderEntry(entry.payload)
             handover.beginEntry(orderAbout: order?.shard)
@@ -91,8 +89,6 @@ extension GroupReplica {
             if case .adopt(let former, let revision, let chainedHash) = order.order {
                 guard step.adopt(from: former, revision: revision, chainedHash: chainedHash) else { return false }
                 machine.advanceTime(to: entry.time)
-                // The tablet has brought the time of its former group, which may be later.
-                replayedTime = max(replayedTime, tablet(of: order.shard)?.tablet.mark.loggedTime ?? 0)
                 _ = loggedWrites.takeWaiter(at: entry.index, term: entry.term)
                 return true
             }

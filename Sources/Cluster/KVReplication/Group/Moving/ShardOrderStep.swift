@@ -180,7 +180,11 @@ struct ShardOrderStep {
             _ = group.host.home.schedule(afterNanoseconds: 50 * checkNanoseconds) { resume(nil) }
             return
         }
+        // The tablet brings the time of its former group. A replay cannot learn that from the tablet, which may have
+        // later writes by then.
+        let loggedTime = max(group.timeAtAppliedIndex, arrived.tablet.mark.loggedTime)
         group.store.change { state in
+            (state.loggedTime, state.termStarts) = (loggedTime, group.termStarts)
             state.tablets.removeAll { $0.shard == arrived.shard }
             state.tablets.append(arrived.name)
             state.nextNumber = max(state.nextNumber, arrived.name.number + 1)

@@ -27,7 +27,7 @@ extension GroupReplica {
             return
         }
         retention.beginTruncating()
-        let (loggedTime, termStarts) = (machine.loggedTime, termStarts)
+        let (loggedTime, termStarts) = (timeAtAppliedIndex, termStarts)
         store.change { state in
             state.truncatedIndex = index
             state.truncatedTerm = term

@@ -54,6 +54,11 @@ extension GroupReplica {
     /// The latest timestamp that the log or the state machine has recorded, in milliseconds since 1970.
     package var lastLoggedTime: UInt64 { max(core.log.lastTime, machine.loggedTime) }
 
+    /// The state machine's time as of the applied index; during a replay, the tablets' time is ahead of it.
+    var timeAtAppliedIndex: UInt64 {
+        max(store.state.loggedTime, heldIndex > appliedIndex ? replayedTime : machine.loggedTime)
+    }
+
     /// The timestamp for a new entry, in milliseconds; it may be ahead of real time.
     package var logTime: UInt64 {
         noteLoggedTime()
