@@ -96,6 +96,7 @@ extension ClusterRecovery {
         if !fenced.isEmpty { lines.append("fenced:    \(nodesText(fenced)), by an unfinished recovery") }
         let next =
             switch stage {
+            case .blocked where plan != nil: detail + ". To continue without those shards, run 'kvctl cluster recover'"
             case .blocked: detail
             case .underWay: "wait for the recovery: \(detail)"
             default: "start the lost nodes. If they are gone for good, run 'kvctl cluster recover'"
