@@ -104,8 +104,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         let track = track(group)
         if entry.index != track.examined { examine(entry, of: group.id, track) }
         while let cause = track.wait?.causes.last {
-            // If another replica has applied the entry, its causes may be in a group that is deleted by now.
-            guard isMet(cause) || progress.has(entry.index, of: group.id) || skips(cause) else { return false }
+            guard isMet(cause) || progress.hasApplied(entry.index, of: group.id) || skips(cause) else { return false }
             track.wait?.causes.removeLast()
         }
         track.wait = nil
@@ -270,7 +269,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
 
     /// The cause that keeps the group's replica from applying its next entry.
     func missingCause(of group: GroupID) -> Cause? {
-        guard let wait = tracks[group]?.wait, !progress.has(wait.index, of: group) else { return nil }
+        guard let wait = tracks[group]?.wait, !progress.hasApplied(wait.index, of: group) else { return nil }
         return wait.causes.last { !isMet($0) }
     }
 

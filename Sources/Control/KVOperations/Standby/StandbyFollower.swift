@@ -123,7 +123,9 @@ final class StandbyFollower: @unchecked Sendable {
         var isNews = tickCount % Self.idleTicks == 0 || informed != peers
         for group in learners where gate.observe(group) { (isNews, hasAdvanced) = (true, true) }
         informed = peers
-        announce(ProgressNotice(isComplete: true, replicas: learners.map(gate.news)), to: isNews ? informed : [])
+        var notice = ProgressNotice(isComplete: true, replicas: learners.map(gate.news))
+        notice.pointIndexes = store.record.point?.indexes ?? [:]
+        announce(notice, to: isNews ? informed : [])
         return learners
     }
 

@@ -59,6 +59,7 @@ extension ProgressNotice {
         for replica in replicas {
             bytes.append(fields: replica.storedIndex, replica.hasConflict, replica.prefix.released.ordered())
         }
+        bytes.append(fields: pointIndexes)
         return bytes
     }
 
@@ -98,6 +99,7 @@ extension ProgressNotice {
                 notice.replicas[position].hasConflict = try reader.readFlag()
                 notice.replicas[position].prefix.released = Set(try reader.readIDs() as [ShardID])
             }
+            notice.pointIndexes = try reader.readIndexes()
             return notice
         }
     }

@@ -20,6 +20,8 @@ struct ProgressNotice: Sendable, Equatable {
     var replicas: [Replica]
     /// The newest horizon that the sender knows.
     var horizon: UInt64 = 0
+    /// Only in a complete notice: the indexes of the sender's recovery point.
+    var pointIndexes: [GroupID: LogIndex] = [:]
 }
 
 /// The entries that the standby has durably applied, as far as this node has heard.
@@ -45,6 +47,8 @@ struct StandbyProgress {
 
     private var groups: [GroupID: [Replica]] = [:]
     private var closedRound = RoundID()
+    /// The indexes of each node's recovery point.
+    private var points: [NodeID: [GroupID: LogIndex]] = [:]
     /// The logged time through which all data groups apply their entries; a standby node has stored it.
     var horizon: UInt64 = 0
 
@@ -55,6 +59,7 @@ struct StandbyProgress {
         if notice.isComplete {
             let listed = Dictionary(notice.replicas.map { ($0.group, $0.id) }) { one, _ in one }
             keep { $0.node != node || listed[$0.news.group] == $0.news.id }
+            points[node] = notice.pointIndexes
         }
         for news in notice.replicas where roster.counts(news.id, of: news.group, on: node) {
             closedRound = max(closedRound, news.prefix.closedRound)
@@ -80,6 +85,8 @@ struct StandbyProgress {
         guard !groups.values.joined().allSatisfy(isKept) else { return }
         groups = groups.mapValues { $0.filter(isKept) }.filter { !$0.value.isEmpty }
         closedRound = groups.values.joined().map(\.news.prefix.closedRound).max() ?? RoundID()
+        // The successor of a replica may use its indexes for other entries.
+        points = [:]
     }
 
     // MARK: Causes
@@ -97,6 +104,14 @@ struct StandbyProgress {
 
     /// A removed group counts as fully applied, because group 0 has waited for all of its shards to move away.
     func has(_ index: LogIndex, of group: GroupID) -> Bool { self.index(of: group) >= index || isRemoved(group) }
+
+    /// Whether the standby has applied an entry before, so that the entry must not wait again.
+    ///
+    /// Its causes may no longer be announced, if their shard has moved on or their group is deleted. A restarted node has
+    /// forgotten its own announcements, but another node's recovery point may depend on them.
+    func hasApplied(_ index: LogIndex, of group: GroupID) -> Bool {
+        has(index, of: group) || points.values.contains { $0[group] ?? 0 >= index }
+    }
 
     func index(of group: GroupID, besides replica: ReplicaID? = nil) -> LogIndex {
         groups[group]?.reduce(0) { $1.news.id == replica ? $0 : max($0, $1.news.prefix.index) } ?? 0

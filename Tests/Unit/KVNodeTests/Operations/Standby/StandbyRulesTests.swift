@@ -178,9 +178,22 @@ struct StandbyRulesTests {
     @Test func `a notice for level 13 lacks only the newer fields`() throws {
         var new = notice(one, at: 5)
         (new.horizon, new.replicas[0].storedIndex, new.replicas[0].hasConflict) = (9, 8, true)
+        new.pointIndexes = [one: 4]
         #expect(try ProgressNotice(decoding: new.encoded) == new)
         #expect(try ProgressNotice(decoding: new.encodedForLevel13) == notice(one, at: 5))
         #expect(new.encodedForLevel13 == [0, 1, 1, 11, 5, 0, 0, 0, 0, 0])
+    }
+
+    @Test func `an entry that another node's point covers does not wait again, until a replica leaves`() {
+        var (progress, complete) = (progress(5, 5, 5), notice(two, at: 5))
+        (complete.isComplete, complete.pointIndexes) = (true, [one: 7])
+        progress.take(complete, from: five, roster)
+        #expect(progress.hasApplied(7, of: one) && !progress.hasApplied(8, of: one))
+        #expect(!progress.has(.entry(one, 7)), "its effects must still wait for it")
+        var later = roster
+        later.groups[one] = []
+        progress.follow(later)
+        #expect(!progress.hasApplied(7, of: one))
     }
 
     @Test func `a doubt ends only with a poll that began after it`() {
