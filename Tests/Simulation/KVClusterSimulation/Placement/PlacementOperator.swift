@@ -91,7 +91,11 @@ final class PlacementOperator: @unchecked Sendable {
         guard let shard = randomness.pick(state.shardMap?.shards(of: group) ?? []),
             let target = (randomness.chance(0.6) ? colocated(of: group) : nil) ?? randomness.pick(state.dataGroups)
         else { return }
-        ask { $0.place(.move(shard, to: target), isDryRun: false, completion: $1) }
+        guard placed.cluster.options.bugs.contains(.skipsColocationCheck) else {
+            return ask { $0.place(.move(shard, to: target), isDryRun: false, completion: $1) }
+        }
+        // The leader checks a move before it proposes it. That hides this bug of group 0, unless two orders race.
+        placed.propose(.movesPlanned([.init(shard, to: target)]))
     }
 
     /// Moves a group's shards to a co-located group, and tries to remove the group as early as possible.

@@ -1,6 +1,8 @@
 package import KVBase
+import KVController
 import KVLinearizability
 package import KVNode
+import KVReplication
 package import KVRequests
 import KVService
 
@@ -24,6 +26,12 @@ extension ScriptedCluster {
     func tell(_ id: NodeID, _ order: @escaping @Sendable (Node) -> Void) {
         guard let node = cluster.host(id).node else { return }
         cluster.host(id).home?.execute { order(node) }
+    }
+
+    /// Has the leader of group 0 propose a command without checking it first.
+    func propose(_ command: ControllerCommand) {
+        guard let host = cluster.leader(of: .controller) else { return }
+        tell(host.id) { _ = $0.hostedReplica(of: .controller)?.proposeControl(command.encoded) }
     }
 
     /// Sends a request to the leader of group 0, and throws if the leader refuses it.

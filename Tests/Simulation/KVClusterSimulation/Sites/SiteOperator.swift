@@ -76,9 +76,7 @@ final class SiteOperator: @unchecked Sendable {
     }
 
     func changeSetting() {
-        let command = ControllerCommand.recordSet(Self.recordName, [1], base: state.records[Self.recordName].version)
-        guard let host = placed.cluster.leader(of: .controller) else { return }
-        placed.tell(host.id) { _ = $0.hostedReplica(of: .controller)?.proposeControl(command.encoded) }
+        placed.propose(.recordSet(Self.recordName, [1], base: state.records[Self.recordName].version))
     }
 
     /// Moves a group's shards away, and tries to remove the group as early as possible.
