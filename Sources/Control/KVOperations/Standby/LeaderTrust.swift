@@ -6,7 +6,7 @@ import KVRaft
 import KVReplication
 import Logging
 
-/// Lets a standby replica follow a leader only after a `HistoryCheck`, once for each connection.
+/// Lets a standby replica follow a leader only after a `HistoryCheck`, once for each connection and change of leader.
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class LeaderTrust: @unchecked Sendable {
@@ -47,7 +47,7 @@ final class LeaderTrust: @unchecked Sendable {
         guard let peer = core.cluster.connected[node] else { return false }
         // An older release cannot answer, and an empty replica has nothing to lose.
         guard peer.featureLevel >= FeatureLevel.commonCuts, group.commitIndex > 0 else {
-            if !hasConflict { standings[node, default: [:]][group.id] = .trusted }
+            if !hasConflict { trustOnly(node, toLead: group.id) }
             return !hasConflict
         }
         standings[node, default: [:]][group.id] = .asked(at: now, appliedIndex: group.appliedIndex)
@@ -67,6 +67,12 @@ final class LeaderTrust: @unchecked Sendable {
         // The replica's own term must not filter the leaders' claims, because the main site may have lost terms.
         let leader = core.leaders.remoteLeader(of: group.id, nil) ?? core.leaders.leader(of: group.id)
         return leader.map { trusts($0, toLead: group) } == true
+    }
+
+    /// A former leader may lack its successor's entries, and be elected again by nodes that have lost them.
+    private func trustOnly(_ node: NodeID, toLead group: GroupID) {
+        for other in Array(standings.keys) { standings[other]?[group] = nil }
+        standings[node, default: [:]][group] = .trusted
     }
 
     /// `formerIndex` is the replica's applied index when the node was last asked.
@@ -109,7 +115,7 @@ final class LeaderTrust: @unchecked Sendable {
         // Only the entry itself refutes a conflict.
         case .truncated where known != nil: return
         case .sameEntry, .truncated:
-            standings[node, default: [:]][check.group] = .trusted
+            trustOnly(node, toLead: check.group)
             guard known != nil else { return }
             core.log.notice("the leader has the standby's entries again", metadata: ["group": "\(check.group)"])
             store.ledger.note(conflict: nil, of: check.group)
