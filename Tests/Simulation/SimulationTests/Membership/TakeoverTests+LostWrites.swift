@@ -91,14 +91,6 @@ extension TakeoverTests {
         #expect(try valueAfterTakeover(of: key) == "5")
     }
 
-    private func coldImages() throws -> [NodeID: SimulatedFileSystem] {
-        cluster.lose(main)
-        let images = Dictionary(uniqueKeysWithValues: main.map { ($0, cluster.disk(of: $0).copy()) })
-        for id in main { cluster.start(id) }
-        try cluster.run(for: .seconds(3))
-        return images
-    }
-
     @Test(arguments: [0, 120])
     func `lost writes are noticed after the main site's log has dropped that index`(secondsBehind: Int) throws {
         let group = try group(on: standby[1])
@@ -155,36 +147,6 @@ extension TakeoverTests {
         single.cluster.deafen(NodeID(4), to: GroupID(1), for: .seconds(10))
         try single.cluster.run(for: .seconds(15))
         #expect(try single.valueAfterTakeover(of: key) == "5")
-    }
-
-    /// Returns a key whose last lost value is 5; the standby is left cut off.
-    private func loseWrites(of group: GroupID, secondsBehind: Int = 0) throws -> String {
-        let (key, images) = (try key(in: group), try coldImages())
-        for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
-        try cluster.run(for: .seconds(3))
-        try returnUnseen(from: images, secondsBehind: secondsBehind)
-        return key
-    }
-
-    private func returnUnseen(from images: [NodeID: SimulatedFileSystem], secondsBehind: Int = 0) throws {
-        cluster.lose(main)
-        cluster.isolate(standby)
-        setMainClocksBack(seconds: secondsBehind)
-        try cluster.startAgain(main, from: images)
-        try cluster.run(for: .seconds(3))
-    }
-
-    private func loseWritesAndMoveTheirShard(from source: GroupID, to target: GroupID) throws -> String {
-        let key = try loseWrites(of: source)
-        while state.shardMap?.shards(of: source).isEmpty == false { try move(firstShardOf: source, to: target) }
-        try outrunLog(of: target, on: standby[0])
-        return key
-    }
-
-    private func valueAfterTakeover(of key: String) throws -> String? {
-        cluster.lose(main)
-        #expect(try cluster.finishRecovery(cluster.previewRecovery(at: standby[0]), at: standby).stage == .serving)
-        return try cluster.get(key, at: standby[0])
     }
 
     /// Adds entries to the log of group 0.
@@ -256,10 +218,6 @@ extension TakeoverTests {
         cluster.lose([replaced])
         try repairStandby()
         return replaced
-    }
-
-    private func setMainClocksBack(seconds: Int) {
-        for id in main { cluster.cluster.host(id).clock.wallOffsetMilliseconds -= UInt64(seconds) * 1_000 }
     }
 
     enum Succession: CaseIterable { case sameGroup, movedShard, removedGroup }
