@@ -144,14 +144,23 @@ struct Settling {
             else { continue }
             result.point = SettledStandby.Point(milliseconds: point.milliseconds, clockNode: node)
         }
-        let reasons = [
+        let reasons: [String?] = [
             result.silentNodes.first.map { "standby node \($0) does not answer" },
             result.missingGroups.first.map { "group \($0) has no standby replica with data" },
-            nodes.lazy.compactMap { answers[$0]?.doubt }.first, isFinal ? nil : unrest(answers),
+            nodes.lazy.compactMap { answers[$0]?.doubt }.first,
+            isFinal ? regression(of: result.groups, answers) : unrest(answers),
             nodes.first { groups.count > 2 && answers[$0]?.horizon == nil }.map(CommonCut.outdatedText),
         ]
         result.inconsistency = reasons.compactMap { $0 }.first
         return result
+    }
+
+    /// Names a replica that lacks entries on which other nodes may have relied; a restart alone loses none of them.
+    private func regression(of replicas: [SettledStandby.Replica], _ answers: [NodeID: CutAnswer]) -> String? {
+        let known = answers.values.flatMap { [$0.heard, $0.point?.indexes ?? [:]] }
+        return replicas.first { replica in known.contains { $0[replica.group] ?? 0 > replica.appliedIndex } }.map {
+            "node \($0.node) has lost entries of group \($0.group), as after a start from an older disk image"
+        }
     }
 
     private func unrest(_ answers: [NodeID: CutAnswer]) -> String {
