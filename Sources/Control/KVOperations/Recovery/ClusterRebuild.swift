@@ -133,7 +133,11 @@ struct ClusterRebuild {
             }
             chosen[group] = replicas.filter(\.survey.isIntact).max { rank($0) < rank($1) }
             if chosen[group] == nil, !replicas.isEmpty, damage == nil {
-                damage = Self.refusal("every surviving replica of group \(group) is damaged or stopped", state, [group])
+                var reason = "every surviving replica of group \(group) is damaged or stopped"
+                if let stopped = replicas.first(where: { $0.survey.summary.condition == .stopped }) {
+                    reason += ". First restart node \(stopped.node), which may make its replica usable, and try again"
+                }
+                damage = Self.refusal(reason, state, [group])
             }
         }
         return chosen

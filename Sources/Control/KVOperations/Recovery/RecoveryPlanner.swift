@@ -240,8 +240,9 @@ struct RecoveryPlanner {
 
     // MARK: Reports
 
+    /// Includes the running nodes that joined after the chosen log of group 0 ends.
     private func lostNodes(besides staying: [NodeID]) -> [NodeID] {
-        Set(state.nodes.keys).subtracting(staying).ordered()
+        Set(state.nodes.keys).union(survivors.nodes).subtracting(staying).ordered()
     }
 
     private func stop(_ stage: ClusterRecovery.Stage, _ detail: String) -> Verdict {
