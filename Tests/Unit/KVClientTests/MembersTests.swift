@@ -271,7 +271,10 @@ extension MembersTests {
         let verdict = ClusterVerdict(answers + [try Self.answer(3, removed), try Self.answer(4, nil)])
         #expect(verdict.isHealthy, "\(verdict.reasons)")
         #expect(verdict.notes.count == 2)
-        #expect(verdict.notes.last == "h:4 does not answer and is not a member's address; remove it from the endpoints")
+        #expect(
+            verdict.notes.last
+                == "h:4 does not answer and is not a member's address; unless its host will join, remove it from the endpoints"
+        )
     }
 
     @Test func `a hot slot is noted, but leaves the cluster healthy`() throws {
@@ -289,7 +292,11 @@ extension MembersTests {
         ]
         let verdict = ClusterVerdict(answers)
         #expect(verdict.reasons == ["node 2 is not ready", "node 2: refused"])
-        #expect(verdict.notes == ["h:3 does not answer and is not a member's address; remove it from the endpoints"])
+        #expect(
+            verdict.notes == [
+                "h:3 does not answer and is not a member's address; unless its host will join, remove it from the endpoints"
+            ]
+        )
     }
 
     @Test func `an unreachable member makes the cluster unhealthy`() throws {

@@ -32,7 +32,8 @@ public struct ClusterVerdict: Sendable, Equatable {
             case .success(let status): statuses.append(status)
             case .failure where nonMembers.contains(answer.endpoint):
                 notes.append(
-                    "\(answer.endpoint) does not answer and is not a member's address; remove it from the endpoints"
+                    "\(answer.endpoint) does not answer and is not a member's address; unless its host will join,"
+                        + " remove it from the endpoints"
                 )
             // The node is starting, and its message says what it is waiting for.
             case .failure(.httpStatus(503, let text)):
