@@ -21,6 +21,8 @@ final class ClusterWatch {
     /// When `state` last changed.
     private(set) var changedAt: UInt64 = 0
     private var inspectedAt: UInt64 = 0
+    /// The groups that were recovered before `startAnew`, with their replicas at that time.
+    private var recoveries: [GroupID: (firstNewReplica: UInt64, kept: Set<ReplicaID>)] = [:]
 
     init(_ world: SimulatedWorld, _ options: SimulationOptions, isStrict: Bool = true) {
         self.isStrict = isStrict
@@ -60,6 +62,9 @@ final class ClusterWatch {
     func startAnew(from leader: Node) {
         (invariants, replicas, state) = (Invariants(), ReplicaInvariants(cluster), leader.controllerState)
         (isStrict, isEnabled) = (false, true)
+        for (group, firstNew) in state.recoveries {
+            recoveries[group] = (firstNew, Set((state.groups[group] ?? [:]).keys))
+        }
         if let control = leader.hostedReplica(of: .controller) { replicas.start(after: control) }
     }
 
@@ -74,7 +79,15 @@ final class ClusterWatch {
         }
     }
 
+    /// Whether a recovery before `startAnew` gave a replica up; if its node returns, it replays the lost entries.
+    private func isAbandoned(_ group: GroupID, on id: NodeID) -> Bool {
+        guard let recovery = recoveries[group], let replica = cluster.host(id).node?.hostedReplica(of: group)?.replica
+        else { return false }
+        return replica.rawValue < recovery.firstNewReplica && !recovery.kept.contains(replica)
+    }
+
     private func applied(_ id: NodeID, _ group: GroupID, _ entry: AppliedEntry) {
+        guard !isAbandoned(group, on: id) else { return }
         invariants.applied(id, group, entry)
         guard entry.index > replicas.groups[group]?.index ?? 0, let node = cluster.host(id).node,
             let replica = node.hostedReplica(of: group)
