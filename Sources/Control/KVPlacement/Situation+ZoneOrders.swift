@@ -119,6 +119,14 @@ extension Situation {
             return "\(site) is far behind in \(Words.list("group", behind)): try again when 'kvctl zone list' shows"
                 + " no remaining work"
         }
-        return nil
+        // No shard has moved since a switch began, so reversing it is safe.
+        guard !state.hasVotersInStandby else { return nil }
+        guard state.moves.isEmpty, state.unsettledShards.isEmpty else {
+            return
+                "shards are moving, and \(site) may not have them yet: try again when 'kvctl shard list' shows no move"
+        }
+        return standbyShortfall.map {
+            "\(site) may lack a shard, because \($0): try again when 'kvctl status' calls the standby consistent"
+        }
     }
 }

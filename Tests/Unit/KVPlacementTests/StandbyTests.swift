@@ -206,6 +206,19 @@ extension ModelCluster {
         #expect(cluster.layouts == ["ss+a", "ss+b", "ss+c"] && cluster.status.controllers == ["4", "5"])
     }
 
+    @Test func `groups are divided only after a switch`() throws {
+        var cluster = try ModelCluster.withStandby("abc", "sss")
+        try cluster.switchSites(to: "s")
+        let count = cluster.state.dataGroups.count
+        cluster.settings.shardsPerGroup = 1
+        for _ in 0..<200 where cluster.state.hasVotersInStandby {
+            cluster.cycle()
+            #expect(!cluster.state.hasVotersInStandby || cluster.state.dataGroups.count == count)
+        }
+        cluster.settle()
+        #expect(cluster.state.dataGroups.count > count && cluster.layouts.allSatisfy { $0.hasPrefix("sss+") })
+    }
+
     @Test func `a switch is refused if the new site has room for only one copy`() throws {
         var cluster = try ModelCluster.withStandby("abc", "sss")
         func refusal() throws -> String? {

@@ -19,8 +19,9 @@ import Testing
             "Messages", "Etcd", "Assembly",
         ],
         "Sources/Control/KVOperations": [
-            "Replicas", "Storage", "Clocks", "Readiness", "Reports", "Leadership", "Membership", "Placement", "Users",
-            "Standby", "Admin", "Recovery", "Eviction", "Health", "Usage", "Sentinel", "Overview", "Assembly",
+            "Replicas", "Storage", "Clocks", "Readiness", "Reports", "Leadership", "Membership", "Standby",
+            "Placement", "Users", "Admin", "Recovery", "Eviction", "Health", "Usage", "Sentinel", "Overview",
+            "Assembly",
         ],
         "Sources/Protocols/KVHTTP": [
             "Messages", "Listener", "Connection", "Calls", "Changes", "Routes", "FastPath", "Server",

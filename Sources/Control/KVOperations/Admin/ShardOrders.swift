@@ -3,6 +3,7 @@ package import KVBase
 import KVController
 import KVEnvironment
 import KVNodeCore
+import KVPlacement
 import KVReplication
 package import KVRequests
 package import KVService
@@ -300,7 +301,10 @@ package final class ShardOrders: @unchecked Sendable {
             return moves
         }
         let command = ControllerCommand.movesPlanned(moves.map { .init($0.shard, to: $0.target) })
-        if let reason = core.controller.state.refusal(of: command) { throw ServiceError(.conflict, reason) }
+        let state = core.controller.state
+        if let reason = state.refusalOfShardMoves ?? state.refusal(of: command) {
+            throw ServiceError(.conflict, reason)
+        }
         return moves
     }
 }

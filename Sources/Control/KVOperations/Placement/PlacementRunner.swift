@@ -23,6 +23,7 @@ package final class PlacementRunner: @unchecked Sendable {
     private let core: NodeCore
     private let reports: Reports
     private let memberList: MemberList
+    private let standby: StandbyKeeper
 
     private(set) var placing = PlacementWork()
     /// Whether the driver has divided a group while running on this node.
@@ -30,10 +31,11 @@ package final class PlacementRunner: @unchecked Sendable {
     /// If so, the feature level for transactions across groups is proposed as soon as all members support it.
     private var hasDivided = false
 
-    init(_ core: NodeCore, _ reports: Reports, _ memberList: MemberList) {
+    init(_ core: NodeCore, _ reports: Reports, _ memberList: MemberList, _ standby: StandbyKeeper) {
         self.core = core
         self.reports = reports
         self.memberList = memberList
+        self.standby = standby
     }
 
     // MARK: The driver
@@ -217,7 +219,7 @@ package final class PlacementRunner: @unchecked Sendable {
                 if let reason = driver.refusalOfSwitch(in: before, by: commands) {
                     return completion(.failure(ServiceError(.conflict, reason)))
                 }
-                order(change, isDryRun: isDryRun, completion)
+                standby.askReadiness { [self] in order(change, isDryRun: isDryRun, readiness: $0, completion) }
             }
         }
     }
@@ -225,10 +227,13 @@ package final class PlacementRunner: @unchecked Sendable {
     private func order(
         _ change: ParsedPlacementChange,
         isDryRun: Bool,
+        readiness: SwitchReadiness? = nil,
         _ completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
     ) {
         withFreshReports(completion) { [self] control throws(ServiceError) in
-            let before = situation
+            var present = situation
+            present.standbyShortfall = readiness.flatMap(standby.shortfall)
+            let before = present
             let commands = try commands(for: change, in: before)
             guard !isDryRun, let last = commands.last else { return forecast(before, after: commands, completion) }
             core.log.notice("changing the placement", metadata: ["change": "\(change)"])

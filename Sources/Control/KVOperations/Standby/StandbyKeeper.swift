@@ -23,6 +23,7 @@ package final class StandbyKeeper: @unchecked Sendable {
     }
 
     private static let settlingPauseNanoseconds: UInt64 = 50_000_000
+    private static let readinessTimeoutNanoseconds: UInt64 = 1_000_000_000
 
     private let core: NodeCore
     private let store: LedgerStore
@@ -32,6 +33,8 @@ package final class StandbyKeeper: @unchecked Sendable {
     private var follower: StandbyFollower?
     private var board = StandbyBoard()
     private var isStarted = false
+    /// Group 0's moves, and an index at which it had reached that state.
+    private var moves: (arrivals: [ShardID: ControllerState.Arrival], unsettled: Set<ShardID>, index: LogIndex)?
 
     /// Closes the gate before any replica runs, if the record or the flushed state of group 0 says so.
     init(_ core: NodeCore, _ kept: KeptTablets) {
@@ -59,9 +62,11 @@ package final class StandbyKeeper: @unchecked Sendable {
 
     package func controllerChanged() {
         assert(core.home.isCurrentOrIdle)
-        if isListed || core.controller.state.isStandby(core.settings.node) {
-            adopt(StandbyRoster(core.controller.state, at: core.controller.appliedIndex))
+        let (state, index) = (core.controller.state, core.controller.appliedIndex)
+        if state.arrivals != moves?.arrivals || state.unsettledShards != moves?.unsettled {
+            moves = (state.arrivals, state.unsettledShards, index)
         }
+        if isListed || state.isStandby(core.settings.node) { adopt(StandbyRoster(state, at: index)) }
         board.expect(nodes, at: core.clock.monotonicNanoseconds)
     }
 
@@ -159,6 +164,23 @@ package final class StandbyKeeper: @unchecked Sendable {
         )
     }
 
+    // MARK: A switch of sites
+
+    /// `completion` runs on the home scheduler.
+    func askReadiness(completion: @escaping @Sendable (SwitchReadiness) -> Void) {
+        core.home.perform { [self] in
+            describeLogs(of: nodes, within: Self.readinessTimeoutNanoseconds) {
+                completion(SwitchReadiness(answers: $0))
+            }
+        }
+    }
+
+    /// Why the standby may lack one of the shards that group 0 has now; nil if it has all.
+    func shortfall(by readiness: SwitchReadiness) -> String? {
+        assert(core.home.isCurrentOrIdle)
+        return readiness.shortfall(in: Array(core.controller.state.groups.keys), settledIndex: moves?.index ?? 0)
+    }
+
     // MARK: Recovery
 
     /// Lets no standby replica apply an entry after its group's index; the other groups are not limited.
@@ -182,15 +204,24 @@ package final class StandbyKeeper: @unchecked Sendable {
     }
 
     private func ask(_ settling: Settling, _ completion: @escaping @Sendable (SettledStandby) -> Void) {
-        let question = [CutQuestion.describe.rawValue]
-        core.calls.callAll(settling.nodes, .standbyCut, question, timeoutNanoseconds: StandbyBoard.silenceNanoseconds) {
-            [self] replies in
-            var (next, answers) = (settling, [NodeID: CutAnswer]())
-            for (node, reply) in replies { answers[node] = try? CutAnswer(decoding: reply.get()) }
+        describeLogs(of: settling.nodes, within: StandbyBoard.silenceNanoseconds) { [self] answers in
+            var next = settling
             if let result = next.take(answers) { return completion(result) }
             _ = core.home.schedule(afterNanoseconds: Self.settlingPauseNanoseconds) { [self, next] in
                 ask(next, completion)
             }
+        }
+    }
+
+    private func describeLogs(
+        of nodes: [NodeID],
+        within nanoseconds: UInt64,
+        completion: @escaping @Sendable ([NodeID: CutAnswer]) -> Void
+    ) {
+        core.calls.callAll(nodes, .standbyCut, [CutQuestion.describe.rawValue], timeoutNanoseconds: nanoseconds) {
+            var answers: [NodeID: CutAnswer] = [:]
+            for (node, reply) in $0 { answers[node] = try? CutAnswer(decoding: reply.get()) }
+            completion(answers)
         }
     }
 

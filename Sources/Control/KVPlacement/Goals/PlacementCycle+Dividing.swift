@@ -50,6 +50,10 @@ extension PlacementCycle {
                     division = .awaitsAgreement
                     return block(.bytes, question)
                 }
+                if let reason = state.refusalOfShardMoves {
+                    division = .underWay
+                    return wait(.bytes, "\(PlacementStep(.divide, group.id).action): \(reason)")
+                }
                 divide(index, bound, &sizes)
             }
         }

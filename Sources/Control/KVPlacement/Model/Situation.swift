@@ -22,6 +22,8 @@ package struct Situation: Sendable {
     package var refusalOfSplitLevel: String?
     /// The newest feature level that the leader of group 0 supports.
     package var featureLevelMax = UInt32(FeatureLevel.zoneRoles)
+    /// Only before a switch of sites: why the standby may lack a shard that has moved.
+    package var standbyShortfall: String?
     /// Bugs that a test switched on.
     package var plantedBugs: PlantedBugs = []
 

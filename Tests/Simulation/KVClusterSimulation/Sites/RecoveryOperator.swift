@@ -44,6 +44,8 @@ final class RecoveryOperator {
     /// Whether no standby node has lost its disk since the standby last caught up.
     var isStandbyIntact = true
     var keepsLaterWrites = false
+    /// If the survivors were the standby until a switch began: their recovery point at that time, which still holds.
+    var pointBeforeSwitch: UInt64?
     private unowned let placed: ScriptedCluster
     private let standby: StandbyWatch
     private let fences: FenceWatch
@@ -99,6 +101,9 @@ final class RecoveryOperator {
 
     private func follow(_ report: ClusterRecovery) throws -> [NodeID]? {
         try checkTakeover(report)
+        try SiteInvariant.takesOver.require(pointBeforeSwitch == nil || report.lostSlots.isEmpty, "\(report)")
+        let isOlderImage = report.standbyInconsistency?.contains("older disk image") == true
+        try SiteInvariant.takesOver.require(!isOlderImage, "no standby node has an older disk, but \(report)")
         switch report.stage {
         case .serving:
             // A survivor that was down during the cancelling comes back with its fence.
@@ -162,7 +167,7 @@ final class RecoveryOperator {
         var promise = Promise(preview: preview, acceptedAt: placed.world.now)
         promise.keepsLaterWrites = keepsLaterWrites
         if preview.groups.contains(where: { $0.laterIndex != nil }) { counts[.cutAtOneTime] = 1 }
-        promise.point = preview.recoveryPointMs.map(standby.time)
+        promise.point = (preview.recoveryPointMs ?? pointBeforeSwitch).map(standby.time)
         for line in preview.groups {
             guard let group = UInt32(line.id).map({ GroupID($0) }) else { continue }
             let host = line.survivor.flatMap { UInt64($0) }.map { placed.cluster.host(NodeID($0)) }

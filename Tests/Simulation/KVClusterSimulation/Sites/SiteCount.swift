@@ -12,6 +12,7 @@ enum SiteCount: String, CaseIterable {
     case diskFilled = "full disks in the standby"
     case nodeReplaced = "standby nodes replaced"
     case switched = "planned switches"
+    case oldSiteLost = "old sites lost during a switch"
     case caughtUp = "standbys that caught up after faults"
     case cutChecked = "states of a consistent standby checked"
     case flawAdmitted = "missing causes that the standby admitted"

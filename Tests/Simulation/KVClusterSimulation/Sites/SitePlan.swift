@@ -28,6 +28,8 @@ struct SitePlan {
     /// Whether the standby first misses more entries than the log keeps.
     let outrunsLog: Bool
     let switchesSites: Bool
+    /// Whether a loss during the switch strikes the former main site instead of the new one.
+    let losesOldSite: Bool
     /// Whether the faults of `FaultDriver` and `SiteFaults` go on until the loss; the groups' paces always differ.
     let hasFaultsUntilLoss: Bool
     let loss: Loss
@@ -78,6 +80,7 @@ struct SitePlan {
         self.relapse = staysLost && !isCutOff && furtherNode == nil ? relapse : nil
         keepsLaterWrites = choice.chance(0.15)
         takesBackups = choice.chance(0.15)
+        losesOldSite = choice.chance(0.5) && switchesSites && !hasStorm
         if furtherNode != nil { options.spareNodes += 1 }
         self.options = options
     }

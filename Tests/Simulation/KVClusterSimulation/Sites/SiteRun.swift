@@ -26,6 +26,8 @@ final class SiteRun {
     private let admin: SiteOperator
     private var backups: SiteBackups?
     private var totals = SimulationTotals()
+    /// The last recovery point that the standby reported before the sites were switched.
+    private var pointBeforeSwitch: UInt64?
 
     private var cluster: SimulatedCluster { placed.cluster }
     private var state: ControllerState { placed.state }
@@ -92,7 +94,7 @@ final class SiteRun {
     private func addStandby(_ ids: [NodeID]) throws {
         let zones = Set(ids.compactMap { cluster.settings[$0]?.zone })
         try cluster.insist("zones \(zones) are the standby", placed.wait) { [self] in
-            state.zoneRoles.standby == zones
+            state.zoneRoles.standby.isSuperset(of: zones)
         } order: { [self] in
             cluster.leader(of: .controller)?.node?.changePlacement(.zones(.standby(zones)), isDryRun: false) { _ in }
         }
@@ -118,6 +120,7 @@ final class SiteRun {
             } order: { [self] in
                 // A switch needs a standby that has caught up, so an operator stops other changes if it is refused.
                 admin.isPaused = placed.world.now > patienceEnd
+                pointBeforeSwitch = standby.reportedPoint(on: plan.standbyNodes) ?? pointBeforeSwitch
                 admin.switchSites()
             }
             admin.isPaused = false
@@ -128,9 +131,11 @@ final class SiteRun {
             driver.begin()
             faults.strikeRepeatedly()
         }
-        try pause(upTo: 1_000)
+        // A switch takes about a second, so the loss of the old site must come early.
+        let pace = plan.losesOldSite ? 4 : 1
+        try pause(upTo: 1_000 / pace)
         if mayReplace, randomness.chance(0.2) { admin.replaceStandbyNode() }
-        try pause(upTo: 1_500)
+        try pause(upTo: 1_500 / pace)
         try last()
         placed.watch.trace("the faults end")
         admin.isPaused = true
@@ -229,6 +234,7 @@ final class SiteRun {
         admin.abandonReplacing()
         bank.pauseMaxMilliseconds = 300
         count(plan.loss == .mainSite ? .mainSiteLost : .majorityLost)
+        count(.oldSiteLost, if: plan.losesOldSite)
         count(.cutOff, if: plan.isCutOff)
         totals.sites[.groupAdded] = placed.watch.counts[.groupAdded]
         totals.sites[.groupRemoved] = placed.watch.counts[.groupRemoved]
@@ -239,6 +245,7 @@ final class SiteRun {
     }
 
     private func chooseVictims() -> [NodeID] {
+        if plan.losesOldSite { return plan.mainNodes }
         let main = Set(state.nodes.keys.filter { !state.isStandby($0) } + [plan.furtherNode].compactMap(\.self))
             .sorted()
         guard plan.loss == .majority, let group = randomness.pick(state.groups.keys.sorted()) else { return main }
@@ -260,6 +267,7 @@ final class SiteRun {
         let survivors = cluster.hosts.filter { $0.isWanted && !lost.contains($0.id) }.map(\.id)
         let recovery = RecoveryOperator(placed, standby, survivors: survivors) { [unowned self] in bringBack(lost) }
         (recovery.isStandbyIntact, recovery.keepsLaterWrites) = (!admin.hasWipedStandbyNode, plan.keepsLaterWrites)
+        if plan.losesOldSite { recovery.pointBeforeSwitch = pointBeforeSwitch }
         let members = try recovery.run(lostNodesReturn: plan.oldNodesReturn == .duringRecovery)
         placed.watch.trace("nodes \(members) serve")
         totals.sites.merge(recovery.counts, uniquingKeysWith: +)

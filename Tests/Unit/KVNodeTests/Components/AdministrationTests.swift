@@ -18,7 +18,8 @@ struct AdministrationTests {
         let reports = Reports(core, router)
         let quorum = QuorumCheck(core, ScanCursors(core, router), reports)
         let list = MemberList(core, reports)
-        administration = Administration(core, reports, quorum, list, PlacementRunner(core, reports, list))
+        let runner = PlacementRunner(core, reports, list, StandbyKeeper(core, KeptTablets(core)))
+        administration = Administration(core, reports, quorum, list, runner)
     }
 
     @Test func `the configured members are listed before the cluster has formed`() {

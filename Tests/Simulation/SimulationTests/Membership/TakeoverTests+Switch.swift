@@ -1,0 +1,68 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVNode
+import KVOperations
+import KVRequests
+import KVService
+import KVSimulation
+import Testing
+
+@testable import KVClusterSimulation
+
+// The old site may be lost at any moment of a planned switch, so the new site must have every shard from the start.
+
+extension TakeoverTests {
+    private func refusalOfSwitch() throws -> String? {
+        do { try cluster.change(.switchSites(to: [ScriptedCluster.standbyZone], acceptsFewerReplicas: true)) } catch let
+            error as ServiceError
+        { return error.message }
+        return nil
+    }
+
+    @Test func `a switch is refused until the copy of a moved shard has arrived`() throws {
+        cluster.slowTransfers(to: standby[1], .seconds(15))
+        try move(firstShardOf: try group(on: standby[0]), to: try group(on: standby[1]))
+        for _ in 0..<3 {
+            #expect(try refusalOfSwitch()?.contains("may lack a shard") == true)
+            try cluster.run(for: .seconds(2))
+        }
+        cluster.slowTransfers(to: standby[1], nil)
+        try cluster.wait("the standby is consistent", seconds: 120) { status(at: main[0])?.isConsistent == true }
+        #expect(try refusalOfSwitch() == nil)
+        try cluster.run(for: .seconds(1))
+        cluster.lose(main)
+        #expect(try cluster.previewRecovery(at: standby[0]).lostSlots.isEmpty)
+    }
+
+    @Test func `a switch is refused if the standby has not heard of a move yet`() throws {
+        for id in standby { cluster.cluster.network.groupLag[id] = [.controller: 400_000_000] }
+        try move(firstShardOf: try group(on: standby[0]), to: try group(on: standby[1]))
+        #expect(try refusalOfSwitch() != nil)
+    }
+
+    @Test func `a switch is refused while a shard moves`() throws {
+        let (source, target) = (try group(on: standby[0]), try group(on: standby[1]))
+        let shard = try #require(state.shardMap?.shards(of: source).first)
+        try cluster.order { $0.place(.move(shard, to: target), isDryRun: false, completion: $1) }
+        #expect(try refusalOfSwitch()?.contains("shards are moving") == true)
+    }
+
+    @Test func `no shard moves during a switch`() throws {
+        let (source, target) = (try group(on: standby[0]), try group(on: standby[1]))
+        #expect(try refusalOfSwitch() == nil)
+        let error = #expect(throws: ServiceError.self) { try move(firstShardOf: source, to: target) }
+        #expect(error?.message.contains("until all voters have left the standby") == true)
+    }
+
+    @Test func `a standby node from an older image of its own disk is not called consistent`() throws {
+        let (image, key) = (cluster.disk(of: standby[1]).copy(), try key(in: try group(on: standby[1])))
+        try cluster.put(key, "new", at: main[0])
+        try cluster.run(for: .seconds(4))
+        cluster.lose(main + [standby[1]])
+        try cluster.startAgain([standby[1]], from: [standby[1]: image])
+        try cluster.run(for: .seconds(4))
+        let preview = try cluster.previewRecovery(at: standby[0])
+        #expect(preview.standbyInconsistency?.contains("older disk image") == true, "\(preview)")
+    }
+}
