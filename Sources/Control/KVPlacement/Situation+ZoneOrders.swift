@@ -1,4 +1,4 @@
-import KVBase
+package import KVBase
 import KVController
 import KVRequests
 import KVService
@@ -109,24 +109,54 @@ extension Situation {
                 + " nodes, or check the network between the sites"
         }
         // Voters count too, because a switch that is reversed half way finds some in the new main site.
-        let behind = state.groups.keys.ordered().filter { group in
-            !(state.groups[group] ?? [:]).contains { id, placement in
-                !placement.isLeaving && state.nodes[placement.node].map { main.contains($0.zone) } == true
-                    && observations.groups[group]?.replica(id)?.isCaughtUp == true
-            }
-        }
+        let members = state.nodes.filter { main.contains($0.value.zone) }.keys.ordered()
+        let behind = groups(lackingReplicaOn: members)
         guard behind.isEmpty else {
             return "\(site) is far behind in \(Words.list("group", behind)): try again when 'kvctl zone list' shows"
                 + " no remaining work"
         }
         // No shard has moved since a switch began, so reversing it is safe.
-        guard !state.hasVotersInStandby else { return nil }
+        guard !isReversal(to: main) else { return nil }
+        let departing = groups(lackingReplicaOn: members.filter(isStaying))
+        guard departing.isEmpty else {
+            return "\(site) has \(Words.list("group", departing)) only on nodes that are being drained or removed: try"
+                + " again when 'kvctl placement status' shows no further step"
+        }
         guard state.moves.isEmpty, state.unsettledShards.isEmpty else {
             return
                 "shards are moving, and \(site) may not have them yet: try again when 'kvctl shard list' shows no move"
         }
         return standbyShortfall.map {
             "\(site) may lack a shard, because \($0): try again when 'kvctl status' calls the standby consistent"
+        }
+    }
+
+    /// Whether a switch to these zones returns to voters that have not left the standby yet.
+    package func isReversal(to main: Set<String>) -> Bool {
+        state.standbyNodes.contains { main.contains(zone(of: $0)) && state.hasVote($0) }
+    }
+
+    /// Why a running node must stay during a switch; the driver would drop its replicas without copying them first.
+    package func refusalOfEmptyingDuringSwitch(_ node: NodeID) -> String? {
+        guard state.hasVotersInStandby, !state.isStandby(node), observations.nodes[node] != nil else { return nil }
+        let others = state.nodes.keys.filter { $0 != node && !state.isStandby($0) && isStaying($0) }
+        let needed = groups(lackingReplicaOn: others).filter {
+            state.replica(of: $0, on: node) != nil && state.voterNodes(of: $0).contains(where: state.isStandby)
+        }
+        guard !needed.isEmpty, !others.isEmpty else { return nil }
+        return "node \(node) has the main site's only replica of \(Words.list("group", needed)): try again when the"
+            + " voters have left the standby; 'kvctl zone list' shows the progress"
+    }
+
+    private func isStaying(_ node: NodeID) -> Bool { state.nodes[node].map { !$0.isLeaving && !$0.isDraining } == true }
+
+    /// The groups of which none of these nodes has a replica that has caught up.
+    private func groups(lackingReplicaOn nodes: [NodeID]) -> [GroupID] {
+        state.groups.keys.ordered().filter { group in
+            !(state.groups[group] ?? [:]).contains { id, placement in
+                !placement.isLeaving && nodes.contains(placement.node)
+                    && observations.groups[group]?.replica(id)?.isCaughtUp == true
+            }
         }
     }
 }

@@ -206,6 +206,59 @@ extension ModelCluster {
         #expect(cluster.layouts == ["ss+a", "ss+b", "ss+c"] && cluster.status.controllers == ["4", "5"])
     }
 
+    @Test func `a switch waits until a drained standby node has passed its replicas on`() throws {
+        var cluster = try ModelCluster.withStandby("abc", "ssss")
+        let change = ParsedPlacementChange.zones(.switchSites(to: ["s"], acceptsFewerReplicas: false))
+        try cluster.order(.drain(NodeID(4)))
+        #expect(cluster.refusal(of: change).contains("being drained or removed"))
+        cluster.settle()
+        #expect(cluster.refusal(of: change).isEmpty)
+    }
+
+    @Test func `a node is not drained or removed while a switch depends on its replicas`() throws {
+        var cluster = try ModelCluster.withStandby("abc", "ssss")
+        try cluster.switchSites(to: "s")
+        #expect(cluster.refusal(of: .drain(NodeID(4))).contains("only replica"))
+        #expect(cluster.situation.refusalOfEmptying(NodeID(4), isRemoval: true)?.contains("only replica") == true)
+        cluster.settle()
+        #expect(cluster.refusal(of: .drain(NodeID(4))).isEmpty)
+    }
+
+    @Test func `only the reversal of a switch may skip the check of the standby's shards`() throws {
+        var cluster = try ModelCluster.withStandby("abcd", "sss")
+        func refusal(_ zones: Set<String>) -> String? {
+            var situation = cluster.situation
+            situation.standbyShortfall = "it is being rebuilt"
+            do { _ = try situation.commands(for: .switchSites(to: zones, acceptsFewerReplicas: false)) } catch {
+                return error.message
+            }
+            return nil
+        }
+        try cluster.order(.zones(.standby(["d"])))
+        #expect(refusal(["s"])?.contains("may lack a shard") == true)
+        try cluster.switchSites(to: "s")
+        #expect(refusal(["a", "b", "c", "d"]) == nil)
+    }
+
+    @Test func `a reversal keeps a group's data in the standby until a new replica there is complete`() throws {
+        var cluster = try ModelCluster.withStandby("abc", "sss")
+        let group = GroupID(1)
+        let holder = try #require(cluster.state.standbyReplicas(of: group).first?.placement.node)
+        try cluster.switchSites(to: "s")
+        for _ in 0..<50 where cluster.state.replica(of: group, on: holder)?.placement.isVoter != true {
+            cluster.cycle()
+        }
+        try cluster.switchSites(to: "abc")
+        let other = try #require(cluster.state.standbyNodes.first { cluster.state.replica(of: group, on: $0) == nil })
+        cluster.apply(.standbyAdded(group, on: other))
+        cluster.down = [other]
+        for _ in 0..<15 { cluster.cycle() }
+        #expect(cluster.state.replica(of: group, on: holder)?.placement.isLeaving == false)
+        cluster.down = []
+        cluster.settle()
+        #expect(cluster.layouts == ["abc+s"])
+    }
+
     @Test func `groups are divided only after a switch`() throws {
         var cluster = try ModelCluster.withStandby("abc", "sss")
         try cluster.switchSites(to: "s")

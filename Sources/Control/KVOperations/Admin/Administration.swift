@@ -302,6 +302,9 @@ package final class Administration: @unchecked Sendable {
             if new == old, let reason = quorumCheck.quorumLoss(without: old, isRemoval: false, silent: silent) {
                 return ServiceError(.conflict, "replacing node \(old) would disconnect it immediately, and \(reason)")
             }
+            if let reason = placementRunner.refusalOfEmptyingDuringSwitch(old) {
+                return ServiceError(.conflict, reason)
+            }
             return refusal(of: address, for: new, insteadOf: old) ?? memberList.refusalOfConcurrentChange(besides: old)
         }
     }

@@ -142,6 +142,8 @@ package final class PlacementRunner: @unchecked Sendable {
     /// they could.
     func refusalOfEmptying(_ node: NodeID) -> String? { situation.refusalOfEmptying(node, isRemoval: true) }
 
+    func refusalOfEmptyingDuringSwitch(_ node: NodeID) -> String? { situation.refusalOfEmptyingDuringSwitch(node) }
+
     package func placement(completion: @escaping @Sendable (Result<ClusterPlacement, ServiceError>) -> Void) {
         core.home.perform { [self] in
             if let retirement = core.lifecycle.retirement { return completion(.failure(retirement)) }
@@ -211,7 +213,9 @@ package final class PlacementRunner: @unchecked Sendable {
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
     ) {
-        guard case .zones(.switchSites) = change else { return order(change, isDryRun: isDryRun, completion) }
+        guard case .zones(.switchSites(let main, _)) = change else {
+            return order(change, isDryRun: isDryRun, completion)
+        }
         withFreshReports(completion) { [self] _ throws(ServiceError) in
             let before = situation
             let commands = try commands(for: change, in: before)
@@ -219,7 +223,10 @@ package final class PlacementRunner: @unchecked Sendable {
                 if let reason = driver.refusalOfSwitch(in: before, by: commands) {
                     return completion(.failure(ServiceError(.conflict, reason)))
                 }
-                standby.askReadiness { [self] in order(change, isDryRun: isDryRun, readiness: $0, completion) }
+                guard !commands.isEmpty, !before.isReversal(to: main) else {
+                    return order(change, isDryRun: isDryRun, completion)
+                }
+                standby.awaitReadiness { [self] in order(change, isDryRun: isDryRun, readiness: $0, completion) }
             }
         }
     }
@@ -227,12 +234,12 @@ package final class PlacementRunner: @unchecked Sendable {
     private func order(
         _ change: ParsedPlacementChange,
         isDryRun: Bool,
-        readiness: SwitchReadiness? = nil,
+        readiness: SwitchReadiness = SwitchReadiness(),
         _ completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
     ) {
         withFreshReports(completion) { [self] control throws(ServiceError) in
             var present = situation
-            present.standbyShortfall = readiness.flatMap(standby.shortfall)
+            present.standbyShortfall = standby.shortfall(by: readiness)
             let before = present
             let commands = try commands(for: change, in: before)
             guard !isDryRun, let last = commands.last else { return forecast(before, after: commands, completion) }

@@ -23,7 +23,7 @@ package final class StandbyKeeper: @unchecked Sendable {
     }
 
     private static let settlingPauseNanoseconds: UInt64 = 50_000_000
-    private static let readinessTimeoutNanoseconds: UInt64 = 1_000_000_000
+    private static let readinessPatienceNanoseconds: UInt64 = 1_200_000_000
 
     private let core: NodeCore
     private let store: LedgerStore
@@ -166,11 +166,23 @@ package final class StandbyKeeper: @unchecked Sendable {
 
     // MARK: A switch of sites
 
-    /// `completion` runs on the home scheduler.
-    func askReadiness(completion: @escaping @Sendable (SwitchReadiness) -> Void) {
+    /// Asks the standby's nodes until they have every shard, or for about a second; a doubt often ends that soon.
+    ///
+    /// Any thread may call this method; `completion` runs on the home scheduler.
+    func awaitReadiness(completion: @escaping @Sendable (SwitchReadiness) -> Void) {
         core.home.perform { [self] in
-            describeLogs(of: nodes, within: Self.readinessTimeoutNanoseconds) {
-                completion(SwitchReadiness(answers: $0))
+            askReadiness(until: core.clock.monotonicNanoseconds + Self.readinessPatienceNanoseconds, completion)
+        }
+    }
+
+    private func askReadiness(until deadline: UInt64, _ completion: @escaping @Sendable (SwitchReadiness) -> Void) {
+        describeLogs(of: nodes, within: Self.readinessPatienceNanoseconds) { [self] answers in
+            let readiness = SwitchReadiness(answers: answers)
+            guard shortfall(by: readiness) != nil, core.clock.monotonicNanoseconds < deadline else {
+                return completion(readiness)
+            }
+            _ = core.home.schedule(afterNanoseconds: Self.settlingPauseNanoseconds) { [self] in
+                askReadiness(until: deadline, completion)
             }
         }
     }

@@ -5,7 +5,7 @@ import KVBase
 /// The switch ends the waits and removes the kept tablets, so nothing protects a shard that is between two groups.
 struct SwitchReadiness: Sendable {
     /// Lacks the nodes that did not answer.
-    var answers: [NodeID: CutAnswer]
+    var answers: [NodeID: CutAnswer] = [:]
 
     /// Why a shard may exist only in the main site; nil if the standby has all of them.
     ///

@@ -47,9 +47,10 @@ extension PlacementCycle {
         }
     }
 
-    /// The voter that should become the group's standby replica; nil if the group has one, or no voter is suitable.
+    /// The voter that should become the group's standby replica; nil if one has caught up, or no voter is suitable.
     private func futureStandby(of group: Layout.Group) -> Int? {
-        guard !group.standbys.contains(where: { !hosts[$0].isLost && !hosts[$0].isEmptying }) else { return nil }
+        let staying = group.standbys.filter { !hosts[$0].isLost && !hosts[$0].isEmptying }
+        guard !staying.contains(where: { hasCaughtUp(group.id, on: $0) }) else { return nil }
         func rank(_ host: Int) -> (Double, Int) { (hosts[host].standbyLoad, host == group.leader ? 1 : 0) }
         return group.fit.filter { hosts[$0].isStandbyHolder }.min { rank($0) < rank($1) }
     }

@@ -73,7 +73,7 @@ extension PlacementCycle {
         state.replica(of: group, on: hosts[host].id)?.placement.isArriving == true
     }
 
-    private func hasCaughtUp(_ group: GroupID, on host: Int) -> Bool {
+    func hasCaughtUp(_ group: GroupID, on host: Int) -> Bool {
         state.replica(of: group, on: hosts[host].id).map { situation.hasCaughtUp($0.id, $0.placement, of: group) }
             == true
     }

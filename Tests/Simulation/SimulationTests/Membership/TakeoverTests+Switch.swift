@@ -14,9 +14,8 @@ import Testing
 
 extension TakeoverTests {
     private func refusalOfSwitch() throws -> String? {
-        do { try cluster.change(.switchSites(to: [ScriptedCluster.standbyZone], acceptsFewerReplicas: true)) } catch let
-            error as ServiceError
-        { return error.message }
+        let change = ZoneChange.switchSites(to: [ScriptedCluster.standbyZone], acceptsFewerReplicas: true)
+        do { try cluster.change(change) } catch let error as ServiceError { return error.message }
         return nil
     }
 
@@ -36,7 +35,7 @@ extension TakeoverTests {
     }
 
     @Test func `a switch is refused if the standby has not heard of a move yet`() throws {
-        for id in standby { cluster.cluster.network.groupLag[id] = [.controller: 400_000_000] }
+        for id in standby { cluster.cluster.network.groupLag[id] = [.controller: 4_000_000_000] }
         try move(firstShardOf: try group(on: standby[0]), to: try group(on: standby[1]))
         #expect(try refusalOfSwitch() != nil)
     }
@@ -53,6 +52,13 @@ extension TakeoverTests {
         #expect(try refusalOfSwitch() == nil)
         let error = #expect(throws: ServiceError.self) { try move(firstShardOf: source, to: target) }
         #expect(error?.message.contains("until all voters have left the standby") == true)
+    }
+
+    @Test func `a node is not replaced while a switch depends on its replica`() throws {
+        #expect(try refusalOfSwitch() == nil)
+        let change = MemberChange.replace(standby[0], by: NodeID(9), peerAddress: ScriptedCluster.address(NodeID(9)))
+        let error = #expect(throws: ServiceError.self) { try cluster.order { $0.change(change, completion: $1) } }
+        #expect(error?.message.contains("only replica") == true)
     }
 
     @Test func `a standby node from an older image of its own disk is not called consistent`() throws {
