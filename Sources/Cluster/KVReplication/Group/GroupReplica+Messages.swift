@@ -48,6 +48,8 @@ extension GroupReplica {
             readHealth(message)
         } catch .logLost(let last, let needed) {
             noticeLostLog(last: last, needed: needed)
+        } catch .committedElsewise where gate != nil {
+            gate?.noteOtherHistory(of: node, in: self)
         } catch .committedElsewise(let index) {
             stop(
                 "node \(node) leads the group, but its entry \(index) differs from the one committed here. Most replicas lost"

@@ -133,11 +133,8 @@ struct ClusterRebuild {
             }
             chosen[group] = replicas.filter(\.survey.isIntact).max { rank($0) < rank($1) }
             if chosen[group] == nil, !replicas.isEmpty, damage == nil {
-                var reason = "every surviving replica of group \(group) is damaged or stopped"
-                if let stopped = replicas.first(where: { $0.survey.summary.condition == .stopped }) {
-                    reason += ". First restart node \(stopped.node), which may make its replica usable, and try again"
-                }
-                damage = Self.refusal(reason, state, [group])
+                let reason = "every surviving replica of group \(group) is damaged or stopped"
+                damage = Self.refusal(reason + adviceOnStopped([group]), state, [group])
             }
         }
         return chosen
@@ -264,7 +261,7 @@ struct ClusterRebuild {
             let owners = Set(missing.map { map.owner(of: $0).group }).ordered()
             let text =
                 "no running node has a usable replica of \(listText("group", owners)), with \(listText("shard", missing))"
-            let refusal = damage ?? Self.refusal(text, state, owners)
+            let refusal = damage ?? Self.refusal(text + adviceOnStopped(owners), state, owners)
             guard mayUseRemains else { throw refusal }
             loss = (missing.map(map.ranges.slots), refusal.message)
             for shard in missing {
@@ -307,6 +304,11 @@ struct ClusterRebuild {
         if group == new { refound(group, on: node) }
         layout.owners[shard] = RecoveredLayout.Owner(group, epoch: epoch.next, heldEpoch: nil)
         layout.remains[shard] = remains
+    }
+
+    private func adviceOnStopped(_ groups: [GroupID]) -> String {
+        let stopped = groups.flatMap(members.replicas(of:)).first { $0.survey.summary.condition == .stopped }
+        return stopped.map { ". First restart node \($0.node), which may make its replica usable, and try again" } ?? ""
     }
 
     private static func refusal(_ reason: String, _ state: ControllerState, _ groups: [GroupID]) -> ServiceError {

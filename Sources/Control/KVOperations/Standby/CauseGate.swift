@@ -159,6 +159,8 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         return trust.trusts(node, toLead: group) && !isFrozen
     }
 
+    func noteOtherHistory(of node: NodeID, in group: GroupReplica) { trust.noteOtherHistory(of: node, in: group) }
+
     /// Whether the main site has lost committed entries, so that no group may follow it.
     var isFrozen: Bool { hasHeardOfConflict || !store.record.conflicts.isEmpty }
 

@@ -9,7 +9,7 @@ import KVReplication
 /// Raft compares only indexes and terms. A main site that returns from older disk images uses both again.
 struct HistoryCheck: Sendable, Equatable {
     enum Verdict: UInt8, Sendable {
-        /// The node does not lead the group, or a recovery has given up the replica's entries.
+        /// The node does not lead the group, has yet to write the entry, or a recovery has given up the replica's entries.
         case notLeader = 0
         case sameEntry = 1
         /// The log reaches the entry, but no longer holds it.
@@ -84,6 +84,8 @@ struct HistoryCheck: Sendable, Equatable {
         _ completion: @escaping @Sendable (Verdict) -> Void
     ) {
         guard leader.lastIndex >= index else { return completion(.shorterLog) }
+        // A new leader's first entry may have that index, and would look truncated until the log has it.
+        guard core.host.log.lastIndex(group) >= index else { return completion(.notLeader) }
         if entryTerm > 0, let own = core.host.log.term(group, at: index), own != entryTerm {
             return completion(.otherEntry)
         }

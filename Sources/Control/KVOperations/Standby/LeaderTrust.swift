@@ -22,6 +22,8 @@ final class LeaderTrust: @unchecked Sendable {
     private let core: NodeCore
     private let store: LedgerStore
     private var standings: [NodeID: [GroupID: Standing]] = [:]
+    /// The groups in which Raft has found an entry of another history, until a leader has been asked again.
+    private var contradicted: Set<GroupID> = []
     /// How often each node has disconnected; an answer counts only for the connection on which it was asked.
     private var disconnections: [NodeID: Int] = [:]
 
@@ -69,6 +71,18 @@ final class LeaderTrust: @unchecked Sendable {
         return leader.map { trusts($0, toLead: group) } == true
     }
 
+    /// Ends the trust in a leader whose entry differs from a committed one, although the check did not show that.
+    func noteOtherHistory(of node: NodeID, in group: GroupReplica) {
+        assert(core.home.isCurrentOrIdle)
+        standings[node]?[group.id] = nil
+        guard core.cluster.connected[node]?.featureLevel ?? .max >= FeatureLevel.commonCuts else {
+            let answer = HistoryCheck.Answer(verdict: .otherEntry, forkTime: core.host.clock.wallMilliseconds)
+            return take(answer, from: node, group.id, at: group.commitIndex)
+        }
+        // The leader's next answer has the fork time.
+        contradicted.insert(group.id)
+    }
+
     /// A former leader may lack its successor's entries, and be elected again by nodes that have lost them.
     private func trustOnly(_ node: NodeID, toLead group: GroupID) {
         for other in Array(standings.keys) { standings[other]?[group] = nil }
@@ -97,37 +111,40 @@ final class LeaderTrust: @unchecked Sendable {
                     let group = core.groups[question.group], group.replica == question.replica,
                     var answer = try? HistoryCheck.Answer(decoding: reply.get())
                 else { return }
-                if answer.verdict == .truncated, group.hasLeft(answer.termStarts) {
+                if answer.verdict == .truncated, contradicted.contains(group.id) || group.hasLeft(answer.termStarts) {
                     answer.verdict = .otherEntry
                 } else if answer.verdict == .truncated, group.appliedIndex < index, group.appliedIndex != formerIndex {
                     // Term starts cover only applied entries, so ask again until the replica has stopped replaying.
                     return
                 }
-                take(answer, from: node, question)
+                take(answer, from: node, group.id, at: index)
             }
         }
     }
 
-    private func take(_ answer: HistoryCheck.Answer, from node: NodeID, _ check: HistoryCheck) {
-        let (known, verdict) = (store.record.conflicts[check.group], answer.verdict)
+    private func take(_ answer: HistoryCheck.Answer, from node: NodeID, _ group: GroupID, at index: LogIndex) {
+        let (known, verdict) = (store.record.conflicts[group], answer.verdict)
+        if verdict != .notLeader { contradicted.remove(group) }
         switch verdict {
         case .notLeader: return
         // Only the entry itself refutes a conflict.
         case .truncated where known != nil: return
         case .sameEntry, .truncated:
-            trustOnly(node, toLead: check.group)
+            // The replica may have followed another leader since the question.
+            guard case .asked = standings[node]?[group] else { return }
+            trustOnly(node, toLead: group)
             guard known != nil else { return }
-            core.log.notice("the leader has the standby's entries again", metadata: ["group": "\(check.group)"])
-            store.ledger.note(conflict: nil, of: check.group)
+            core.log.notice("the leader has the standby's entries again", metadata: ["group": "\(group)"])
+            store.ledger.note(conflict: nil, of: group)
         case .shorterLog, .otherEntry:
             guard known == nil else { return }
             let text =
-                "node \(node) leads group \(check.group), but \(verdict == .shorterLog ? "lacks" : "has another")"
-                + " entry \(check.index), which is committed on standby node \(core.settings.node)"
+                "node \(node) leads group \(group), but \(verdict == .shorterLog ? "lacks" : "has another")"
+                + " entry \(index), which is committed on standby node \(core.settings.node)"
             core.log.critical("the standby has stopped following the main site", metadata: ["reason": "\(text)"])
-            let departure = core.groups[check.group].flatMap { answer.termStarts.firstTime(notIn: $0.termStarts) }
+            let departure = core.groups[group].flatMap { answer.termStarts.firstTime(notIn: $0.termStarts) }
             let forkTime = min(answer.forkTime, departure ?? .max)
-            store.ledger.note(conflict: .init(text: text, forkTime: forkTime), of: check.group)
+            store.ledger.note(conflict: .init(text: text, forkTime: forkTime), of: group)
         }
         store.save {}
     }

@@ -70,27 +70,6 @@ extension TakeoverTests {
         try cluster.verify(keys: 40)
     }
 
-    @Test func `a former leader that has stayed connected is checked again`() throws {
-        let group = try group(on: standby[1])
-        let (key, images) = (try key(in: group), try coldImages())
-        let (reverted, former) = ([main[0], main[1]], main[2])
-        for leader in [former, main[0]] {
-            try cluster.lead(group, at: leader)
-            try cluster.put(key, "shared", at: leader)
-            try cluster.run(for: .seconds(1))
-        }
-        cluster.deafen(former, to: group, for: .seconds(600))
-        for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
-        try cluster.run(for: .seconds(3))
-        cluster.lose(reverted)
-        cluster.deafen(former, to: group, for: .zero)
-        try cluster.startAgain(reverted, from: images)
-        try cluster.run(for: .seconds(3))
-        try #require(try cluster.leader(of: group) == former)
-        try cluster.wait("the conflict is named") { has(.clusterDiverged, at: standby[1]) }
-        #expect(try valueAfterTakeover(of: key) == "5")
-    }
-
     @Test(arguments: [0, 120])
     func `lost writes are noticed after the main site's log has dropped that index`(secondsBehind: Int) throws {
         let group = try group(on: standby[1])

@@ -15,6 +15,8 @@ package protocol ApplyGate: AnyObject {
     func hasGivenUp(on group: GroupID) -> Bool
     /// Whether the replica may take a message; if not, the message is dropped.
     func admits(_ message: Message, from node: NodeID, to group: GroupReplica) -> Bool
+    /// Reports that a leader has sent an entry which differs from a committed one; the replica has not taken it.
+    func noteOtherHistory(of node: NodeID, in group: GroupReplica)
     /// Whether the replica may delete a tablet that it has frozen; a replica that is refused asks again.
     func mayRelease(_ tablet: HostedTablet, of group: GroupReplica) -> Bool
     /// Whether a replica that has left its group may be deleted; if not, the caller asks again later.

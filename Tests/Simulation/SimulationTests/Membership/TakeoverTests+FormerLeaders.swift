@@ -1,0 +1,54 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVNode
+import KVReplication
+import KVSimulation
+import Testing
+
+@testable import KVClusterSimulation
+
+// Two voters return from older images, and elect the third, which has led before and has kept running.
+
+extension TakeoverTests {
+    @Test func `a former leader that has stayed connected is checked again`() throws {
+        let group = try group(on: standby[1])
+        let (key, images) = (try key(in: group), try coldImages())
+        let (reverted, former) = ([main[0], main[1]], main[2])
+        for leader in [former, main[0]] {
+            try cluster.lead(group, at: leader)
+            try cluster.put(key, "shared", at: leader)
+            try cluster.run(for: .seconds(1))
+        }
+        cluster.deafen(former, to: group, for: .seconds(600))
+        for number in 1...5 { try cluster.put(key, "\(number)", at: main[0]) }
+        try cluster.run(for: .seconds(3))
+        cluster.lose(reverted)
+        cluster.deafen(former, to: group, for: .zero)
+        try cluster.startAgain(reverted, from: images)
+        try cluster.run(for: .seconds(3))
+        try #require(try cluster.leader(of: group) == former)
+        try cluster.wait("the conflict is named") { has(.clusterDiverged, at: standby[1]) }
+        #expect(try valueAfterTakeover(of: key) == "5")
+    }
+
+    @Test func `a leader's unwritten first entry does not pass for the standby's entry`() throws {
+        let group = try group(on: standby[1])
+        let (key, images) = (try key(in: group), try coldImages())
+        let (reverted, former) = ([main[0], main[1]], main[2])
+        try cluster.lead(group, at: former)
+        try cluster.put(key, "shared", at: former)
+        try cluster.run(for: .seconds(1))
+        // The only lost entry is the successor's first, which has no command.
+        cluster.isolate([former])
+        try cluster.run(for: .seconds(5))
+        cluster.lose(reverted)
+        cluster.heal()
+        cluster.cluster.host(former).logNanosecondsMax = 60_000_000
+        try cluster.startAgain(reverted, from: images)
+        try cluster.wait("the conflict is named") { has(.clusterDiverged, at: standby[1]) }
+        try cluster.run(for: .seconds(3))
+        #expect(try cluster.node(standby[1]).stops.isEmpty)
+        #expect(try valueAfterTakeover(of: key) == "shared")
+    }
+}
