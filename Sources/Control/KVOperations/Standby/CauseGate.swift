@@ -95,7 +95,10 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     }
 
     /// Forgets a replica that has been deleted, or has begun to vote.
-    func forget(_ group: GroupID) { tracks[group] = nil }
+    func forget(_ group: GroupID) {
+        tracks[group] = nil
+        trust.forget(group)
+    }
 
     // MARK: Applying
 
@@ -294,6 +297,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
 
     /// Takes commit indexes that were confirmed by a poll that began at `askedAt`.
     func note(_ indexes: [GroupID: LogIndex], askedAt: UInt64) {
+        trust.note(indexes, askedAt: askedAt)
         for (group, track) in tracks {
             guard let wait = track.wait, wait.since < askedAt, let cause = missingCause(of: group),
                 let source = progress.source(of: cause, store.record.roster)

@@ -24,6 +24,8 @@ final class LeaderTrust: @unchecked Sendable {
     private var standings: [NodeID: [GroupID: Standing]] = [:]
     /// The groups in which Raft has found an entry of another history, until a leader has been asked again.
     private var contradicted: Set<GroupID> = []
+    /// The leaders of an older release that wait for a poll, with the replica's commit index when the wait began.
+    private var unpolled: [GroupID: (node: NodeID, since: UInt64, index: LogIndex)] = [:]
     /// How often each node has disconnected; an answer counts only for the connection on which it was asked.
     private var disconnections: [NodeID: Int] = [:]
 
@@ -32,6 +34,7 @@ final class LeaderTrust: @unchecked Sendable {
     func peerDisconnected(_ node: NodeID) {
         assert(core.home.isCurrentOrIdle)
         standings[node] = nil
+        unpolled = unpolled.filter { $0.value.node != node }
         disconnections[node, default: 0] += 1
     }
 
@@ -47,10 +50,14 @@ final class LeaderTrust: @unchecked Sendable {
         default: break
         }
         guard let peer = core.cluster.connected[node] else { return false }
-        // An older release cannot answer, and an empty replica has nothing to lose.
-        guard peer.featureLevel >= FeatureLevel.commonCuts, group.commitIndex > 0 else {
+        // An empty replica has nothing to lose.
+        guard group.commitIndex > 0 else {
             if !hasConflict { trustOnly(node, toLead: group.id) }
             return !hasConflict
+        }
+        guard peer.featureLevel >= FeatureLevel.commonCuts else {
+            if !hasConflict, unpolled[group.id]?.node != node { unpolled[group.id] = (node, now, group.commitIndex) }
+            return false
         }
         standings[node, default: [:]][group.id] = .asked(at: now, appliedIndex: group.appliedIndex)
         ask(node, about: group, formerIndex: formerIndex)
@@ -68,16 +75,54 @@ final class LeaderTrust: @unchecked Sendable {
         }
         // The replica's own term must not filter the leaders' claims, because the main site may have lost terms.
         let leader = core.leaders.remoteLeader(of: group.id, nil) ?? core.leaders.leader(of: group.id)
+        // A poll does not tell whether a recovery has given the replica up, so an older release is believed here.
+        if let leader, isOlderRelease(leader) { return store.record.conflicts[group.id] == nil }
         return leader.map { trusts($0, toLead: group) } == true
+    }
+
+    private func isOlderRelease(_ node: NodeID) -> Bool {
+        core.cluster.connected[node]?.featureLevel ?? .max < FeatureLevel.commonCuts
+    }
+
+    /// Whether a leader waits for a poll.
+    var needsPoll: Bool { !unpolled.isEmpty }
+
+    /// Judges the leaders that cannot answer a `HistoryCheck`, by the commit indexes that a poll has confirmed.
+    func note(_ indexes: [GroupID: LogIndex], askedAt: UInt64) {
+        assert(core.home.isCurrentOrIdle)
+        for (group, wait) in unpolled.ordered(by: { $0.key < $1.key }) where wait.since < askedAt {
+            guard let index = indexes[group] else { continue }
+            if index < wait.index {
+                takeFromOlderRelease(.shorterLog, from: wait.node, group, at: wait.index)
+            } else {
+                trustOnly(wait.node, toLead: group)
+            }
+        }
+    }
+
+    /// Forgets a replica that has been deleted, or has begun to vote.
+    func forget(_ group: GroupID) {
+        unpolled[group] = nil
+        contradicted.remove(group)
+    }
+
+    /// Such a leader names no fork time.
+    private func takeFromOlderRelease(
+        _ verdict: HistoryCheck.Verdict,
+        from node: NodeID,
+        _ group: GroupID,
+        at index: LogIndex
+    ) {
+        unpolled[group] = nil
+        take(.init(verdict: verdict, forkTime: core.host.clock.wallMilliseconds), from: node, group, at: index)
     }
 
     /// Ends the trust in a leader whose entry differs from a committed one, although the check did not show that.
     func noteOtherHistory(of node: NodeID, in group: GroupReplica) {
         assert(core.home.isCurrentOrIdle)
         standings[node]?[group.id] = nil
-        guard core.cluster.connected[node]?.featureLevel ?? .max >= FeatureLevel.commonCuts else {
-            let answer = HistoryCheck.Answer(verdict: .otherEntry, forkTime: core.host.clock.wallMilliseconds)
-            return take(answer, from: node, group.id, at: group.commitIndex)
+        if isOlderRelease(node) {
+            return takeFromOlderRelease(.otherEntry, from: node, group.id, at: group.commitIndex)
         }
         // The leader's next answer has the fork time.
         contradicted.insert(group.id)
@@ -87,6 +132,7 @@ final class LeaderTrust: @unchecked Sendable {
     private func trustOnly(_ node: NodeID, toLead group: GroupID) {
         for other in Array(standings.keys) { standings[other]?[group] = nil }
         standings[node, default: [:]][group] = .trusted
+        unpolled[group] = nil
     }
 
     /// `formerIndex` is the replica's applied index when the node was last asked.

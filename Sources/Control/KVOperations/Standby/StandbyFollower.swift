@@ -169,7 +169,8 @@ final class StandbyFollower: @unchecked Sendable {
         )
         store.saveIfDue()
         let report = report
-        if hasAdvanced || gate.awaitsHorizon || gate.hasGivenUp || tickCount % Self.idleTicks == 0
+        if hasAdvanced || gate.awaitsHorizon || gate.hasGivenUp || gate.trust.needsPoll
+            || tickCount % Self.idleTicks == 0
             || report.inconsistency != polledInconsistency
         {
             poll(with: report)

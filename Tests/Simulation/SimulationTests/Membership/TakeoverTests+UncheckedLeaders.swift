@@ -8,7 +8,7 @@ import Testing
 
 @testable import KVClusterSimulation
 
-// Two voters return from older images, and elect the third, which has led before and has kept running.
+// After a return from older images, these leaders are hard to check: one that has kept running, and an older release.
 
 extension TakeoverTests {
     @Test func `a former leader that has stayed connected is checked again`() throws {
@@ -32,6 +32,15 @@ extension TakeoverTests {
         #expect(try valueAfterTakeover(of: key) == "5")
     }
 
+    @Test func `leaders of an older release are followed, until they lack committed entries`() throws {
+        let test = try TakeoverTests(standby: standby, isMainOlder: true)
+        let key = try test.loseWrites(of: try test.group(on: standby[1]))
+        #expect(!standby.contains { test.has(.clusterDiverged, at: $0) })
+        test.cluster.heal()
+        try test.cluster.wait("the conflict is named") { test.has(.clusterDiverged, at: standby[1]) }
+        #expect(try test.valueAfterTakeover(of: key) == "5")
+    }
+
     @Test func `a leader's unwritten first entry does not pass for the standby's entry`() throws {
         let group = try group(on: standby[1])
         let (key, images) = (try key(in: group), try coldImages())
@@ -39,7 +48,11 @@ extension TakeoverTests {
         try cluster.lead(group, at: former)
         try cluster.put(key, "shared", at: former)
         try cluster.run(for: .seconds(1))
-        // The only lost entry is the successor's first, which has no command.
+        // The former leader learns the next term, but not its first entry, which has no command.
+        let replica = try #require(try cluster.node(former).hostedReplica(of: group))
+        let term = replica.term
+        try cluster.node(former).transferLeadership(of: group, to: main[0]) { _ in }
+        try cluster.wait("an election begins") { replica.term > term }
         cluster.isolate([former])
         try cluster.run(for: .seconds(5))
         cluster.lose(reverted)
