@@ -115,13 +115,13 @@ extension Situation {
             return "\(site) is far behind in \(Words.list("group", behind)): try again when 'kvctl zone list' shows"
                 + " no remaining work"
         }
-        // No shard has moved since a switch began, so reversing it is safe.
-        guard !isReversal(to: main) else { return nil }
         let departing = groups(lackingReplicaOn: members.filter(isStaying))
         guard departing.isEmpty else {
             return "\(site) has \(Words.list("group", departing)) only on nodes that are being drained or removed: try"
                 + " again when 'kvctl placement status' shows no further step"
         }
+        // No shard has moved since a switch began, so its reversal finds all of them.
+        guard !isReversal(to: main) else { return nil }
         guard state.moves.isEmpty, state.unsettledShards.isEmpty else {
             return
                 "shards are moving, and \(site) may not have them yet: try again when 'kvctl shard list' shows no move"

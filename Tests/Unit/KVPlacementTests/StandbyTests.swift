@@ -215,6 +215,23 @@ extension ModelCluster {
         #expect(cluster.refusal(of: change).isEmpty)
     }
 
+    @Test func `a reversal is refused if the old site has a group only on a drained node`() throws {
+        var cluster = try ModelCluster.withStandby("abcd", "sss")
+        try cluster.switchSites(to: "s")
+        var moved: GroupID? {
+            cluster.state.dataGroups.first { group in
+                cluster.state.nodes(of: group).count(where: cluster.state.isStandby) == 1
+                    && !cluster.state.standbyReplicas(of: group).isEmpty
+            }
+        }
+        for _ in 0..<200 where moved == nil { cluster.cycle() }
+        try #require(cluster.state.hasVotersInStandby)
+        let holder = try #require(moved.flatMap { cluster.state.standbyReplicas(of: $0).first }?.placement.node)
+        cluster.apply(.drainSet(holder, true))
+        let change = ZoneChange.switchSites(to: ["a", "b", "c", "d"], acceptsFewerReplicas: false)
+        #expect(cluster.refusal(of: .zones(change)).contains("being drained or removed"))
+    }
+
     @Test func `a node is not drained or removed while a switch depends on its replicas`() throws {
         var cluster = try ModelCluster.withStandby("abc", "ssss")
         try cluster.switchSites(to: "s")

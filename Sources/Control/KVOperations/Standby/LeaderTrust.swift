@@ -148,7 +148,7 @@ final class LeaderTrust: @unchecked Sendable {
             appliedTime: group.appliedTime,
             pointTime: store.record.point?.milliseconds ?? 0
         )
-        let connection = disconnections[node]
+        let (connection, isSynced) = (disconnections[node], index <= group.syncedCommitIndex)
         HistoryCheck.Fingerprint.read(at: index, of: group.id, core.host.log) { [weak self] fingerprint in
             var check = question
             check.fingerprint = fingerprint
@@ -163,6 +163,8 @@ final class LeaderTrust: @unchecked Sendable {
                     // Term starts cover only applied entries, so ask again until the replica has stopped replaying.
                     return
                 }
+                // The durable entry may be a former leader's, which the committed one is about to overwrite.
+                guard isSynced || answer.verdict != .otherEntry else { return }
                 take(answer, from: node, group.id, at: index)
             }
         }

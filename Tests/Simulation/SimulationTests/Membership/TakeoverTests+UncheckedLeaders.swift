@@ -3,6 +3,7 @@ import KVBase
 import KVController
 import KVNode
 import KVReplication
+import KVRequests
 import KVSimulation
 import Testing
 
@@ -39,6 +40,24 @@ extension TakeoverTests {
         test.cluster.heal()
         try test.cluster.wait("the conflict is named") { test.has(.clusterDiverged, at: standby[1]) }
         #expect(try test.valueAfterTakeover(of: key) == "5")
+    }
+
+    @Test func `an entry that a slow standby disk has yet to overwrite is no conflict`() throws {
+        let group = try group(on: standby[1])
+        let (key, first) = (try key(in: group), try cluster.leader(of: group))
+        let others = main.filter { $0 != first }
+        // Only the standby gets the first leader's last entry.
+        for id in others { cluster.deafen(id, to: group, for: .seconds(600)) }
+        #expect(throws: ServiceError.self) { try cluster.put(key, "uncommitted", at: first) }
+        cluster.lose([first])
+        for id in others { cluster.deafen(id, to: group, for: .zero) }
+        cluster.cluster.host(standby[1]).logNanosecondsMax = 20_000_000_000
+        try cluster.run(for: .seconds(2))
+        for leader in others + others {
+            try cluster.lead(group, at: leader)
+            try cluster.run(for: .seconds(1))
+            #expect(!has(.clusterDiverged, at: standby[1]))
+        }
     }
 
     @Test func `a leader's unwritten first entry does not pass for the standby's entry`() throws {
