@@ -71,7 +71,7 @@ extension TakeoverTests {
         let replica = try #require(try cluster.node(former).hostedReplica(of: group))
         let term = replica.term
         try cluster.node(former).transferLeadership(of: group, to: main[0]) { _ in }
-        try cluster.wait("an election begins") { replica.term > term }
+        try cluster.run(for: .seconds(1), inStepsOf: .microseconds(5)) { replica.term > term }
         cluster.isolate([former])
         try cluster.run(for: .seconds(5))
         cluster.lose(reverted)
