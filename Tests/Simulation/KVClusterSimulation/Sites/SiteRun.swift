@@ -115,7 +115,11 @@ final class SiteRun {
         if switches {
             standby.allowsVotes = true
             let patienceEnd = placed.world.now + 3_000_000_000
-            try cluster.insist("the sites switch", placed.wait) { [self] in
+            // The switch is refused until the standby has caught up, so it gets as much time as that.
+            let wait: ApplicationWorkload.Wait = { [self] goal, _, isDone in
+                try placed.wait(goal, seconds: StandbyWatch.catchUpSecondsMax, until: isDone)
+            }
+            try cluster.insist("the sites switch", wait) { [self] in
                 state.isStandby(plan.mainNodes[0])
             } order: { [self] in
                 // A switch needs a standby that has caught up, so an operator stops other changes if it is refused.

@@ -13,6 +13,7 @@ final class StandbyWatch {
         let replica: ReplicaID
     }
 
+    static let catchUpSecondsMax: UInt64 = 60
     private static let intervalNanoseconds: UInt64 = 10_000_000
 
     let history: SiteHistory
@@ -72,7 +73,7 @@ final class StandbyWatch {
     /// Waits until the standby is consistent, and has every write that has been acknowledged by now.
     func awaitCatchingUp() throws {
         let start = placed.world.now
-        let isDone = try placed.run(for: .seconds(60), inStepsOf: .milliseconds(50)) {
+        let isDone = try placed.run(for: .seconds(Self.catchUpSecondsMax), inStepsOf: .milliseconds(50)) {
             consistentNodes?.allSatisfy { point(of: $0) ?? 0 >= start } == true
         }
         let claims = placed.state.standbyNodes.map { "node \($0): \(keeper(of: $0)?.status as Any)\n" }
