@@ -23,6 +23,7 @@ PROGRAM = [str(ROOT / ".build/debug/kvPackageTests.xctest"), "--testing-library"
 # Below the ports that Linux gives to outgoing connections.
 PORTS = range(20_000, 32_000)
 POLL_SECONDS = 0.05
+CRASH_CAUSE = re.compile(r"Fatal error|Precondition failed|Assertion failed|Program crashed")
 # Every process of this run inherits the mark, even a node that has a session of its own.
 MARK = {"TEST_RUN_OF_KV": str(uuid.uuid4())}
 # The scripts that tests call would otherwise prefer a release build, which may be older.
@@ -96,10 +97,13 @@ class Running:
         failures = dict(results.issues)
         missing = set(self.part.tests) - results.seconds.keys() - results.skipped.keys()
         if missing or (self.process.returncode != 0 and not failures):
+            lines = self.log.read_text(errors="replace").splitlines()
             failures[self.part.name] = [
                 f"The process ended with code {self.process.returncode}, and {len(missing)} tests have no result.",
+                # The backtrace that follows the cause of a crash has hundreds of lines.
+                *[line for line in lines if CRASH_CAUSE.search(line)][-3:],
                 *(f"running: {name}" for name in results.unfinished[:20]),
-                *self.log.read_text(errors="replace").splitlines()[-40:]]
+                *lines[-40:]]
         return Outcome(self.part, results, time.monotonic() - self.started, self.log, failures)
 
 

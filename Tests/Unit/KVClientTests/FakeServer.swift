@@ -77,12 +77,19 @@ private final class ScriptHandler: ChannelInboundHandler {
         self.log = log
     }
 
+    /// Shortens long binary words, which would block the event loop that other tests share.
+    ///
+    /// Swift Testing records a backtrace for each invalid byte that is decoded.
+    private static func text(of word: [UInt8]) -> String {
+        String(validating: word, as: UTF8.self) ?? String(decoding: word.prefix(1_024), as: UTF8.self)
+    }
+
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var buffer = unwrapInboundIn(data)
         unread.writeBuffer(&buffer)
         while let request = try? decoder.next(&unread) {
             guard case .array(let words) = request else { continue }
-            let texts = words.map { String(decoding: $0.bytes ?? [], as: UTF8.self) }
+            let texts = words.map { Self.text(of: $0.bytes ?? []) }
             guard texts != ["PING"] else {
                 if !hangs { context.writeAndFlush(NIOAny(ByteBuffer(string: "+PONG\r\n")), promise: nil) }
                 continue

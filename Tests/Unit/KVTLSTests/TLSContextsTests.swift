@@ -109,14 +109,16 @@ struct TLSContextsTests {
     ) async throws -> String {
         let loop = group.next()
         let promise = loop.makePromise(of: String.self)
-        _ = try await ClientBootstrap(group: loop)
+        ClientBootstrap(group: loop)
+            .connectTimeout(.minutes(5))
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try secure(channel)
                     try channel.pipeline.syncOperations.addHandler(Caller(promise))
                 }
             }
-            .connect(host: server.localAddress?.ipAddress ?? "", port: server.localAddress?.port ?? 0).get()
+            .connect(host: server.localAddress?.ipAddress ?? "", port: server.localAddress?.port ?? 0)
+            .cascadeFailure(to: promise)
         return try await promise.futureResult.get()
     }
 
