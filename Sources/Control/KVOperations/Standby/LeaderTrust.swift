@@ -24,8 +24,7 @@ final class LeaderTrust: @unchecked Sendable {
     private var standings: [NodeID: [GroupID: Standing]] = [:]
     /// The groups in which Raft has found an entry of another history, until a leader has been asked again.
     private var contradicted: Set<GroupID> = []
-    /// The leaders of an older release that wait for a poll, with the replica's commit index when the wait began.
-    private var unpolled: [GroupID: (node: NodeID, since: UInt64, index: LogIndex)] = [:]
+    private var unpolled = UnpolledLeaders()
     /// How often each node has disconnected; an answer counts only for the connection on which it was asked.
     private var disconnections: [NodeID: Int] = [:]
 
@@ -34,7 +33,7 @@ final class LeaderTrust: @unchecked Sendable {
     func peerDisconnected(_ node: NodeID) {
         assert(core.home.isCurrentOrIdle)
         standings[node] = nil
-        unpolled = unpolled.filter { $0.value.node != node }
+        unpolled.remove(node)
         disconnections[node, default: 0] += 1
     }
 
@@ -56,7 +55,7 @@ final class LeaderTrust: @unchecked Sendable {
             return !hasConflict
         }
         guard peer.featureLevel >= FeatureLevel.commonCuts else {
-            if !hasConflict, unpolled[group.id]?.node != node { unpolled[group.id] = (node, now, group.commitIndex) }
+            if !hasConflict { unpolled.add(node, of: group.id, at: group.commitIndex, now: now) }
             return false
         }
         standings[node, default: [:]][group.id] = .asked(at: now, appliedIndex: group.appliedIndex)
@@ -90,19 +89,18 @@ final class LeaderTrust: @unchecked Sendable {
     /// Judges the leaders that cannot answer a `HistoryCheck`, by the commit indexes that a poll has confirmed.
     func note(_ indexes: [GroupID: LogIndex], askedAt: UInt64) {
         assert(core.home.isCurrentOrIdle)
-        for (group, wait) in unpolled.ordered(by: { $0.key < $1.key }) where wait.since < askedAt {
-            guard let index = indexes[group] else { continue }
-            if index < wait.index {
-                takeFromOlderRelease(.shorterLog, from: wait.node, group, at: wait.index)
+        for verdict in unpolled.verdicts(by: indexes, askedAt: askedAt) {
+            if verdict.isBehind {
+                takeFromOlderRelease(.shorterLog, from: verdict.node, verdict.group, at: verdict.index)
             } else {
-                trustOnly(wait.node, toLead: group)
+                trustOnly(verdict.node, toLead: verdict.group)
             }
         }
     }
 
     /// Forgets a replica that has been deleted, or has begun to vote.
     func forget(_ group: GroupID) {
-        unpolled[group] = nil
+        unpolled.remove(group)
         contradicted.remove(group)
     }
 
@@ -113,7 +111,7 @@ final class LeaderTrust: @unchecked Sendable {
         _ group: GroupID,
         at index: LogIndex
     ) {
-        unpolled[group] = nil
+        unpolled.remove(group)
         take(.init(verdict: verdict, forkTime: core.host.clock.wallMilliseconds), from: node, group, at: index)
     }
 
@@ -132,7 +130,7 @@ final class LeaderTrust: @unchecked Sendable {
     private func trustOnly(_ node: NodeID, toLead group: GroupID) {
         for other in Array(standings.keys) { standings[other]?[group] = nil }
         standings[node, default: [:]][group] = .trusted
-        unpolled[group] = nil
+        unpolled.remove(group)
     }
 
     /// `formerIndex` is the replica's applied index when the node was last asked.
