@@ -78,11 +78,11 @@ struct RestoreAudit {
             }
             plain.start(host.id)
         }
-        // The replay of the log may have compacted the backup's tables into the older format.
-        let tablets = try plain.founders.flatMap { try plain.node($0).hostedReplica(of: GroupID(1))?.tablets ?? [] }
-        let hasExtendedTables = tablets.contains(where: \.tablet.hasExtendedTables)
         try plain.run(for: .seconds(2))
         try plain.requireReady()
+        // Until the cluster is founded, a compaction rewrites the backup's tables in the older format.
+        let tablets = try plain.founders.flatMap { try plain.node($0).hostedReplica(of: GroupID(1))?.tablets ?? [] }
+        let hasExtendedTables = tablets.contains(where: \.tablet.hasExtendedTables)
         let node = try plain.node(plain.leader(of: .controller))
         // Check the level first, because a request could raise it.
         let count = node.controllerState.shardMap?.shardCount ?? 0
