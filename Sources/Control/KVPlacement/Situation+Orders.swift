@@ -96,7 +96,7 @@ extension Situation {
         let held = "\(Words.size(layout.hosts[host].bytes)) in \(Words.count(layout.hosts[host].groups.count, "group"))"
         let staying = state.joinedVoters
         if let reason = refusalOfEmptyingStandby(host, layout, isRemoval: isRemoval) { return reason }
-        if let reason = refusalOfEmptyingDuringSwitch(node) { return reason }
+        if let reason = refusalOfEmptyingDuringSwitch(node, isRemoval: isRemoval) { return reason }
         // First simulate emptying the nodes that are already being drained or removed, because their data also needs
         // space.
         for source in layout.hosts.indices.filter({ layout.hosts[$0].isEmptying && $0 != host }) + [host] {

@@ -136,14 +136,17 @@ extension Situation {
         state.standbyNodes.contains { main.contains(zone(of: $0)) && state.hasVote($0) }
     }
 
-    /// Why a running node must stay during a switch; the driver would drop its replicas without copying them first.
-    package func refusalOfEmptyingDuringSwitch(_ node: NodeID) -> String? {
-        guard state.hasVotersInStandby, !state.isStandby(node), observations.nodes[node] != nil else { return nil }
+    /// Why a node must stay during a switch; group 0 would drop its replicas without copying them first.
+    ///
+    /// Removing a node that is down gives its replicas up, and is always allowed.
+    package func refusalOfEmptyingDuringSwitch(_ node: NodeID, isRemoval: Bool) -> String? {
+        let isGivenUp = isRemoval && observations.nodes[node] == nil
+        guard state.hasVotersInStandby, !state.isStandby(node), !isGivenUp else { return nil }
         let others = state.nodes.keys.filter { $0 != node && !state.isStandby($0) && isStaying($0) }
         let needed = groups(lackingReplicaOn: others).filter {
             state.replica(of: $0, on: node) != nil && state.voterNodes(of: $0).contains(where: state.isStandby)
         }
-        guard !needed.isEmpty, !others.isEmpty else { return nil }
+        guard !needed.isEmpty else { return nil }
         return "node \(node) has the main site's only replica of \(Words.list("group", needed)): try again when the"
             + " voters have left the standby; 'kvctl zone list' shows the progress"
     }

@@ -58,6 +58,8 @@ struct ModelCluster {
     private var now: UInt64 = 0
     /// The replicas that have been voters of their group.
     private var seated: [GroupID: Set<ReplicaID>] = [:]
+    /// The replicas that have received their group's data, including those that are gone.
+    private(set) var filledReplicas: [GroupID: Set<ReplicaID>] = [:]
 
     /// Creates a cluster with one node per character of `zones`.
     ///
@@ -200,7 +202,7 @@ struct ModelCluster {
         for group in state.groups.keys.filter(state.isChanging).sorted() where leaders[group] != nil {
             guard dice.next() % slowness == 0, let replicas = state.groups[group] else { continue }
             let stuck = replicas.filter {
-                let needsData = $1.isVoter || (group != .controller && state.isStandbyPlacement($1))
+                let needsData = $1.isVoter || (group != .controller && state.isStandbyPlacement($1) && !$1.isLosingVote)
                 return $1.isArriving && needsData && down.contains($1.node) && seated[group]?.contains($0) != true
             }
             for (id, replica) in replicas where stuck[id] == nil {
@@ -225,6 +227,7 @@ struct ModelCluster {
                 return $1.isVoter && (isSeated || !($1.isArriving || $1.isLeaving))
             }
             seated[group] = Set(voters.keys)
+            filledReplicas[group, default: []].formUnion(placements.filter { !$1.isArriving && !$1.isLeaving }.keys)
             let live = voters.values.map(\.node).filter { !down.contains($0) }
             leaders[group] = live.count * 2 > voters.count ? live.first { $0 == leaders[group] } ?? live.min() : nil
             guard let leader = leaders[group] else { continue }

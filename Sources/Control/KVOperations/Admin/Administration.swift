@@ -302,7 +302,7 @@ package final class Administration: @unchecked Sendable {
             if new == old, let reason = quorumCheck.quorumLoss(without: old, isRemoval: false, silent: silent) {
                 return ServiceError(.conflict, "replacing node \(old) would disconnect it immediately, and \(reason)")
             }
-            if let reason = placementRunner.refusalOfEmptyingDuringSwitch(old) {
+            if let reason = placementRunner.refusalOfReplacing(old) {
                 return ServiceError(.conflict, reason)
             }
             return refusal(of: address, for: new, insteadOf: old) ?? memberList.refusalOfConcurrentChange(besides: old)

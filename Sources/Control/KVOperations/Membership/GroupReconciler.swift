@@ -56,12 +56,13 @@ struct GroupReconciler {
 
     /// The command that reports finished changes to group 0; send it only after `Seals.proves` returns true.
     ///
-    /// A standby replica has arrived only once it is among the `fit` replicas, so that it never serves reads while empty.
+    /// A new standby replica has arrived only once it is among the `fit` replicas, so that it never serves reads while
+    /// empty. A former voter has its data, and must not block its group while it is down.
     func fact(fit: Set<ReplicaID>) -> ControllerCommand? {
         guard !configuration.isJoint else { return nil }
         let arrived = replicas { id, placement in
-            placement.isArriving && hasRole(id, placement)
-                && (group == .controller || !state.isStandbyPlacement(placement) || fit.contains(id))
+            let isNewStandby = group != .controller && state.isStandbyPlacement(placement) && !placement.isLosingVote
+            return placement.isArriving && hasRole(id, placement) && (!isNewStandby || fit.contains(id))
         }.map { ControllerCommand.Replica(group, $0) }
         let departed = departed
         guard !arrived.isEmpty || !departed.isEmpty else { return nil }

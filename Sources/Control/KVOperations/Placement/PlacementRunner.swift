@@ -142,7 +142,9 @@ package final class PlacementRunner: @unchecked Sendable {
     /// they could.
     func refusalOfEmptying(_ node: NodeID) -> String? { situation.refusalOfEmptying(node, isRemoval: true) }
 
-    func refusalOfEmptyingDuringSwitch(_ node: NodeID) -> String? { situation.refusalOfEmptyingDuringSwitch(node) }
+    func refusalOfReplacing(_ node: NodeID) -> String? {
+        situation.refusalOfEmptyingDuringSwitch(node, isRemoval: true)
+    }
 
     package func placement(completion: @escaping @Sendable (Result<ClusterPlacement, ServiceError>) -> Void) {
         core.home.perform { [self] in
@@ -239,7 +241,7 @@ package final class PlacementRunner: @unchecked Sendable {
     ) {
         withFreshReports(completion) { [self] control throws(ServiceError) in
             var present = situation
-            present.standbyShortfall = standby.shortfall(by: readiness)
+            if case .zones(.switchSites) = change { present.standbyShortfall = standby.shortfall(by: readiness) }
             let before = present
             let commands = try commands(for: change, in: before)
             guard !isDryRun, let last = commands.last else { return forecast(before, after: commands, completion) }

@@ -39,8 +39,8 @@ extension PlacementCycle {
 
     /// Cancels the replica moves whose target node has died or filled up.
     mutating func cancelFailedArrivals() {
-        for group in groups where group.isBusy {
-            for (node, reason) in failedArrivals(of: group.id) {
+        for (index, group) in groups.enumerated() where group.isBusy {
+            for (node, reason) in failedArrivals(of: group.id) where !outlastsOutage(index, on: node) {
                 let command = ControllerCommand.replicaMoveCancelled(group.id, to: node)
                 if let refusal = state.refusal(of: command) {
                     block(.replicas, "\(reason), but \(refusal)")
@@ -50,6 +50,14 @@ extension PlacementCycle {
                 }
             }
         }
+    }
+
+    /// Whether a promotion keeps waiting for its node, because cancelling it would drop the main site's only copy.
+    private func outlastsOutage(_ index: Int, on node: NodeID) -> Bool {
+        guard let host = layout.hostIndexes[node], !hosts[host].isUp, mainSiteNeeds(index, on: host),
+            state.replica(of: groups[index].id, on: node)?.placement.replaces == nil
+        else { return false }
+        return !hosts[host].isLost || layout.spareHosts(for: index).isEmpty
     }
 
     /// Replaces lost replicas and adds missing replicas, starting with the groups that have the fewest healthy voters.
@@ -86,7 +94,9 @@ extension PlacementCycle {
     /// If `source` is nil, it adds a new replica.
     private mutating func replace(_ index: Int, on source: Int?, _ goal: PlacementGoal, _ reason: String) {
         let (group, fill) = (groups[index], Layout.urgentFillMax)
-        if let source, group.voters.count > situation.replicas { return drop(index, from: source, goal, reason) }
+        if let source, group.voters.count > situation.replicas, !mainSiteNeeds(index, on: source) {
+            return drop(index, from: source, goal, reason)
+        }
         let avoided = memory.failedTargets[group.id] ?? []
         guard let target = layout.bestTarget(for: index, from: source, upTo: fill, avoiding: avoided) else {
             let text =

@@ -47,10 +47,37 @@ extension PlacementCycle {
         }
     }
 
+    /// Whether the host is in the standby, which has no other working replica of the group.
+    ///
+    /// A voter that does not answer still has its data, and may return before the main site is lost.
+    func standbyNeeds(_ index: Int, on host: Int) -> Bool {
+        let group = groups[index]
+        return hosts[host].isStandby && !hasWorkingStandby(group)
+            && !group.fit.contains { $0 != host && hosts[$0].isStandby }
+    }
+
+    /// Whether the host is in the main site, and a switch has given that site no other working voter of the group yet.
+    func mainSiteNeeds(_ index: Int, on host: Int) -> Bool {
+        let group = groups[index]
+        return !hosts[host].isStandby && group.voters.contains { hosts[$0].isStandby }
+            && !group.fit.contains { $0 != host && !hosts[$0].isStandby }
+    }
+
+    /// Turns a voter in the standby into a standby replica.
+    mutating func demote(_ index: Int, on host: Int, _ goal: PlacementGoal, _ reason: String) {
+        changeVote(index, on: host, to: false, goal, reason)
+        layout.shift(index, from: host, to: nil)
+        layout.hosts[host].leavingBytes -= groups[index].bytes
+        layout.shiftStandby(index, to: host)
+    }
+
+    private func hasWorkingStandby(_ group: Layout.Group) -> Bool {
+        group.standbys.contains { !hosts[$0].isLost && !hosts[$0].isEmptying && hasCaughtUp(group.id, on: $0) }
+    }
+
     /// The voter that should become the group's standby replica; nil if one has caught up, or no voter is suitable.
     private func futureStandby(of group: Layout.Group) -> Int? {
-        let staying = group.standbys.filter { !hosts[$0].isLost && !hosts[$0].isEmptying }
-        guard !staying.contains(where: { hasCaughtUp(group.id, on: $0) }) else { return nil }
+        guard !hasWorkingStandby(group) else { return nil }
         func rank(_ host: Int) -> (Double, Int) { (hosts[host].standbyLoad, host == group.leader ? 1 : 0) }
         return group.fit.filter { hosts[$0].isStandbyHolder }.min { rank($0) < rank($1) }
     }
@@ -65,10 +92,7 @@ extension PlacementCycle {
             return wait(.zones, "group \(group.id) keeps its voters in the standby until the others have caught up")
         }
         guard let kept = futureStandby(of: group) else { return drop(index, from: source, .zones, reason(source)) }
-        changeVote(index, on: kept, to: false, .zones, reason(kept))
-        layout.shift(index, from: kept, to: nil)
-        layout.hosts[kept].leavingBytes -= group.bytes
-        layout.shiftStandby(index, to: kept)
+        demote(index, on: kept, .zones, reason(kept))
     }
 
     /// Gives the group a voter in the main site.
@@ -80,7 +104,7 @@ extension PlacementCycle {
             let lack = layout.lackOfTarget(for: index, upTo: fill)
             return block(.zones, "group \(group.id) needs another node because \(reason(source)), but \(lack)")
         }
-        if group.formerStandbys.contains(target) || (misplaced.count == 1 && futureStandby(of: group) != nil) {
+        if group.formerStandbys.contains(target) || standbyNeeds(index, on: source) {
             return send(index, from: nil, to: target, .zones, reason(source))
         }
         // The majority has moved already. A leader next to it commits sooner, and sends the last snapshot locally.

@@ -164,7 +164,9 @@ struct PlacementCycle {
     ///
     /// If the step has to wait, the rest of the cycle still treats it as done, so that the next group chooses a
     /// different target. A former standby replica on the target is promoted instead, and a later cycle drops `source`.
+    /// If the standby needs `source`, the replica is added too, and a later cycle demotes `source`.
     mutating func send(_ index: Int, from source: Int?, to target: Int, _ goal: PlacementGoal, _ reason: String) {
+        let source = source.flatMap { standbyNeeds(index, on: $0) ? nil : $0 }
         guard !groups[index].formerStandbys.contains(target) else {
             changeVote(index, on: target, to: true, goal, reason)
             return layout.shift(index, from: source, to: target)
@@ -192,12 +194,18 @@ struct PlacementCycle {
         layout.groups[index].isBusy = true
     }
 
-    /// Drops a replica if the remaining voters have a working majority.
+    /// Drops a voter if the remaining voters have a working majority, and its site can do without it.
+    ///
+    /// A voter that the standby needs becomes a standby replica instead.
     mutating func drop(_ index: Int, from host: Int, _ goal: PlacementGoal, _ reason: String) {
         let (group, node) = (groups[index], hosts[host].id)
         let step = PlacementStep(.drop, group.id, from: node)
         guard group.fit.count(where: { $0 != host }) * 2 > group.voters.count - 1 else {
             return wait(goal, "\(step.action): too few of the other replicas have caught up")
+        }
+        if standbyNeeds(index, on: host) { return demote(index, on: host, goal, reason) }
+        if mainSiteNeeds(index, on: host) {
+            return wait(goal, "\(step.action): it is the main site's only replica, until the switch adds another")
         }
         begin(step, .replicaDropped(group.id, from: node), goal, reason)
         layout.groups[index].isBusy = true

@@ -61,6 +61,32 @@ extension TakeoverTests {
         #expect(error?.message.contains("only replica") == true)
     }
 
+    @Test func `a reversal during an outage of the link keeps the standby's replica, and ends`() throws {
+        let (group, key) = (try group(on: standby[0]), try key(in: try group(on: standby[0])))
+        let replica = try #require(state.replica(of: group, on: standby[0])?.id)
+        var placement: ControllerState.Placement? { state.groups[group]?[replica] }
+        func pause(_ change: ParsedPlacementChange) throws {
+            try cluster.order { $0.changePlacement(change, isDryRun: false, completion: $1) }
+        }
+        let oldSite = Set(main.compactMap { state.nodes[$0]?.zone })
+        #expect(try refusalOfSwitch() == nil)
+        try pause(.resume)
+        for _ in 0..<2_000 where placement?.isVoter == false { try cluster.run(for: .milliseconds(5)) }
+        try pause(.pause)
+        try cluster.wait("the replica votes") { placement?.isVoter == true && placement?.isArriving == false }
+        cluster.isolate(standby)
+        try cluster.run(for: .seconds(5))
+        try cluster.change(.switchSites(to: oldSite, acceptsFewerReplicas: false))
+        try pause(.resume)
+        try cluster.wait("the standby has no voters") { !state.standbyNodes.contains(where: state.hasVote) }
+        try #require(placement?.isLeaving == false && placement?.mayVote == false)
+        try cluster.put(key, "new", at: main[0])
+        cluster.heal()
+        try cluster.run(for: .seconds(10))
+        try takeOver()
+        try cluster.verify(keys: 40)
+    }
+
     @Test func `a standby node from an older image of its own disk is not called consistent`() throws {
         let (image, key) = (cluster.disk(of: standby[1]).copy(), try key(in: try group(on: standby[1])))
         try cluster.put(key, "new", at: main[0])

@@ -1,0 +1,117 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVRequests
+import KVService
+import Testing
+
+@testable import KVPlacement
+
+/// Either site may be lost during a switch, so each keeps a complete replica of every group.
+@Suite struct SiteCopyTests {
+    private let group = GroupID(1)
+
+    /// Begins a switch, and returns the new site's node as soon as its replica of `group` votes.
+    private func promoteStandby(of cluster: inout ModelCluster) throws -> NodeID {
+        let holder = try #require(cluster.state.standbyReplicas(of: group).first?.placement.node)
+        try cluster.switchSites(to: "s")
+        func votes() -> Bool { cluster.state.replica(of: group, on: holder)?.placement.isVoter == true }
+        for _ in 0..<50 where !votes() { cluster.cycle() }
+        cluster.apply(.placementPaused(true))
+        for _ in 0..<20 { cluster.cycle() }
+        cluster.apply(.placementPaused(false))
+        return holder
+    }
+
+    @Test(arguments: [600, 2] as [UInt64])
+    func `a reversal keeps the replicas of a site that does not answer`(repairSeconds: UInt64) throws {
+        var cluster = try ModelCluster.withStandby("abc", "sss")
+        cluster.settings.repairAfterNanoseconds = repairSeconds * second
+        let holder = try promoteStandby(of: &cluster)
+        try cluster.switchSites(to: "abc")
+        cluster.down = Set(cluster.state.standbyNodes)
+        for _ in 0..<60 { cluster.cycle() }
+        let placement = try #require(cluster.state.replica(of: group, on: holder)?.placement)
+        #expect(!placement.mayVote && cluster.state.voterNodes(of: group).count == 3)
+        cluster.down = []
+        cluster.settle()
+        #expect(cluster.layouts == ["abc+s"])
+    }
+
+    @Test(arguments: [false, true]) func `the new site keeps its replicas while it does not answer`(votes: Bool) throws
+    {
+        var cluster = try ModelCluster.withStandby("abc", "sss")
+        cluster.settings.repairAfterNanoseconds = 2 * second
+        if votes {
+            _ = try promoteStandby(of: &cluster)
+        } else {
+            try cluster.switchSites(to: "s")
+            cluster.cycle()
+        }
+        cluster.down = Set(cluster.state.voters)
+        for _ in 0..<60 { cluster.cycle() }
+        #expect(cluster.groupsLackingCopy(in: "s").isEmpty)
+        cluster.down = []
+        cluster.settle()
+        #expect(!cluster.state.hasVotersInStandby)
+    }
+
+    @Test func `a full disk does not cost the new site its only voter`() throws {
+        var cluster = try ModelCluster.withStandby("abc", "sss")
+        let holder = try promoteStandby(of: &cluster)
+        cluster[holder.rawValue].capacityBytes = gibibyte
+        cluster.down = [NodeID(1)]
+        for _ in 0..<40 {
+            cluster.cycle()
+            try #require(cluster.groupsLackingCopy(in: "s").isEmpty)
+        }
+    }
+
+    @Test func `the new site's only node is not replaced during a switch`() throws {
+        var cluster = try ModelCluster.withStandby("abc", "s")
+        try cluster.switchSites(to: "s", acceptsFewer: true)
+        #expect(cluster.situation.refusalOfEmptying(NodeID(4), isRemoval: true)?.contains("only replica") == true)
+    }
+
+    @Test func `a restarting node is not drained while a switch depends on its replicas`() throws {
+        var cluster = try ModelCluster.withStandby("abc", "ssss")
+        try cluster.switchSites(to: "s")
+        cluster.down = [NodeID(4)]
+        #expect(cluster.refusal(of: .drain(NodeID(4))).contains("only replica"))
+        #expect(cluster.situation.refusalOfEmptying(NodeID(4), isRemoval: true) == nil)
+    }
+
+    @Test(arguments: UInt64(1)...40)
+    func `both sites keep every group through random switches, outages and drains`(seed: UInt64) throws {
+        var (cluster, dice) = (try ModelCluster.withStandby("abca", "ssss", seed: seed), Dice(seed: seed))
+        for _ in 0..<80 {
+            let node = NodeID(dice.next() % 8 + 1)
+            switch dice.next() % 16 {
+            case 0, 1: try? cluster.switchSites(to: cluster.state.zoneRoles.standby == ["s"] ? "s" : "abc")
+            case 2: cluster.down = [node]
+            case 3: cluster.down = Set(cluster.state.standbyNodes)
+            case 4, 5, 6: cluster.down = []
+            case 7: try? cluster.order(.drain(node))
+            case 8: cluster.restartDriver()
+            default: break
+            }
+            cluster.cycle()
+            for site in ["abc", "s"] { try #require(cluster.groupsLackingCopy(in: site).isEmpty, "\(site)") }
+        }
+        cluster.down = []
+        for node in cluster.state.nodes.keys.sorted() { try cluster.order(.cancelDrain(node)) }
+        cluster.settle()
+        #expect(!cluster.state.hasVotersInStandby && cluster.status.groups.allSatisfy { $0.standbyNodes.count == 1 })
+    }
+}
+
+extension ModelCluster {
+    /// The data groups that have no replica in the zones, or only replicas that are still being copied.
+    fileprivate func groupsLackingCopy(in zones: String) -> [GroupID] {
+        state.dataGroups.filter { group in
+            !(state.groups[group] ?? [:]).contains { id, placement in
+                filledReplicas[group]?.contains(id) == true && zones.contains(self[placement.node.rawValue].zone)
+            }
+        }
+    }
+}
