@@ -56,6 +56,15 @@ struct MissedSplits {
         return cuts.first { !later.contains($0) && ranges.nextSplit(at: $0) != nil }.flatMap(ranges.nextSplit)
     }
 
+    /// The oldest split that `ranges` lacks, and of which only the lower half survives.
+    private func splitOfLowerHalf(after ranges: ShardRanges) -> ShardSplit? {
+        let narrowed = halves.filter { shard, slots in
+            let whole = ranges.slots(of: shard)
+            return slots.lowerBound == whole.lowerBound && slots.upperBound < whole.upperBound
+        }
+        return narrowed.map(\.slots.upperBound).max().flatMap(ranges.nextSplit)
+    }
+
     /// The cuts that `state` lacks, oldest first; nil if one of them is unknown, and may not be substituted.
     func cuts(missingFrom state: ControllerState, maySubstitute: Bool) -> [Int]? {
         guard var ranges = state.shardMap?.ranges else { return nil }
@@ -63,6 +72,10 @@ struct MissedSplits {
         while ranges.count < shardCountMin {
             let known = split(after: ranges, planned: cuts.isEmpty ? state.plannedSplit : nil)
             guard let next = known ?? (maySubstitute ? substitute(after: ranges) : nil) else { return nil }
+            _ = ranges.split(at: next.cut)
+            cuts.append(next.cut)
+        }
+        while maySubstitute, let next = splitOfLowerHalf(after: ranges) {
             _ = ranges.split(at: next.cut)
             cuts.append(next.cut)
         }

@@ -130,6 +130,31 @@ struct TakeoverTests {
         }
     }
 
+    @Test func `a takeover keeps the newer lower half of a split whose upper half it lacks`() throws {
+        let (ahead, behind) = (try group(on: standby[0]), try group(on: standby[1]))
+        let shard = try #require(state.shardMap?.shards(of: behind).last)
+        cluster.isolate(standby)
+        try cluster.splitNow(shard)
+        try move(shard, to: ahead)
+        let slots = try #require(state.shardMap?.slots(of: shard))
+        let key = try #require(
+            (0..<256).map { "job-\($0)" }.first { slots.contains(Int(Slot(key: Array($0.utf8)).rawValue)) }
+        )
+        try cluster.put(key, "new", at: main[0])
+        try outrunLog(of: ahead, on: standby[0])
+        cluster.deafen(standby[1], to: behind, for: .seconds(600))
+        for id in standby { cluster.deafen(id, to: .controller, for: .seconds(600)) }
+        cluster.heal()
+        try cluster.wait("the lower half arrives") {
+            (try? cluster.node(standby[0]).hostedReplica(of: ahead)?.tablet(of: shard)) != nil
+        }
+        try cluster.run(for: .seconds(1))
+        for id in standby { cluster.deafen(id, to: .controller, for: .zero) }
+        try takeOver()
+        try cluster.verify(keys: 40)
+        #expect(try cluster.get(key, at: standby[0]) == "new")
+    }
+
     @Test(arguments: [2, 4])
     func `the standby takes over although it has a later split, and lacks earlier ones`(lacked: Int) throws {
         let (ahead, behind) = (try group(on: standby[0]), try group(on: standby[1]))
