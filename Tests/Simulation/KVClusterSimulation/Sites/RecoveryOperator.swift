@@ -30,6 +30,8 @@ final class RecoveryOperator {
         }
         var keepsTransactionsWhole: Bool { !preview.warnings.contains { $0.contains("transaction") } }
 
+        func isFor(any nodes: [String]) -> Bool { nodes.contains(where: preview.survivors.contains) }
+
         func loses(_ slot: Slot) -> Bool {
             preview.lostSlots.map { $0.split(separator: "-").compactMap { UInt16($0) } }
                 .contains { ($0[0]...$0[1]).contains(slot.rawValue) }
@@ -38,6 +40,8 @@ final class RecoveryOperator {
 
     /// The accepted preview that loses most; nil if the old cluster goes on.
     private(set) var promise: Promise?
+    /// The previews that were `promise` before; survivors that cannot reach each other may each have accepted one.
+    private var earlierPromises: [Promise] = []
     /// The ends from which groups have continued in the old cluster; a later preview no longer shows that loss.
     private var carriedOut: [GroupID: LogIndex] = [:]
     private(set) var counts: [SiteCount: Int] = [:]
@@ -110,6 +114,9 @@ final class RecoveryOperator {
             if report.cluster == old, survivors.map(placed.cluster.host).contains(where: fences.hasFence) { return nil }
             let members = report.survivors.compactMap { UInt64($0) }.map { NodeID($0) }
             if report.cluster == old, promise?.preview.startsNewCluster == true { promise = nil }
+            if let latest = promise, !latest.isFor(any: report.survivors) {
+                promise = earlierPromises.last { $0.isFor(any: report.survivors) } ?? latest
+            }
             return members
         case .preview: try accept(report)
         case .blocked where !report.fenced.isEmpty && report.withoutMajority.isEmpty:
@@ -149,6 +156,7 @@ final class RecoveryOperator {
         }
         // A preview of the new cluster says nothing about the old cluster's writes.
         if preview.cluster == old, promise.map({ preview.losesNoMore(than: $0.preview) }) != true {
+            if let promise { earlierPromises.append(promise) }
             promise = try promise(of: preview)
         }
         let choices = ClusterRecoverer.Choices(acceptsLostSlots: true, keepsLaterWrites: keepsLaterWrites)
