@@ -60,6 +60,18 @@ extension TakeoverTests {
         }
     }
 
+    @Test func `an older release that passes the poll is noticed by the terms of its entries`() throws {
+        let test = try TakeoverTests(standby: standby, isMainOlder: true)
+        let group = try test.group(on: standby[1])
+        let key = try test.loseWrites(of: group)
+        for leader in main { try test.cluster.lead(group, at: leader) }
+        for number in 1...10 { try test.cluster.put(key, "later \(number)", at: main[0]) }
+        test.cluster.heal()
+        try test.cluster.wait("the conflict is named") { test.has(.clusterDiverged, at: standby[1]) }
+        #expect(try test.cluster.node(standby[1]).stops.isEmpty)
+        #expect(try test.valueAfterTakeover(of: key) == "5")
+    }
+
     @Test func `a leader's unwritten first entry does not pass for the standby's entry`() throws {
         let group = try group(on: standby[1])
         let (key, images) = (try key(in: group), try coldImages())
