@@ -38,20 +38,35 @@ import Testing
         #expect(cluster.layouts == ["abc+s"])
     }
 
-    @Test(arguments: [false, true]) func `the new site keeps its replicas while it does not answer`(votes: Bool) throws
-    {
+    @Test(arguments: [0, 1, 50])
+    func `the new site keeps its replicas while it does not answer`(cyclesBeforeOutage: Int) throws {
         var cluster = try ModelCluster.withStandby("abc", "sss")
         cluster.settings.repairAfterNanoseconds = 2 * second
-        if votes {
+        if cyclesBeforeOutage > 1 {
             _ = try promoteStandby(of: &cluster)
         } else {
             try cluster.switchSites(to: "s")
-            cluster.cycle()
+            for _ in 0..<cyclesBeforeOutage { cluster.cycle() }
         }
         cluster.down = Set(cluster.state.voters)
         for _ in 0..<60 { cluster.cycle() }
         #expect(cluster.groupsLackingCopy(in: "s").isEmpty)
         cluster.down = []
+        cluster.settle()
+        #expect(!cluster.state.hasVotersInStandby)
+    }
+
+    @Test func `a promotion waits for its node until the operator removes that node`() throws {
+        var cluster = try ModelCluster.withStandby("abc", "ssss")
+        cluster.settings.repairAfterNanoseconds = 2 * second
+        let holder = try #require(cluster.state.standbyReplicas(of: group).first?.placement.node)
+        try cluster.switchSites(to: "s")
+        cluster.apply(.replicaVoteChanged(group, on: holder, isVoter: true))
+        cluster.down = [holder]
+        for _ in 0..<60 { cluster.cycle() }
+        #expect(cluster.state.replica(of: group, on: holder)?.placement.isLeaving == false)
+        #expect(cluster.status.waiting.contains { $0.isBlocked && $0.text.contains("member remove \(holder)") })
+        cluster.apply(.nodeRemoved(holder))
         cluster.settle()
         #expect(!cluster.state.hasVotersInStandby)
     }
@@ -81,9 +96,10 @@ import Testing
         #expect(cluster.situation.refusalOfEmptying(NodeID(4), isRemoval: true) == nil)
     }
 
-    @Test(arguments: UInt64(1)...40)
+    @Test(arguments: UInt64(1)...100)
     func `both sites keep every group through random switches, outages and drains`(seed: UInt64) throws {
         var (cluster, dice) = (try ModelCluster.withStandby("abca", "ssss", seed: seed), Dice(seed: seed))
+        if seed.isMultiple(of: 2) { cluster.settings.repairAfterNanoseconds = 2 * second }
         for _ in 0..<80 {
             let node = NodeID(dice.next() % 8 + 1)
             switch dice.next() % 16 {
@@ -93,6 +109,8 @@ import Testing
             case 4, 5, 6: cluster.down = []
             case 7: try? cluster.order(.drain(node))
             case 8: cluster.restartDriver()
+            case 9 where cluster.state.hasVotersInStandby: cluster.down = Set(cluster.state.voters)
+            case 10, 11: cluster.down.remove(node)
             default: break
             }
             cluster.cycle()

@@ -40,9 +40,9 @@ extension PlacementCycle {
     /// Cancels the replica moves whose target node has died or filled up.
     mutating func cancelFailedArrivals() {
         for (index, group) in groups.enumerated() where group.isBusy {
-            for (node, reason) in failedArrivals(of: group.id) where !outlastsOutage(index, on: node) {
+            for (node, reason) in failedArrivals(of: group.id) {
                 let command = ControllerCommand.replicaMoveCancelled(group.id, to: node)
-                if let refusal = state.refusal(of: command) {
+                if let refusal = state.refusal(of: command) ?? refusalOfCancelling(index, on: node) {
                     block(.replicas, "\(reason), but \(refusal)")
                 } else if begin(PlacementStep(.cancel, group.id, to: node), command, .replicas, reason) {
                     let earlier = memory.failedTargets[group.id] ?? []
@@ -52,12 +52,13 @@ extension PlacementCycle {
         }
     }
 
-    /// Whether a promotion keeps waiting for its node, because cancelling it would drop the main site's only copy.
-    private func outlastsOutage(_ index: Int, on node: NodeID) -> Bool {
-        guard let host = layout.hostIndexes[node], !hosts[host].isUp, mainSiteNeeds(index, on: host),
+    /// Cancelling a promotion drops the replica, and no other voter can be added before that.
+    private func refusalOfCancelling(_ index: Int, on node: NodeID) -> String? {
+        guard let host = layout.hostIndexes[node], mainSiteNeeds(index, on: host),
             state.replica(of: groups[index].id, on: node)?.placement.replaces == nil
-        else { return false }
-        return !hosts[host].isLost || layout.spareHosts(for: index).isEmpty
+        else { return nil }
+        return "it may have the main site's only replica of group \(groups[index].id): repair the node, or stop it and"
+            + " run 'kvctl member remove \(node)'"
     }
 
     /// Replaces lost replicas and adds missing replicas, starting with the groups that have the fewest healthy voters.

@@ -35,10 +35,11 @@ extension PlacementCycle {
                 guard let leader = group.leader else { continue }
                 let isComplete =
                     group.voters.count >= situation.replicas && group.voters.allSatisfy { hosts[$0].isHolder }
+                let isSpare = !hosts[host].isHolder || (isComplete && group.isHealthy && !group.isBusy)
                 if leader == host {
                     // An offline recovery has made the replica a voter, which group 0 does not know.
                     send(index, from: nil, to: host, .replicas, "it leads the group")
-                } else if !hosts[host].isHolder || (isComplete && group.isHealthy && !group.isBusy) {
+                } else if isSpare, !mainSiteNeeds(index, on: host) {
                     dropStandby(index, from: host, "zone \(hosts[host].zoneName) is no longer a standby")
                 } else {
                     wait(.standby, "group \(group.id) keeps its replica on node \(node) until its voters are complete")
