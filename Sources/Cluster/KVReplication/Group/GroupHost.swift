@@ -78,6 +78,9 @@ package final class GroupHost: @unchecked Sendable {
     /// Nil unless this node is in the standby.
     package var applyGate: (any ApplyGate)?
 
+    /// Nil unless this node is in the standby, or may be in it again without knowing.
+    package var discardGate: (any DiscardGate)?
+
     /// Whether any client is blocked on a group that this node leads.
     package var hasWaiters = false
     /// Whether replicas call `historyChanged`; true if the change history has ever been enabled in the cluster.

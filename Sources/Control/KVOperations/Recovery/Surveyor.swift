@@ -57,7 +57,7 @@ final class Surveyor: @unchecked Sendable {
     /// A replica that does not continue its group may still have the newest copy of a shard.
     private var standbyTablets: [HostedTablet] {
         guard core.host.applyGate != nil else { return [] }
-        return core.groups.data.filter(\.hasSoundData).flatMap(\.tablets).filter { !$0.isReleased }
+        return core.groups.data.flatMap { $0.usable($0.tablets) }
     }
 
     /// Computes the state of group 0 after its log through `end`.

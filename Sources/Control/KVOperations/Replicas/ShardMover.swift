@@ -42,7 +42,7 @@ package final class ShardMover: @unchecked Sendable {
         assert(core.home.isCurrentOrIdle)
         if isTimeToLook {
             replicaKeeper.syncGroups()
-            if core.host.applyGate == nil { kept.remove(neededBefore: .max) }
+            if core.host.discardGate == nil { kept.remove(neededBefore: .max) }
             moving.expireAlarms(now: core.clock.monotonicNanoseconds)
         }
         guard core.groups.mayHaveMovingShards || isTimeToLook, core.lifecycle.isFormed, !core.lifecycle.isStopping

@@ -190,16 +190,11 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         return kept.hasKept(onlyCopies(among: group.tablets, of: group, hasSuccessor: hasSuccessor))
     }
 
-    func prepareToReplaceTablets(
+    func prepareForSnapshot(
         of group: GroupReplica,
-        with tablets: [HostedTablet],
+        dropping dropped: [HostedTablet],
         completion: @escaping @Sendable (Bool) -> Void
     ) {
-        let dropped = group.tablets.filter { old in
-            !tablets.contains {
-                $0.shard == old.shard && !$0.isReleased && $0.tablet.mark.slots == old.tablet.mark.slots
-            }
-        }
         kept.keep(onlyCopies(among: dropped, of: group)) { [self, id = group.id] isKept in
             guard isKept, !bugs.contains(.consistentAfterSnapshot) else { return completion(isKept) }
             store.doubt("group \(id) on node \(node) has installed a snapshot") { completion(true) }
@@ -216,7 +211,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     )
         -> [HostedTablet]
     {
-        let full = group.hasSoundData ? tablets.filter { !$0.isReleased } : []
+        let full = group.usable(tablets)
         var needs: [ShardID: ShardStage] = [:]
         for hosted in full {
             needs[hosted.shard] = ShardStage(hosted.presentEpoch, hosted.isFrozen || hasSuccessor ? .settled : .planned)

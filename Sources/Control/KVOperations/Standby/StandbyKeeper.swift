@@ -3,6 +3,7 @@ package import KVBase
 import KVController
 import KVEnvironment
 package import KVNodeCore
+import KVPlacement
 import KVReplication
 
 /// Runs a `StandbyFollower` while this node is in the standby, and tells any node how the standby is doing.
@@ -68,6 +69,7 @@ package final class StandbyKeeper: @unchecked Sendable {
         }
         if isListed || state.isStandby(core.settings.node) { adopt(StandbyRoster(state, at: index)) }
         board.expect(nodes, at: core.clock.monotonicNanoseconds)
+        chooseDiscardGate()
     }
 
     private func adopt(_ roster: StandbyRoster) {
@@ -89,13 +91,22 @@ package final class StandbyKeeper: @unchecked Sendable {
             // After a crash, this node's copy of group 0 may call it a standby again, so the doubt must be durable.
             return store.save { [self] in
                 if follower == nil { core.host.applyGate = nil }
+                chooseDiscardGate()
                 core.turnEnd.ask()
             }
         }
         let new = StandbyFollower(core, store, kept)
         new.onRoster = { [weak self] in self?.adopt($0) }
         (follower, core.host.applyGate) = (new, new.gate)
+        chooseDiscardGate()
         if isStarted { scheduleTick(of: new, after: 0) }
+    }
+
+    /// A node that has left the standby by a roster may not know of the switch yet.
+    private func chooseDiscardGate() {
+        let state = core.controller.state
+        let mayBeSwitching = state.hasVotersInStandby || state.isStandby(core.settings.node)
+        core.host.discardGate = core.host.applyGate ?? (mayBeSwitching ? SwitchGate(kept) : nil)
     }
 
     private func scheduleTick(of follower: StandbyFollower, after nanoseconds: UInt64) {

@@ -11,7 +11,7 @@ extension ControllerState {
     }
 
     /// True during a switch of sites, and after a zone with voters has become a standby.
-    var hasVotersInStandby: Bool { standbyNodes.contains(where: hasVote) }
+    package var hasVotersInStandby: Bool { standbyNodes.contains(where: hasVote) }
 
     /// Why no shard may begin to move; nil if shards may move.
     ///

@@ -87,6 +87,28 @@ extension TakeoverTests {
         try cluster.verify(keys: 40)
     }
 
+    @Test(arguments: [false, true])
+    func `a site that has not heard of a reversal keeps a moved shard`(needsSnapshot: Bool) throws {
+        let (source, target) = (try group(on: standby[0]), try group(on: standby[1]))
+        let oldSite = Set(main.compactMap { state.nodes[$0]?.zone })
+        #expect(try refusalOfSwitch() == nil)
+        try cluster.run(for: .seconds(1))
+        cluster.isolate(standby)
+        try cluster.run(for: .seconds(5))
+        try cluster.change(.switchSites(to: oldSite, acceptsFewerReplicas: false))
+        try move(firstShardOf: source, to: target)
+        if needsSnapshot { try outrunLog(of: source, on: standby[0]) }
+        cluster.deafen(standby[1], to: target, for: .seconds(600))
+        for id in standby { cluster.deafen(id, to: .controller, for: .seconds(30)) }
+        cluster.heal()
+        try cluster.run(for: .seconds(40))
+        cluster.lose(main)
+        let preview = try cluster.previewRecovery(at: standby[0])
+        try #require(preview.lostSlots.isEmpty)
+        #expect(try cluster.finishRecovery(preview, at: standby).stage == .serving)
+        try cluster.verify(keys: 40)
+    }
+
     @Test func `a standby node from an older image of its own disk is not called consistent`() throws {
         let (image, key) = (cluster.disk(of: standby[1]).copy(), try key(in: try group(on: standby[1])))
         try cluster.put(key, "new", at: main[0])

@@ -4,7 +4,7 @@ package import KVRaft
 /// Decides when the non-voting replicas of a standby node may change their state; see docs/design/recovery-point.md.
 ///
 /// Home scheduler only.
-package protocol ApplyGate: AnyObject {
+package protocol ApplyGate: DiscardGate {
     /// Whether the replica may apply its next entry; once true, the answer for that entry stays true.
     ///
     /// A replica that is refused asks again in each turn.
@@ -17,16 +17,8 @@ package protocol ApplyGate: AnyObject {
     func admits(_ message: Message, from node: NodeID, to group: GroupReplica) -> Bool
     /// Reports that a leader has sent an entry which differs from a committed one; the replica has not taken it.
     func noteOtherHistory(of node: NodeID, in group: GroupReplica)
-    /// Whether the replica may delete a tablet that it has frozen; a replica that is refused asks again.
-    func mayRelease(_ tablet: HostedTablet, of group: GroupReplica) -> Bool
     /// Whether a replica that has left its group may be deleted; if not, the caller asks again later.
     func mayDelete(_ group: GroupReplica) -> Bool
-    /// Calls `completion` with whether the tablets of a snapshot may replace those of the replica.
-    func prepareToReplaceTablets(
-        of group: GroupReplica,
-        with tablets: [HostedTablet],
-        completion: @escaping @Sendable (Bool) -> Void
-    )
 }
 
 extension GroupReplica {

@@ -109,7 +109,8 @@ struct ShardOrderStep {
             && group.handover.mayRelease(step.shard, newOwner: newOwner, at: now)
         // If another tablet holds a later entry, the wait has ended before, and the log can no longer end here.
         let isReplay = entry.index < group.heldIndex && newOwner != .underWay
-        if isDue || isReplay, group.gate?.mayRelease(held, of: group) != false { return false }
+        let gate = group.isLearner ? group.host.discardGate : nil
+        if isDue || isReplay, gate?.mayRelease(held, of: group) != false { return false }
         group.block(forNanoseconds: Self.checkNanoseconds)
         return true
     }

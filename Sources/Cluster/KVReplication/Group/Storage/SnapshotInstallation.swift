@@ -45,8 +45,10 @@ struct SnapshotInstallation: Sendable {
             if case .failure = outcome { group.remove(opened) }
             group.host.home.execute {
                 guard case .success(let tablets) = outcome else { return abandon([]) }
-                guard let gate = group.host.applyGate else { return commit(tablets) }
-                gate.prepareToReplaceTablets(of: group, with: tablets) { $0 ? commit(tablets) : abandon(tablets) }
+                guard let gate = group.host.discardGate else { return commit(tablets) }
+                gate.prepareForSnapshot(of: group, dropping: group.tablets(droppedBy: tablets)) {
+                    $0 ? commit(tablets) : abandon(tablets)
+                }
             }
         }
     }
