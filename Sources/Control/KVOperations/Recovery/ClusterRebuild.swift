@@ -8,6 +8,7 @@ import KVRequests
 /// Decides how the survivors form a new cluster: each group's survivor, each log's end, and the new state of group 0.
 struct ClusterRebuild {
     private let state: ControllerState
+    private let survivors: Survivors
     /// The nodes that can enter the new cluster.
     let members: Survivors
     private(set) var layout: RecoveredLayout
@@ -29,7 +30,7 @@ struct ClusterRebuild {
     ///
     /// - Throws: `conflict` if the survivors cannot form a cluster, even without the slots in `loss`.
     init(_ state: ControllerState, _ survivors: Survivors, standby: SettledStandby?) throws(ServiceError) {
-        self.state = state
+        (self.state, self.survivors) = (state, survivors)
         members = Survivors(survivors.surveys.filter { Self.canStay($0, in: state) })
         guard let control = members.newestController, control.node == survivors.newestController?.node else {
             throw ServiceError(
@@ -134,7 +135,7 @@ struct ClusterRebuild {
             chosen[group] = replicas.filter(\.survey.isIntact).max { rank($0) < rank($1) }
             if chosen[group] == nil, !replicas.isEmpty, damage == nil {
                 let reason = "every surviving replica of group \(group) is damaged or stopped"
-                damage = Self.refusal(reason + adviceOnStopped([group]), state, [group])
+                damage = Self.refusal(reason + survivors.adviceOnStopped([group]), state, [group])
             }
         }
         return chosen
@@ -261,7 +262,7 @@ struct ClusterRebuild {
             let owners = Set(missing.map { map.owner(of: $0).group }).ordered()
             let text =
                 "no running node has a usable replica of \(listText("group", owners)), with \(listText("shard", missing))"
-            let refusal = damage ?? Self.refusal(text + adviceOnStopped(owners), state, owners)
+            let refusal = damage ?? Self.refusal(text + survivors.adviceOnStopped(owners), state, owners)
             guard mayUseRemains else { throw refusal }
             loss = (missing.map(map.ranges.slots), refusal.message)
             for shard in missing {
@@ -304,11 +305,6 @@ struct ClusterRebuild {
         if group == new { refound(group, on: node) }
         layout.owners[shard] = RecoveredLayout.Owner(group, epoch: epoch.next, heldEpoch: nil)
         layout.remains[shard] = remains
-    }
-
-    private func adviceOnStopped(_ groups: [GroupID]) -> String {
-        let stopped = groups.flatMap(members.replicas(of:)).first { $0.survey.summary.condition == .stopped }
-        return stopped.map { ". First restart node \($0.node), which may make its replica usable, and try again" } ?? ""
     }
 
     private static func refusal(_ reason: String, _ state: ControllerState, _ groups: [GroupID]) -> ServiceError {

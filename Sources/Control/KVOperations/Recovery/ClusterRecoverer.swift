@@ -136,7 +136,9 @@ package final class ClusterRecoverer: @unchecked Sendable {
                 return completion(.success(ClusterRecovery(.underWay, text, in: cluster)))
             }
             guard let control = survivors.coordinator else {
-                let text = "no running node has an intact replica of group 0. Start another node, or restore a backup"
+                let text =
+                    "no running node has an intact replica of group 0\(survivors.adviceOnStopped([])). Start another"
+                    + " node, or restore a backup"
                 return completion(.success(ClusterRecovery(.blocked, text, in: cluster)))
             }
             guard control.node == core.settings.node else {

@@ -43,6 +43,15 @@ struct Survivors {
             .max { $0.survey.term < $1.survey.term }
     }
 
+    /// A further sentence for a refusal; empty unless a replica of these groups, or of group 0, has stopped.
+    func adviceOnStopped(_ groups: [GroupID]) -> String {
+        let stopped = nodes { survey in
+            (groups + [.controller]).contains { survey.replicas[$0]?.summary.condition == .stopped }
+        }
+        guard !stopped.isEmpty else { return "" }
+        return ". First restart \(listText("node", stopped)), which may make a stopped replica usable, and try again"
+    }
+
     /// The replica of group 0 on the node that coordinates.
     var coordinator: LocatedReplica? { controllerLeader ?? newestController }
 

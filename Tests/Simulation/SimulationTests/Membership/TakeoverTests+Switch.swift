@@ -109,6 +109,23 @@ extension TakeoverTests {
         try cluster.verify(keys: 40)
     }
 
+    @Test func `older images that return during a switch stop replicas, and the refusal says what to restart`() throws {
+        let (key, images) = (try key(in: try group(on: standby[1])), try coldImages())
+        try cluster.put(key, "new", at: main[0])
+        try cluster.run(for: .seconds(3))
+        #expect(try refusalOfSwitch() == nil)
+        try cluster.run(for: .seconds(1))
+        try returnUnseen(from: images)
+        for leader in main + main { try cluster.lead(.controller, at: leader) }
+        cluster.heal()
+        try cluster.run(for: .seconds(5))
+        cluster.lose(main)
+        #expect(try cluster.previewRecovery(at: standby[0]).detail.contains("First restart nodes 4, 5"))
+        for id in standby { cluster.restart(id) }
+        try cluster.run(for: .seconds(3))
+        #expect(try valueAfterTakeover(of: key) == "new")
+    }
+
     @Test func `a standby node from an older image of its own disk is not called consistent`() throws {
         let (image, key) = (cluster.disk(of: standby[1]).copy(), try key(in: try group(on: standby[1])))
         try cluster.put(key, "new", at: main[0])
