@@ -356,7 +356,9 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         else {
             return false
         }
-        return !roster.counts(known, of: .controller, on: node)
+        // The predecessor stays listed until the successor has caught up, which may depend on this node.
+        let hasSuccessor = roster.groups[.controller]?.contains { $0.node == node && $0.replica > known } == true
+        return hasSuccessor || !roster.counts(known, of: .controller, on: node)
     }
 
     private func giveUp(_ index: LogIndex, of group: GroupID, awaiting source: GroupID, excusesSource: Bool) {
