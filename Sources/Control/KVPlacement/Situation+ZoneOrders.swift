@@ -141,13 +141,17 @@ extension Situation {
     /// Removing a node that is down gives its replicas up, and is always allowed.
     package func refusalOfEmptyingDuringSwitch(_ node: NodeID, isRemoval: Bool) -> String? {
         let isGivenUp = isRemoval && observations.nodes[node] == nil
-        guard state.hasVotersInStandby, !state.isStandby(node), !isGivenUp else { return nil }
-        let others = state.nodes.keys.filter { $0 != node && !state.isStandby($0) && isStaying($0) }
-        let needed = groups(lackingReplicaOn: others).filter {
-            state.replica(of: $0, on: node) != nil && state.voterNodes(of: $0).contains(where: state.isStandby)
+        let isStandby = state.isStandby(node)
+        let others = state.nodes.keys.filter { $0 != node && state.isStandby($0) == isStandby && isStaying($0) }
+        // In the standby, a drain copies first, and removing the last node gives the site up.
+        guard !isGivenUp, isStandby ? isRemoval && !others.isEmpty : state.hasVotersInStandby else { return nil }
+        let needed = groups(lackingReplicaOn: others).filter { group in
+            guard let own = state.replica(of: group, on: node)?.placement else { return false }
+            return isStandby ? own.mayVote : state.voterNodes(of: group).contains(where: state.isStandby)
         }
         guard !needed.isEmpty else { return nil }
-        return "node \(node) has the main site's only replica of \(Words.list("group", needed)): try again when the"
+        let site = isStandby ? "standby" : "main site"
+        return "node \(node) has the \(site)'s only replica of \(Words.list("group", needed)): try again when the"
             + " voters have left the standby; 'kvctl zone list' shows the progress"
     }
 

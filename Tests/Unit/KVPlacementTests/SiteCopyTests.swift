@@ -71,6 +71,15 @@ import Testing
         #expect(!cluster.state.hasVotersInStandby)
     }
 
+    @Test func `a reversal's only replica in the standby is not removed while it may vote`() throws {
+        var cluster = try ModelCluster.withStandby("abc", "sss")
+        let holder = try promoteStandby(of: &cluster)
+        try cluster.switchSites(to: "abc")
+        #expect(cluster.situation.refusalOfEmptying(holder, isRemoval: true)?.contains("standby's only") == true)
+        cluster.settle()
+        #expect(cluster.situation.refusalOfEmptying(holder, isRemoval: true) == nil)
+    }
+
     @Test func `a full disk does not cost the new site its only voter`() throws {
         var cluster = try ModelCluster.withStandby("abc", "sss")
         let holder = try promoteStandby(of: &cluster)
