@@ -111,6 +111,12 @@ extension Situation {
         // Voters count too, because a switch that is reversed half way finds some in the new main site.
         let members = state.nodes.filter { main.contains($0.value.zone) }.keys.ordered()
         let behind = groups(lackingReplicaOn: members)
+        let omitted = Set(behind.flatMap { state.standbyReplicas(of: $0) }.map { zone(of: $0.placement.node) })
+            .subtracting(main)
+        guard omitted.isEmpty else {
+            return "\(site) lacks the standby replicas in \(Words.list("zone", omitted.ordered())): name all zones of"
+                + " the standby, or drain the nodes of the others first"
+        }
         guard behind.isEmpty else {
             return "\(site) is far behind in \(Words.list("group", behind)): try again when 'kvctl zone list' shows"
                 + " no remaining work"

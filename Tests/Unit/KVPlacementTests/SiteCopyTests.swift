@@ -80,6 +80,34 @@ import Testing
         #expect(cluster.situation.refusalOfEmptying(holder, isRemoval: true) == nil)
     }
 
+    private func clusterWithTwoStandbyZones() throws -> ModelCluster {
+        var cluster = try ModelCluster.withStandby("abc", "sss")
+        try cluster.order(.zones(.standby(["t"])))
+        cluster.add("t")
+        cluster.settle()
+        return cluster
+    }
+
+    @Test func `a zone that leaves the standby keeps its replicas until the rest has copies`() throws {
+        var cluster = try clusterWithTwoStandbyZones()
+        try cluster.order(.zones(.cancelStandby(["t"])))
+        for _ in 0..<60 {
+            cluster.cycle()
+            try #require(cluster.groupsLackingCopy(in: "st").isEmpty)
+        }
+        cluster.settle()
+        #expect(cluster.status.groups.allSatisfy { $0.nodes.count == 4 && $0.standbyNodes.count == 1 })
+    }
+
+    @Test func `a switch to a part of the standby names the zone that is left out`() throws {
+        let change = ZoneChange.switchSites(to: ["s"], acceptsFewerReplicas: false)
+        var cluster = try clusterWithTwoStandbyZones()
+        #expect(cluster.refusal(of: .zones(change)).contains("standby replicas in zone t"))
+        try cluster.order(.drain(NodeID(7)))
+        cluster.settle()
+        try cluster.order(.zones(change))
+    }
+
     @Test func `a full disk does not cost the new site its only voter`() throws {
         var cluster = try ModelCluster.withStandby("abc", "sss")
         let holder = try promoteStandby(of: &cluster)
