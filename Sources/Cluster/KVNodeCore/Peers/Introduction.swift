@@ -30,6 +30,12 @@ package struct Introduction: Equatable {
         }
     }
 
+    /// Adds a node that is known to be a member as of an index in group 0's log.
+    package mutating func add(_ node: NodeID, _ incarnation: Incarnation, address: String, asOf index: LogIndex) {
+        controllerIndex = max(controllerIndex, index)
+        members[node] = Member(incarnation: incarnation, address: address)
+    }
+
     package init(decoding payload: [UInt8]) throws(DecodingError) {
         self = try ByteReader.decode(payload) { (reader) throws(DecodingError) in
             var read = Introduction()

@@ -47,7 +47,7 @@ package final class ControlPlane {
         evictionOrders = EvictionOrders(core, evictionKeeper)
         replicaKeeper = ReplicaKeeper(core, leftovers: parts.leftovers)
         membership = Membership(core, requests.parking)
-        handshakes = Handshakes(core, membership)
+        handshakes = Handshakes(core, membership, recovery: parts.recovery)
         secondFounding = SecondFounding(core, requests.parking)
         clockKeeper = ClockKeeper(core)
         let keptTablets = KeptTablets(core)

@@ -12,10 +12,11 @@ import Logging
 package final class Handshakes: @unchecked Sendable {
     private let core: NodeCore
     private let membership: Membership
+    /// The record with which the node has started.
+    private let recovery: RecoveryRecord
 
-    init(_ core: NodeCore, _ membership: Membership) {
-        self.core = core
-        self.membership = membership
+    init(_ core: NodeCore, _ membership: Membership, recovery: RecoveryRecord) {
+        (self.core, self.membership, self.recovery) = (core, membership, recovery)
     }
 
     package var hello: PeerHello {
@@ -34,6 +35,7 @@ package final class Handshakes: @unchecked Sendable {
 
     package func admit(_ hello: PeerHello, completion: @escaping @Sendable (PeerVerdict) -> Void) {
         assert(core.home.isCurrentOrIdle)
+        membership.meetIfSurvivor(hello, of: recovery)
         let verdict = verdict(on: hello)
         // If a node has no replica yet, its incarnation need not be stored here. Such a node cannot vote, and group 0
         // records the incarnation before assigning the node a replica.

@@ -171,6 +171,26 @@ package final class Membership: @unchecked Sendable {
 
     // MARK: Recovered clusters
 
+    /// Takes a fellow survivor's word for its incarnation and address, while this node waits for the recovered state.
+    ///
+    /// The node may have known that survivor only by an introduction, which its restart has forgotten.
+    func meetIfSurvivor(_ hello: PeerHello, of recovery: RecoveryRecord) {
+        assert(core.home.isCurrentOrIdle)
+        let known = introducedMembers[hello.node]?.incarnation ?? core.controller.state.nodes[hello.node]?.incarnation
+        guard recovery.awaitedIndex > core.controller.appliedIndex, recovery.survivors.contains(hello.node),
+            hello.cluster == core.identity.cluster, hello.node != core.settings.node, !hello.isBlank,
+            known != hello.incarnation
+        else { return }
+        let address = hello.addresses["peer"] ?? ""
+        core.peers.receivedIntroduction.add(
+            hello.node,
+            hello.incarnation,
+            address: address,
+            asOf: recovery.awaitedIndex
+        )
+        core.outbox.transport?.setPeer(hello.node, address: address)
+    }
+
     package func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?) {
         let own = core.identityStore.identity
         // Ignore a peer that has never taken part in a cluster, because it has no history that could conflict with this
