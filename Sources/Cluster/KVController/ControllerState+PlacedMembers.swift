@@ -70,7 +70,6 @@ extension ControllerState {
         let leaving = nodes.filter(\.value.isLeaving).keys.ordered()
         guard !leaving.isEmpty else { return }
         let staying = joinedVoters
-        let hasStayingStandby = standbyNodes.contains { nodes[$0]?.isLeaving == false }
         for id in leaving {
             let held = dataGroups.filter { placements(of: $0).contains { $0.node == id } }
             // If every remaining node already has a replica of the group, there is nowhere to move this replica, so
@@ -86,6 +85,9 @@ extension ControllerState {
         }
         forgetEmptyNodes()
     }
+
+    /// Whether the standby has a node that is not being removed.
+    package var hasStayingStandby: Bool { standbyNodes.contains { nodes[$0]?.isLeaving == false } }
 
     /// The members that have a replica of group 0, may vote, and are not leaving.
     package var joinedVoters: Set<NodeID> { Set(voters).intersection(nodes(of: .controller)) }

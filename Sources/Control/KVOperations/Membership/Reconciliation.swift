@@ -63,11 +63,10 @@ package final class Reconciliation: @unchecked Sendable {
 
     package func delayRemoval(of node: NodeID, notice: [UInt8]) {
         assert(core.home.isCurrentOrIdle)
-        removalDelays.noticeArrived(
-            from: node,
-            at: core.clock.monotonicNanoseconds,
-            isLimited: notice != RemovalDelays.standbyNotice
-        )
+        let isForStandby = notice == RemovalDelays.standbyNotice
+        // If no node stays in the standby, no other copy will ever arrive.
+        guard !isForStandby || core.controller.state.hasStayingStandby else { return }
+        removalDelays.noticeArrived(from: node, at: core.clock.monotonicNanoseconds, isLimited: !isForStandby)
     }
 
     /// Asks other leaders to transfer leadership to this node if they have lost contact with group 0.

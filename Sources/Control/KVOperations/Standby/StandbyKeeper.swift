@@ -113,12 +113,22 @@ package final class StandbyKeeper: @unchecked Sendable {
         _ = core.home.schedule(afterNanoseconds: nanoseconds) { [weak self, weak follower] in
             guard let self, let follower, follower === self.follower, !core.lifecycle.isStopping else { return }
             follower.tick()
-            if kept.count > 0 || follower.gate.progress.missingShard() != nil { delayOwnRemoval() }
+            if mayHaveOnlyCopy(follower.gate) { delayOwnRemoval() }
             scheduleTick(of: follower, after: StandbyFollower.tickNanoseconds)
         }
     }
 
-    /// This node may have the standby's only copy of a shard, and may not have learned yet that it is leaving.
+    /// Whether this node may have the standby's only copy of a shard, in a place that the main site does not know of.
+    private func mayHaveOnlyCopy(_ gate: CauseGate) -> Bool {
+        if kept.count > 0 || gate.progress.missingShard() != nil { return true }
+        // After a conflict no tablet is ever released, and the operator gives the node up by replacing it.
+        return !gate.isFrozen
+            && core.groups.data.contains { group in
+                group.usable(group.tablets).contains { $0.isFrozen || store.record.roster.groups[group.id] == nil }
+            }
+    }
+
+    /// Always asks, because this node may not have learned yet that it is leaving.
     private func delayOwnRemoval() {
         for peer in core.cluster.connected.keys.ordered() where !store.record.roster.nodes.contains(peer) {
             core.calls.tell(peer, .keptReplies, RemovalDelays.standbyNotice)
