@@ -19,7 +19,7 @@ extension Situation {
             commands.append(.levelRaised(UInt32(FeatureLevel.zoneRoles)))
         }
         if state.placement == nil { commands.append(try commandToTurnPlacementOn(for: roles)) }
-        // With a standby, the driver has recorded the zones already, or group 0 has refused them.
+        // With a standby, the driver has recorded the zones already, unless they were refused.
         for (id, node) in state.nodes.ordered(by: { $0.key < $1.key }) where zone(of: id) != node.zone {
             commands.append(.zoneSet(id, zone(of: id)))
         }
@@ -33,6 +33,8 @@ extension Situation {
         for command in commands {
             if case .refused(let reason) = next.apply(command) { throw ServiceError(.conflict, reason) }
         }
+        if case .switchSites = change { return commands }
+        if let reason = state.refusalOfShrinkingStandby(to: next) { throw ServiceError(.conflict, reason) }
         return commands
     }
 

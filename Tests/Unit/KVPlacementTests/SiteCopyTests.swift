@@ -88,15 +88,35 @@ import Testing
         return cluster
     }
 
-    @Test func `a zone that leaves the standby keeps its replicas until the rest has copies`() throws {
+    @Test func `a zone leaves the standby only after the rest has its replicas`() throws {
         var cluster = try clusterWithTwoStandbyZones()
-        try cluster.order(.zones(.cancelStandby(["t"])))
-        for _ in 0..<60 {
-            cluster.cycle()
-            try #require(cluster.groupsLackingCopy(in: "st").isEmpty)
-        }
+        let cancel = ParsedPlacementChange.zones(.cancelStandby(["t"]))
+        #expect(cluster.refusal(of: cancel).contains("lacks the replicas of node 7"))
+        try cluster.order(.drain(NodeID(7)))
+        #expect(cluster.refusal(of: cancel).contains("lacks the replicas of node 7"))
         cluster.settle()
-        #expect(cluster.status.groups.allSatisfy { $0.nodes.count == 4 && $0.standbyNodes.count == 1 })
+        try cluster.order(cancel)
+        #expect(cluster.groupsLackingCopy(in: "s").isEmpty)
+    }
+
+    @Test func `a standby node that restarts with a mistyped zone stays in the standby`() throws {
+        var cluster = try ModelCluster.withStandby()
+        cluster[4].zone = "z"
+        cluster.settle()
+        #expect(cluster.state.isStandby(NodeID(4)) && cluster.steps.isEmpty)
+        #expect(cluster.explanations.contains("node 4 restarted in zone z, and still counts for zone s"))
+    }
+
+    @Test func `a node that is being removed keeps its replicas through an outage of the link`() throws {
+        var cluster = try ModelCluster.withStandby()
+        cluster.apply(.nodeRemoved(NodeID(4)))
+        (cluster.down, cluster.steps) = ([NodeID(4), NodeID(5)], [])
+        for _ in 0..<10 { cluster.cycle(after: 10 * second) }
+        cluster.down = [NodeID(4)]
+        cluster.cycle()
+        #expect(cluster.groupsLackingCopy(in: "s").isEmpty && !cluster.steps.contains { $0.kind == .drop })
+        cluster.settle(cycles: 100)
+        #expect(cluster.state.nodes[NodeID(4)] == nil)
     }
 
     @Test func `a switch to a part of the standby names the zone that is left out`() throws {

@@ -91,16 +91,6 @@ extension ModelCluster {
         #expect(cluster.replicaCounts.suffix(2) == [0, 12])
     }
 
-    @Test func `a node that is being removed keeps its standby replicas through a short outage`() throws {
-        var cluster = try ModelCluster.withStandby()
-        cluster.apply(.nodeRemoved(NodeID(4)))
-        (cluster.down, cluster.steps) = ([NodeID(4), NodeID(5)], [])
-        for _ in 0..<20 { cluster.cycle() }
-        #expect(cluster.steps.isEmpty)
-        cluster.settle()
-        #expect(cluster.state.nodes[NodeID(4)] == nil)
-    }
-
     @Test func `new groups keep matching a model for which the standby has no room`() throws {
         var cluster = try ModelCluster("abc", shards: 16)
         try cluster.order(.zones(.standby(["s"])))

@@ -39,8 +39,6 @@ extension PlacementCycle {
                 if leader == host {
                     // An offline recovery has made the replica a voter, which group 0 does not know.
                     send(index, from: nil, to: host, .replicas, "it leads the group")
-                } else if hosts[host].isHolder, lacksStandby(group) {
-                    wait(.standby, "group \(group.id) keeps its replica on node \(node) until the standby has one")
                 } else if isSpare, !mainSiteNeeds(index, on: host) {
                     dropStandby(index, from: host, "zone \(hosts[host].zoneName) is no longer a standby")
                 } else {
@@ -72,11 +70,6 @@ extension PlacementCycle {
         layout.shift(index, from: host, to: nil)
         layout.hosts[host].leavingBytes -= groups[index].bytes
         layout.shiftStandby(index, to: host)
-    }
-
-    /// Whether the standby has nodes for the group, but no working replica of it.
-    private func lacksStandby(_ group: Layout.Group) -> Bool {
-        !layout.standbyHolders.isEmpty && !hasWorkingStandby(group) && !group.fit.contains { hosts[$0].isStandby }
     }
 
     private func hasWorkingStandby(_ group: Layout.Group) -> Bool {

@@ -9,7 +9,6 @@ extension PlacementCycle {
     mutating func placeStandbyReplicas() {
         let standby = hosts.indices.filter { hosts[$0].isStandby && state.nodes[hosts[$0].id]?.incarnation != nil }
         guard !standby.isEmpty else { return }
-        dropFromRemovedDeadNodes()
         if let host = standby.first(where: { host in
             hosts[host].isEmptying && groups.contains { $0.standbys.contains(host) }
         }) {
@@ -20,9 +19,11 @@ extension PlacementCycle {
             return block(
                 .standby,
                 "no node of the standby answers, so its replicas stay where they are. Check"
-                    + " \(Words.list("node", layout.ids(standby))) and the network between the sites"
+                    + " \(Words.list("node", layout.ids(standby))) and the network between the sites. If they are lost,"
+                    + " remove them all"
             )
         }
+        dropFromRemovedDeadNodes()
         let links = state.shardsInTransit
         for index in groups.indices.ordered(by: { groups[$0].weight > groups[$1].weight })
         where groups[index].leader != nil {
@@ -49,13 +50,13 @@ extension PlacementCycle {
 
     /// A dead node has nothing to offer, so its removal does not wait for the new replicas.
     ///
-    /// A restart or a short break in the link does not count, because the node's replicas may be the only ones.
+    /// A restart or a break in the link does not count, because the node's replicas may be the only ones.
     private mutating func dropFromRemovedDeadNodes() {
         let patience = min(Self.arrivalPatienceNanoseconds, situation.settings.repairAfterNanoseconds)
         for (index, group) in groups.enumerated() {
             for host in group.standbys where !hosts[host].isUp && state.nodes[hosts[host].id]?.isLeaving == true {
                 let node = hosts[host].id
-                if let age = failureAge(.controller, on: host), age >= patience {
+                if let age = ownFailureAge(.controller, on: host), age >= patience {
                     dropStandby(index, from: host, "node \(node) is being removed")
                 } else {
                     wait(.standby, "node \(node) loses its replicas once it has been down for \(Words.time(patience))")
@@ -78,6 +79,14 @@ extension PlacementCycle {
             == true
     }
 
+    /// How long a replica has been failing since the last outage of the whole standby; nil if it is healthy.
+    ///
+    /// After such an outage, the nodes return one by one, and the later ones must not lose their replicas.
+    private func ownFailureAge(_ group: GroupID, on host: Int) -> UInt64? {
+        let sinceOutage = memory.lastStandbyOutage.map { situation.now - $0 } ?? .max
+        return failureAge(group, on: host).map { min($0, sinceOutage) }
+    }
+
     /// Why a standby replica must be replaced; nil if it can stay.
     private func defect(of group: GroupID, on host: Int) -> String? {
         let node = hosts[host].id
@@ -86,11 +95,9 @@ extension PlacementCycle {
         }
         let isNew = isArriving(group, on: host)
         if isNew, hosts[host].isLogFull || hosts[host].isFilled(above: 1) { return "node \(node) is full" }
-        guard let age = failureAge(group, on: host) else { return nil }
-        // After an outage of the whole standby, its nodes return one by one. The first must not be given all replicas.
-        let sinceOutage = memory.lastStandbyOutage.map { situation.now - $0 } ?? .max
+        guard let age = ownFailureAge(group, on: host) else { return nil }
         let patience = min(isNew ? Self.arrivalPatienceNanoseconds : .max, situation.settings.repairAfterNanoseconds)
-        return min(age, sinceOutage) >= patience ? failureText(group, on: host) : nil
+        return age >= patience ? failureText(group, on: host) : nil
     }
 
     private func keptStandby(of group: Layout.Group) -> Int? {
@@ -103,7 +110,8 @@ extension PlacementCycle {
         let isReady = hasCaughtUp(group, on: kept)
         for host in groups[index].standbys where host != kept && !holdsEverything(host) {
             guard let old = state.replica(of: group, on: hosts[host].id)?.placement else { continue }
-            if isReady || (old.isArriving && !old.isLosingVote) {
+            // Dropping a replacement's replica would also drop the replica that it replaces.
+            if isReady || (old.isArriving && !old.isLosingVote && old.replaces == nil) {
                 dropStandby(
                     index,
                     from: host,

@@ -55,7 +55,7 @@ struct PlacementCycle {
     mutating func recordFacts() {
         for host in hosts {
             guard let zone = situation.observations.nodes[host.id]?.zone, zone != state.nodes[host.id]?.zone,
-                propose(.zoneSet(host.id, zone)) != nil, let refusal = state.refusal(of: .zoneSet(host.id, zone))
+                let refusal = record(zone, of: host.id)
             else { continue }
             let change = zone.isEmpty ? "without a zone" : "in zone \(zone)"
             block(.zones, "node \(host.id) restarted \(change), and still counts for zone \(host.zoneName): \(refusal)")
@@ -64,6 +64,15 @@ struct PlacementCycle {
         if state.lastMultiSlotUse[groups[0].id].map({ time >= $0 + Self.multiSlotIntervalMilliseconds }) ?? true {
             _ = propose(.multiSlotUsed(groups[0].id, atMilliseconds: time))
         }
+    }
+
+    /// Returns why the node must keep its recorded zone; nil if it need not.
+    private mutating func record(_ zone: String, of node: NodeID) -> String? {
+        var next = state
+        if case .refused(let reason) = next.apply(.zoneSet(node, zone)) { return reason }
+        if let reason = state.refusalOfShrinkingStandby(to: next) { return reason }
+        _ = propose(.zoneSet(node, zone))
+        return nil
     }
 
     // MARK: Explaining

@@ -130,6 +130,35 @@ struct TakeoverTests {
         }
     }
 
+    @Test func `a survivor that knows the coordinator only by an introduction enters the new cluster`() throws {
+        let (first, added) = (NodeID(4), NodeID(5))
+        let cluster = try Self(standby: [first], spares: 1).cluster
+        cluster.deafen(first, to: .controller, for: .seconds(600))
+        try cluster.add(added)
+        try cluster.run(for: .seconds(5))
+        cluster.lose(main)
+        cluster.deafen(first, to: .controller, for: .zero)
+        let report = try cluster.finishRecovery(cluster.previewRecovery(at: added), at: [first, added])
+        #expect(report.stage == .serving && report.survivors == ["4", "5"])
+        try cluster.verify(keys: 40)
+    }
+
+    @Test func `a standby node keeps its replicas if its replacement fails`() throws {
+        let test = try Self(standby: standby, spares: 1)
+        let (cluster, successor, group) = (test.cluster, NodeID(6), try test.group(on: standby[1]))
+        for id in [standby[0], successor] { cluster.slowTransfers(to: id, .seconds(20)) }
+        let change = MemberChange.replace(standby[1], by: successor, peerAddress: ScriptedCluster.address(successor))
+        try cluster.order { $0.change(change, completion: $1) }
+        cluster.start(successor)
+        try cluster.wait("the successor joins") { test.state.replica(of: group, on: successor) != nil }
+        cluster.lose([successor])
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try cluster.wait("another copy begins", seconds: 90) { test.state.replica(of: group, on: standby[0]) != nil }
+        try cluster.run(for: .seconds(5))
+        try test.takeOver()
+        try cluster.verify(keys: 40)
+    }
+
     @Test func `a takeover keeps the newer lower half of a split whose upper half it lacks`() throws {
         let (ahead, behind) = (try group(on: standby[0]), try group(on: standby[1]))
         let shard = try #require(state.shardMap?.shards(of: behind).last)
@@ -185,6 +214,28 @@ struct TakeoverTests {
         #expect(cluster.state.nodes[standby[0]]?.isLeaving == true)
         cluster.deafen(standby[1], to: target, for: .zero)
         try cluster.wait("the node leaves") { cluster.state.nodes[standby[0]] == nil }
+    }
+
+    @Test func `a standby node is not removed while a removed group has the only copy of a shard there`() throws {
+        let (source, target) = (try group(on: standby[0]), try group(on: standby[1]))
+        cluster.slowTransfers(to: standby[1], .seconds(600))
+        while state.shardMap?.shards(of: source).isEmpty == false { try move(firstShardOf: source, to: target) }
+        try cluster.order { $0.changePlacement(.removeGroup(source), isDryRun: false, completion: $1) }
+        try cluster.run(for: .seconds(2))
+        try cluster.order { $0.change(.remove(standby[0]), completion: $1) }
+        try cluster.run(for: .seconds(8))
+        try takeOver()
+        try cluster.verify(keys: 40)
+    }
+
+    @Test(arguments: [true, false]) func `a standby is given up by removing all its nodes`(isRunning: Bool) throws {
+        if !isRunning { cluster.lose(standby) }
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        for id in standby {
+            try cluster.run(for: .seconds(2))
+            try cluster.order { $0.change(.remove(id), completion: $1) }
+        }
+        try cluster.wait("the nodes leave") { state.standbyNodes.isEmpty }
     }
 
     @Test func `a copy from before the recovery of its group is older, whatever its index`() {
