@@ -97,13 +97,13 @@ class Running:
         failures = dict(results.issues)
         missing = set(self.part.tests) - results.seconds.keys() - results.skipped.keys()
         if missing or (self.process.returncode != 0 and not failures):
-            lines = self.log.read_text(errors="replace").splitlines()
+            output = self.log.read_text(errors="replace").splitlines()
             failures[self.part.name] = [
                 f"The process ended with code {self.process.returncode}, and {len(missing)} tests have no result.",
                 # The backtrace that follows the cause of a crash has hundreds of lines.
-                *[line for line in lines if CRASH_CAUSE.search(line)][-3:],
+                *[line for line in output if CRASH_CAUSE.search(line)][-3:],
                 *(f"running: {name}" for name in results.unfinished[:20]),
-                *lines[-40:]]
+                *output[-40:]]
         return Outcome(self.part, results, time.monotonic() - self.started, self.log, failures)
 
 
