@@ -183,7 +183,10 @@ final class RecoveryOperator {
             let (committed, isVoter) = (replica?.commitIndex ?? 0, replica?.isLearner == false)
             if isVoter, group != .controller { promise.isFromStandby = false }
             // A voter's log may end with entries that a later leader has replaced.
-            let index = replica?.isLearner == true ? line.lastIndex : min(line.lastIndex, committed)
+            let index =
+                replica?.isLearner == true
+                ? standby.history.sharedIndex(of: group, through: line.lastIndex, loggedTime: line.lastTimeMs)
+                : min(line.lastIndex, committed)
             promise.kept[group] = line.losesNothing ? carriedOut[group] ?? .max : index
             if line.lastIndex < committed { counts[.droppedCommitted] = 1 }
         }

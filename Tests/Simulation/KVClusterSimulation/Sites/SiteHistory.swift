@@ -12,7 +12,7 @@ final class SiteHistory {
     /// The last entry of each group in some selection of the logs.
     typealias Cut = [GroupID: LogIndex]
 
-    struct Position {
+    struct Position: Hashable {
         let group: GroupID
         let index: LogIndex
 
@@ -54,9 +54,19 @@ final class SiteHistory {
     private(set) var times: [GroupID: [LogIndex: UInt64]] = [:]
     /// After a return from older images, the standby's later entries of group 0 are not those recorded here.
     var lastControllerIndex = LogIndex.max
+    private var loggedTimes: [Position: UInt64] = [:]
     private let bank: SiteBank
 
     init(_ bank: SiteBank) { self.bank = bank }
+
+    /// The last recorded index that a replica has, given its own last index and the logged time of its last command.
+    ///
+    /// After a return from older images, a new leader's empty entry may have the index of a lost command.
+    func sharedIndex(of group: GroupID, through last: LogIndex, loggedTime: UInt64) -> LogIndex {
+        guard lastControllerIndex != .max else { return last }
+        let lacked = loggedTimes.filter { $0.key.group == group && $0.value > loggedTime }.map(\.key.index).min()
+        return min(last, lacked.map { $0 - 1 } ?? last)
+    }
 
     /// Records the state of a replica that is further than all others so far.
     func record(_ replica: GroupReplica, on node: Node, after payload: [UInt8], at now: UInt64) {
@@ -65,6 +75,7 @@ final class SiteHistory {
         newest[replica.id] = position.index
         times[replica.id, default: [:]][position.index] = now
         guard replica.id != .controller else { return controller.set(node.controllerState, at: position.index) }
+        loggedTimes[position] = replica.appliedTime
         var held: [ShardID: ShardHolding] = [:]
         for hosted in replica.tablets {
             held[hosted.shard] = ShardHolding(
