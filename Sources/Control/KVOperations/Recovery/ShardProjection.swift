@@ -130,9 +130,14 @@ struct ShardProjection {
             }
             let (owner, heldEpoch) = (map.owner(of: shard), tablets[group]?[shard]?.epoch)
             let isAhead = tablet.epoch > owner.epoch || (tablet.isFrozen && tablet.epoch == owner.epoch)
-            let lacksArrival = state.arrivals[shard]?.epoch ?? Epoch(0) > heldEpoch ?? Epoch(0)
+            let arrival = state.arrivals[shard]?.epoch ?? Epoch(0)
+            let lacksArrival = arrival > heldEpoch ?? Epoch(0)
+            // The shard has left and returned in moves that group 0 lacks; only an arrival lets the copy be released.
+            let hasStrayCopy = frozen.keys.contains { $0.shard == shard && $0.group != group && $0.epoch > arrival }
             // A new arrival also keeps the source from releasing a shard before the owner has adopted it.
-            guard group != owner.group || isAhead || lacksArrival || adopted.contains(shard) else { continue }
+            guard group != owner.group || isAhead || lacksArrival || hasStrayCopy || adopted.contains(shard) else {
+                continue
+            }
             let next = max(epoch(of: shard), owner.epoch).next
             layout.owners[shard] = RecoveredLayout.Owner(group, epoch: next, heldEpoch: heldEpoch)
         }

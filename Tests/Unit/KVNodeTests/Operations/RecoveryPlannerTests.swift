@@ -216,6 +216,15 @@ extension ShardOrder {
         #expect(scene.report.stage == .blocked && scene.report.detail.contains("group 2, with shard 1"))
     }
 
+    @Test func `a copy is released that a shard has left behind in moves that group 0 lacks`() throws {
+        var scene = try Scene()
+        try scene.apply(.movesPlanned([.init(shard, to: GroupID(2))]))
+        scene.surveys[0].replicas[GroupID(1)]?.tablets[shard] = .init(epoch: Epoch(3))
+        scene.surveys[0].replicas[GroupID(2)]?.tablets[shard] = .init(epoch: Epoch(3), isFrozen: true)
+        let state = try scene.outcome().state
+        #expect(state.shardMap?.owner(of: shard).group == GroupID(1) && state.arrivals[shard]?.epoch == Epoch(3))
+    }
+
     @Test func `group 0 gets the split that it has missed`() throws {
         var scene = try Scene()
         try scene.log(.split(try #require(scene.state.middleSplit(of: shard)), isRepeat: false), in: 1, at: 45)
