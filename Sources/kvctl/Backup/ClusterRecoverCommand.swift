@@ -84,13 +84,7 @@ struct ClusterRecoverCommand: AsyncParsableCommand {
     /// Shows a preview, and throws unless the operator has accepted it or only wants to see it.
     private func check(_ preview: ClusterRecovery, isOrder: Bool, _ run: RecoveryRun) throws {
         if printsTable { write(preview.previewText()) }
-        let alive = preview.lostNodes.filter(run.answeringNodes.contains)
-        guard alive.isEmpty else {
-            throw conflict(
-                "the recovery would give up \(nodesText(alive)), which kvctl can reach: connect them with the other nodes,"
-                    + " or stop them. A node that has not finished joining must be stopped"
-            )
-        }
+        if let reason = preview.refusal(ofLeavingOut: run.answeringNodes) { throw conflict(reason) }
         if let plan, plan != preview.plan {
             throw conflict("nothing was changed: the survivors have changed since plan \(plan); check the new preview")
         }

@@ -12,6 +12,19 @@ extension ClusterRecovery {
     /// A longer table would push the lost nodes and the recovery point off the screen.
     private static let listedGroupsMax = 16
 
+    /// Why the plan must not be carried out while these nodes run; nil if it leaves out none of them.
+    func refusal(ofLeavingOut running: [String]) -> String? {
+        let (lost, strangers) = (lostNodes.filter(running.contains), running.filter { !survivors.contains($0) })
+        let advice = "To compare the two sides, use --dry-run with only one side's endpoints"
+        guard lost.isEmpty else {
+            return "the recovery would give up \(nodesText(lost)), which kvctl can reach: connect them with the other"
+                + " nodes, or stop one side. A node that has not finished joining must be stopped. \(advice)"
+        }
+        guard startsNewCluster, !strangers.isEmpty else { return nil }
+        return "the survivors do not know \(nodesText(strangers)), which kvctl can reach, and which may have newer"
+            + " data: stop the side that has less. \(advice)"
+    }
+
     /// Names the lost nodes, and the zones without a survivor.
     private var lossText: String {
         guard !lostZones.isEmpty else { return nodesText(lostNodes) }

@@ -23,6 +23,13 @@ struct RecoveryPreviewTests {
         #expect(text.contains("NO RECOVERY POINT") && text.contains("warning: Node 2 left less than a minute ago"))
     }
 
+    @Test mutating func `a plan that leaves out a running node is refused, even if it does not know that node`() {
+        (preview.survivors, preview.lostNodes, preview.startsNewCluster) = (["4"], ["1", "2", "3"], true)
+        #expect(preview.refusal(ofLeavingOut: ["4"]) == nil)
+        #expect(preview.refusal(ofLeavingOut: ["4", "3"])?.contains("would give up node 3") == true)
+        #expect(preview.refusal(ofLeavingOut: ["4", "7"])?.contains("do not know node 7") == true)
+    }
+
     @Test mutating func `the preview of hundreds of groups fits on a screen`() {
         preview.groups = (0..<300).map {
             .init(GroupID($0), survivor: NodeID(4), lastIndex: 9, lastTimeMs: Self.nowMs, losesNothing: false)
