@@ -95,6 +95,10 @@ import Testing
         try cluster.order(.drain(NodeID(7)))
         #expect(cluster.refusal(of: cancel).contains("lacks the replicas of node 7"))
         cluster.settle()
+        var behind = cluster.situation
+        behind.standbyShortfall = "a copy is under way"
+        let error = #expect(throws: ServiceError.self) { try behind.commands(for: ZoneChange.cancelStandby(["t"])) }
+        #expect(error?.message.contains("may lack a shard") == true)
         try cluster.order(cancel)
         #expect(cluster.groupsLackingCopy(in: "s").isEmpty)
     }

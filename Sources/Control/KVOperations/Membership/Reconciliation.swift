@@ -64,9 +64,13 @@ package final class Reconciliation: @unchecked Sendable {
     package func delayRemoval(of node: NodeID, notice: [UInt8]) {
         assert(core.home.isCurrentOrIdle)
         let isForStandby = notice == RemovalDelays.standbyNotice
-        // If no node stays in the standby, no other copy will ever arrive.
-        guard !isForStandby || core.controller.state.hasStayingStandby else { return }
-        removalDelays.noticeArrived(from: node, at: core.clock.monotonicNanoseconds, isLimited: !isForStandby)
+        removalDelays.noticeArrived(from: node, at: core.clock.monotonicNanoseconds, isForStandby: isForStandby)
+    }
+
+    private func delayedNodes() -> Set<NodeID> {
+        let (state, now) = (core.controller.state, core.clock.monotonicNanoseconds)
+        if !state.standbyNodes.contains(where: core.cluster.isConnected) { removalDelays.noteStandbyOutage(at: now) }
+        return removalDelays.delayedNodes(at: now, hasStayingStandby: state.hasStayingStandby)
     }
 
     /// Asks other leaders to transfer leadership to this node if they have lost contact with group 0.
@@ -113,8 +117,7 @@ package final class Reconciliation: @unchecked Sendable {
         let isFenced = group.membershipStamp?.fences(core.controller.appliedIndex) == true
         guard !isFenced || core.settings.plantedBugs.contains(.pursuesOldAim) else { return }
         let standing = standing(ofLed: group)
-        let delayed = removalDelays.delayedNodes(at: core.clock.monotonicNanoseconds)
-        let step = reconciler.step(standing, delaying: delayed) { excluded in
+        let step = reconciler.step(standing, delaying: group.id == .controller ? delayedNodes() : []) { excluded in
             group.successor { core.cluster.couldLead($0, group) && $0 != core.settings.node && !excluded.contains($0) }
         }
         switch step {

@@ -215,6 +215,9 @@ package final class PlacementRunner: @unchecked Sendable {
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
     ) {
+        if case .zones(.cancelStandby) = change {
+            return standby.awaitReadiness { [self] in order(change, isDryRun: isDryRun, readiness: $0, completion) }
+        }
         guard case .zones(.switchSites(let main, _)) = change else {
             return order(change, isDryRun: isDryRun, completion)
         }
@@ -236,12 +239,12 @@ package final class PlacementRunner: @unchecked Sendable {
     private func order(
         _ change: ParsedPlacementChange,
         isDryRun: Bool,
-        readiness: SwitchReadiness = SwitchReadiness(),
+        readiness: SwitchReadiness? = nil,
         _ completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
     ) {
         withFreshReports(completion) { [self] control throws(ServiceError) in
             var present = situation
-            if case .zones(.switchSites) = change { present.standbyShortfall = standby.shortfall(by: readiness) }
+            present.standbyShortfall = readiness.flatMap(standby.shortfall)
             let before = present
             let commands = try commands(for: change, in: before)
             guard !isDryRun, let last = commands.last else { return forecast(before, after: commands, completion) }

@@ -34,6 +34,7 @@ package final class StandbyKeeper: @unchecked Sendable {
     private var follower: StandbyFollower?
     private var board = StandbyBoard()
     private var isStarted = false
+    private var isDelayingRemoval = false
     /// Group 0's moves, and an index at which it had reached that state.
     private var moves: (arrivals: [ShardID: ControllerState.Arrival], unsettled: Set<ShardID>, index: LogIndex)?
 
@@ -113,7 +114,7 @@ package final class StandbyKeeper: @unchecked Sendable {
         _ = core.home.schedule(afterNanoseconds: nanoseconds) { [weak self, weak follower] in
             guard let self, let follower, follower === self.follower, !core.lifecycle.isStopping else { return }
             follower.tick()
-            if mayHaveOnlyCopy(follower.gate) { delayOwnRemoval() }
+            delayOwnRemoval(mayHaveOnlyCopy(follower.gate))
             scheduleTick(of: follower, after: StandbyFollower.tickNanoseconds)
         }
     }
@@ -128,10 +129,11 @@ package final class StandbyKeeper: @unchecked Sendable {
             }
     }
 
-    /// Always asks, because this node may not have learned yet that it is leaving.
-    private func delayOwnRemoval() {
+    /// Asks for the delay, or withdraws that request; this node may not have learned yet that it is leaving.
+    private func delayOwnRemoval(_ isNeeded: Bool) {
+        guard exchange(&isDelayingRemoval, with: isNeeded) || isNeeded else { return }
         for peer in core.cluster.connected.keys.ordered() where !store.record.roster.nodes.contains(peer) {
-            core.calls.tell(peer, .keptReplies, RemovalDelays.standbyNotice)
+            core.calls.tell(peer, .keptReplies, isNeeded ? RemovalDelays.standbyNotice : [])
         }
     }
 

@@ -18,10 +18,7 @@ extension ControllerState {
     /// Outside the standby, nothing would keep their replicas until the other nodes have copies.
     func refusalOfShrinkingStandby(to next: ControllerState) -> String? {
         guard next.hasStayingStandby else { return nil }
-        let holders = Set(dataGroups.flatMap(standbyReplicas(of:)).map(\.placement.node)).filter { id in
-            // A learner keeps every group, wherever it is.
-            !next.isStandby(id) && nodes[id].map { $0.isVoter || $0.isLeaving } == true
-        }
+        let holders = Set(dataGroups.flatMap(standbyReplicas(of:)).map(\.placement.node)).filter { !next.isStandby($0) }
         guard !holders.isEmpty else { return nil }
         return "the rest of the standby lacks the replicas of \(Words.list("node", holders.ordered())): move them first"
             + " with 'kvctl member drain' or 'kvctl member remove', and wait until that has finished"

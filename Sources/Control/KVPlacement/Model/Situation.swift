@@ -22,7 +22,7 @@ package struct Situation: Sendable {
     package var refusalOfSplitLevel: String?
     /// The newest feature level that the leader of group 0 supports.
     package var featureLevelMax = UInt32(FeatureLevel.zoneRoles)
-    /// Why the standby may lack a shard that has moved; only a switch of sites depends on it.
+    /// Why the standby may lack a shard that has moved; only a switch, and a zone that leaves the standby, depend on it.
     package var standbyShortfall: String?
     /// Bugs that a test switched on.
     package var plantedBugs: PlantedBugs = []

@@ -143,6 +143,24 @@ struct TakeoverTests {
         try cluster.verify(keys: 40)
     }
 
+    @Test func `a standby node that has missed a replacement takes over together with the new node`() throws {
+        let test = try Self(standby: standby, spares: 1)
+        let (cluster, successor) = (test.cluster, NodeID(6))
+        cluster.lose([standby[0]])
+        let change = MemberChange.replace(standby[1], by: successor, peerAddress: ScriptedCluster.address(successor))
+        try cluster.order { $0.change(change, completion: $1) }
+        cluster.start(successor)
+        try cluster.wait("the old node leaves") { test.state.nodes[standby[1]] == nil }
+        try cluster.run(for: .seconds(2))
+        cluster.lose(main + [standby[1]])
+        cluster.start(standby[0])
+        try cluster.run(for: .seconds(3))
+        let preview = try cluster.previewRecovery(at: successor)
+        try #require(preview.survivors == ["4", "6"] && preview.lostSlots.isEmpty)
+        #expect(try cluster.finishRecovery(preview, at: [standby[0], successor]).stage == .serving)
+        try cluster.verify(keys: 40)
+    }
+
     @Test func `a standby node keeps its replicas if its replacement fails`() throws {
         let test = try Self(standby: standby, spares: 1)
         let (cluster, successor, group) = (test.cluster, NodeID(6), try test.group(on: standby[1]))
@@ -216,14 +234,19 @@ struct TakeoverTests {
         try cluster.wait("the node leaves") { cluster.state.nodes[standby[0]] == nil }
     }
 
-    @Test func `a standby node is not removed while a removed group has the only copy of a shard there`() throws {
+    @Test(arguments: [0, 45])
+    func `a standby node is not removed while a removed group has the only copy there`(outageSeconds: Int) throws {
         let (source, target) = (try group(on: standby[0]), try group(on: standby[1]))
         cluster.slowTransfers(to: standby[1], .seconds(600))
         while state.shardMap?.shards(of: source).isEmpty == false { try move(firstShardOf: source, to: target) }
         try cluster.order { $0.changePlacement(.removeGroup(source), isDryRun: false, completion: $1) }
         try cluster.run(for: .seconds(2))
         try cluster.order { $0.change(.remove(standby[0]), completion: $1) }
-        try cluster.run(for: .seconds(8))
+        try cluster.run(for: .seconds(4))
+        cluster.isolate(standby)
+        try cluster.run(for: .seconds(outageSeconds))
+        cluster.heal()
+        try cluster.run(for: .seconds(4))
         try takeOver()
         try cluster.verify(keys: 40)
     }
