@@ -45,7 +45,7 @@ enum PlacementScript {
         {"stage":"preview","detail":"the survivors restart as a new cluster","cluster":"c1","plan":"5f0c91ae",
         "startsNewCluster":true,"groups":[{"id":"0","survivor":"1","lastIndex":9,"losesNothing":true},
         {"id":"1","survivor":"1","lastIndex":70,"lastTimeMs":1700000000000}],"withoutMajority":["1"],
-        "survivors":["1"],"lostNodes":["7","8"],"lostZones":["b"],"warnings":["The old backups end here."]}
+        "survivors":["1","2"],"lostNodes":["7","8"],"lostZones":["b"],"warnings":["The old backups end here."]}
         """
 
     private static let recovery = """
