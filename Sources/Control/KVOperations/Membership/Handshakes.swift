@@ -35,7 +35,7 @@ package final class Handshakes: @unchecked Sendable {
 
     package func admit(_ hello: PeerHello, completion: @escaping @Sendable (PeerVerdict) -> Void) {
         assert(core.home.isCurrentOrIdle)
-        membership.meetIfStranded(hello, after: recovery)
+        membership.meetIfSurvivor(hello, of: recovery)
         let verdict = verdict(on: hello)
         // If a node has no replica yet, its incarnation need not be stored here. Such a node cannot vote, and group 0
         // records the incarnation before assigning the node a replica.

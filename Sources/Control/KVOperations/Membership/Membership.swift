@@ -169,29 +169,27 @@ package final class Membership: @unchecked Sendable {
         introduceMembers()
     }
 
-    /// Takes the word of a node of this cluster that has joined later, if nobody else is left to introduce it.
-    ///
-    /// That applies to a standby node without the main site, and to a survivor that waits for the recovered state.
-    func meetIfStranded(_ hello: PeerHello, after recovery: RecoveryRecord) {
-        assert(core.home.isCurrentOrIdle)
-        let (state, applied, node) = (core.controller.state, core.controller.appliedIndex, hello.node)
-        let known = introducedMembers[node]?.incarnation ?? state.nodes[node]?.incarnation
-        guard known != hello.incarnation, hello.cluster == core.identity.cluster, !hello.isBlank,
-            node != core.settings.node, !state.isRemoved(node, hello.incarnation)
-        else { return }
-        let isSurvivor = recovery.awaitedIndex > applied && recovery.survivors.contains(node)
-        // A known id with another incarnation could belong to a cluster that was founded again.
-        let isNewcomer =
-            known == nil && state.nodes[node] == nil && state.isStandby(core.settings.node)
-            && core.cluster.connected.keys.allSatisfy(state.isStandby)
-        guard isSurvivor || isNewcomer else { return }
-        let (address, index) = (hello.addresses["peer"] ?? "", max(recovery.awaitedIndex, applied + 1))
-        if introducedMembers.isEmpty { core.peers.receivedIntroduction = Introduction(state, controllerIndex: applied) }
-        core.peers.receivedIntroduction.add(node, hello.incarnation, address: address, asOf: index)
-        core.outbox.transport?.setPeer(node, address: address)
-    }
-
     // MARK: Recovered clusters
+
+    /// Takes a fellow survivor's word for its incarnation and address, while this node waits for the recovered state.
+    ///
+    /// The node may have known that survivor only by an introduction, which its restart has forgotten.
+    func meetIfSurvivor(_ hello: PeerHello, of recovery: RecoveryRecord) {
+        assert(core.home.isCurrentOrIdle)
+        let known = introducedMembers[hello.node]?.incarnation ?? core.controller.state.nodes[hello.node]?.incarnation
+        guard recovery.awaitedIndex > core.controller.appliedIndex, recovery.survivors.contains(hello.node),
+            hello.cluster == core.identity.cluster, hello.node != core.settings.node, !hello.isBlank,
+            known != hello.incarnation
+        else { return }
+        let address = hello.addresses["peer"] ?? ""
+        core.peers.receivedIntroduction.add(
+            hello.node,
+            hello.incarnation,
+            address: address,
+            asOf: recovery.awaitedIndex
+        )
+        core.outbox.transport?.setPeer(hello.node, address: address)
+    }
 
     package func peerIsInOtherCluster(_ hello: PeerHello, dialedAs member: NodeID?) {
         let own = core.identityStore.identity

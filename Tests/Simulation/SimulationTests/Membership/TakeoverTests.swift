@@ -143,24 +143,6 @@ struct TakeoverTests {
         try cluster.verify(keys: 40)
     }
 
-    @Test func `a standby node that has missed a replacement takes over together with the new node`() throws {
-        let test = try Self(standby: standby, spares: 1)
-        let (cluster, successor) = (test.cluster, NodeID(6))
-        cluster.lose([standby[0]])
-        let change = MemberChange.replace(standby[1], by: successor, peerAddress: ScriptedCluster.address(successor))
-        try cluster.order { $0.change(change, completion: $1) }
-        cluster.start(successor)
-        try cluster.wait("the old node leaves") { test.state.nodes[standby[1]] == nil }
-        try cluster.run(for: .seconds(2))
-        cluster.lose(main + [standby[1]])
-        cluster.start(standby[0])
-        try cluster.run(for: .seconds(3))
-        let preview = try cluster.previewRecovery(at: successor)
-        try #require(preview.survivors == ["4", "6"] && preview.lostSlots.isEmpty)
-        #expect(try cluster.finishRecovery(preview, at: [standby[0], successor]).stage == .serving)
-        try cluster.verify(keys: 40)
-    }
-
     @Test func `a standby node keeps its replicas if its replacement fails`() throws {
         let test = try Self(standby: standby, spares: 1)
         let (cluster, successor, group) = (test.cluster, NodeID(6), try test.group(on: standby[1]))
