@@ -17,6 +17,7 @@ extension PeerHello {
         wire.purpose = purpose
         wire.wantedNode = wanted?.rawValue ?? 0
         wire.process = process
+        if let proof { wire.proof = proof.wire }
         return wire
     }
 
@@ -37,6 +38,27 @@ extension PeerHello {
             isBlank: wire.isBlank
         )
         process = wire.process
+        if wire.hasProof { proof = MembershipProof(wire.proof) }
+    }
+}
+
+extension MembershipProof {
+    fileprivate var wire: WireMembershipProof {
+        var wire = WireMembershipProof()
+        (wire.controllerIndex, wire.address) = (controllerIndex, address)
+        for (node, incarnation) in standby { wire.standby[node.rawValue] = incarnation.rawValue }
+        (wire.termStarts, wire.loggedTime) = (termStarts, loggedTime)
+        return wire
+    }
+
+    fileprivate init(_ wire: WireMembershipProof) {
+        self.init(
+            controllerIndex: wire.controllerIndex,
+            address: wire.address,
+            standby: Dictionary(uniqueKeysWithValues: wire.standby.map { (NodeID($0), Incarnation($1)) }),
+            termStarts: wire.termStarts,
+            loggedTime: wire.loggedTime
+        )
     }
 }
 

@@ -84,6 +84,8 @@ package struct PeerHello: Sendable, Equatable {
     ///
     /// Peers use it to detect two running processes with the same node identity.
     package var process: UInt64 = 0
+    /// Nil unless the cluster has a standby.
+    package var proof: MembershipProof?
     /// The peer's network address as the receiver sees it; this field is not part of the wire format.
     package var source = ""
 

@@ -30,6 +30,13 @@ struct PeerConnectionTests {
                 addresses: [:],
                 isBlank: false
             )
+            ownHello?.proof = MembershipProof(
+                controllerIndex: 7,
+                address: "host:\(node)",
+                standby: [NodeID(4): Incarnation(.max), NodeID(5): Incarnation(2)],
+                termStarts: [1, 2, 3, 4],
+                loggedTime: 9
+            )
         }
 
         func admit(

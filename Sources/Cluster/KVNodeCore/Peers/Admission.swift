@@ -19,6 +19,8 @@ package enum Admission: Equatable {
         /// The cluster has not formed, and the configuration does not list the peer.
         case notConfigured
         case notMember
+        /// The peer has joined after the main site lost entries of group 0 that this node has.
+        case otherHistory
         case noCommonProtocol
         case featureLevelTooLow(needed: UInt32)
         /// The peer's incarnation differs from the recorded one, which means that the peer has lost its data.
@@ -133,6 +135,10 @@ extension Admission.Refusal {
             return "node \(peer) is not in cluster.nodes of node \(own): give all founding nodes the same list"
         case .notMember:
             return "node \(peer) is not a member of the cluster: add it with 'kvctl member add'"
+        case .otherHistory:
+            return
+                "node \(peer) joined after the main site had lost writes that are on node \(own), as after a start from older"
+                + " disk images: start the main site, or stop one of the two nodes and recover with the other"
         case .noCommonProtocol:
             return
                 "node \(peer) speaks peer protocols \(hello.protocolRange), node \(own) speaks \(PeerProtocol.supported):"

@@ -67,57 +67,139 @@ nonisolated enum WirePurpose: SwiftProtobuf.Enum, Swift.CaseIterable {
 }
 
 /// One frame's envelope. A frame of the handshake sets `hello` or `verdict` or both, a later one exactly one of the others.
-nonisolated struct WireEnvelope: @unchecked Sendable {
+nonisolated struct WireEnvelope: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
   var hello: WireHello {
-    get {_storage._hello ?? WireHello()}
-    set {_uniqueStorage()._hello = newValue}
+    get {_hello ?? WireHello()}
+    set {_hello = newValue}
   }
   /// Returns true if `hello` has been explicitly set.
-  var hasHello: Bool {_storage._hello != nil}
+  var hasHello: Bool {self._hello != nil}
   /// Clears the value of `hello`. Subsequent reads from it will return its default value.
-  mutating func clearHello() {_uniqueStorage()._hello = nil}
+  mutating func clearHello() {self._hello = nil}
 
   var verdict: WireVerdict {
-    get {_storage._verdict ?? WireVerdict()}
-    set {_uniqueStorage()._verdict = newValue}
+    get {_verdict ?? WireVerdict()}
+    set {_verdict = newValue}
   }
   /// Returns true if `verdict` has been explicitly set.
-  var hasVerdict: Bool {_storage._verdict != nil}
+  var hasVerdict: Bool {self._verdict != nil}
   /// Clears the value of `verdict`. Subsequent reads from it will return its default value.
-  mutating func clearVerdict() {_uniqueStorage()._verdict = nil}
+  mutating func clearVerdict() {self._verdict = nil}
 
   var ping: WirePing {
-    get {_storage._ping ?? WirePing()}
-    set {_uniqueStorage()._ping = newValue}
+    get {_ping ?? WirePing()}
+    set {_ping = newValue}
   }
   /// Returns true if `ping` has been explicitly set.
-  var hasPing: Bool {_storage._ping != nil}
+  var hasPing: Bool {self._ping != nil}
   /// Clears the value of `ping`. Subsequent reads from it will return its default value.
-  mutating func clearPing() {_uniqueStorage()._ping = nil}
+  mutating func clearPing() {self._ping = nil}
 
   var goodbye: WireGoodbye {
-    get {_storage._goodbye ?? WireGoodbye()}
-    set {_uniqueStorage()._goodbye = newValue}
+    get {_goodbye ?? WireGoodbye()}
+    set {_goodbye = newValue}
   }
   /// Returns true if `goodbye` has been explicitly set.
-  var hasGoodbye: Bool {_storage._goodbye != nil}
+  var hasGoodbye: Bool {self._goodbye != nil}
   /// Clears the value of `goodbye`. Subsequent reads from it will return its default value.
-  mutating func clearGoodbye() {_uniqueStorage()._goodbye = nil}
+  mutating func clearGoodbye() {self._goodbye = nil}
 
-  var messages: [WireMessage] {
-    get {_storage._messages}
-    set {_uniqueStorage()._messages = newValue}
-  }
+  var messages: [WireMessage] = []
 
   /// Answers a hello of purpose join; its bytes (docs/formats/join.md) are the payload.
-  var joinBytes: UInt32 {
-    get {_storage._joinBytes}
-    set {_uniqueStorage()._joinBytes = newValue}
+  var joinBytes: UInt32 = 0
+
+  var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  init() {}
+
+  fileprivate var _hello: WireHello? = nil
+  fileprivate var _verdict: WireVerdict? = nil
+  fileprivate var _ping: WirePing? = nil
+  fileprivate var _goodbye: WireGoodbye? = nil
+}
+
+/// What a node says of itself when a connection opens.
+nonisolated struct WireHello: @unchecked Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  var clusterHigh: UInt64 {
+    get {_storage._clusterHigh}
+    set {_uniqueStorage()._clusterHigh = newValue}
   }
+
+  var clusterLow: UInt64 {
+    get {_storage._clusterLow}
+    set {_uniqueStorage()._clusterLow = newValue}
+  }
+
+  var node: UInt64 {
+    get {_storage._node}
+    set {_uniqueStorage()._node = newValue}
+  }
+
+  var incarnation: UInt64 {
+    get {_storage._incarnation}
+    set {_uniqueStorage()._incarnation = newValue}
+  }
+
+  var protocolMin: UInt32 {
+    get {_storage._protocolMin}
+    set {_uniqueStorage()._protocolMin = newValue}
+  }
+
+  var protocolMax: UInt32 {
+    get {_storage._protocolMax}
+    set {_uniqueStorage()._protocolMax = newValue}
+  }
+
+  var featureLevel: UInt32 {
+    get {_storage._featureLevel}
+    set {_uniqueStorage()._featureLevel = newValue}
+  }
+
+  var addresses: Dictionary<String,String> {
+    get {_storage._addresses}
+    set {_uniqueStorage()._addresses = newValue}
+  }
+
+  var isBlank: Bool {
+    get {_storage._isBlank}
+    set {_uniqueStorage()._isBlank = newValue}
+  }
+
+  var purpose: WirePurpose {
+    get {_storage._purpose}
+    set {_uniqueStorage()._purpose = newValue}
+  }
+
+  /// Whom the dialling side wants to reach; 0 from the accepting side.
+  var wantedNode: UInt64 {
+    get {_storage._wantedNode}
+    set {_uniqueStorage()._wantedNode = newValue}
+  }
+
+  /// Drawn when the process starts: tells a node that was restarted from one that runs twice. 0 from older versions.
+  var process: UInt64 {
+    get {_storage._process}
+    set {_uniqueStorage()._process = newValue}
+  }
+
+  /// Only in a cluster with a standby.
+  var proof: WireMembershipProof {
+    get {_storage._proof ?? WireMembershipProof()}
+    set {_uniqueStorage()._proof = newValue}
+  }
+  /// Returns true if `proof` has been explicitly set.
+  var hasProof: Bool {_storage._proof != nil}
+  /// Clears the value of `proof`. Subsequent reads from it will return its default value.
+  mutating func clearProof() {_uniqueStorage()._proof = nil}
 
   var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -126,37 +208,25 @@ nonisolated struct WireEnvelope: @unchecked Sendable {
   fileprivate var _storage = _StorageClass.defaultInstance
 }
 
-/// What a node says of itself when a connection opens.
-nonisolated struct WireHello: Sendable {
+/// Shows a standby node that the sender is a member, even if that node has missed the sender's join.
+nonisolated struct WireMembershipProof: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  var clusterHigh: UInt64 = 0
+  /// The index that the sender has applied in group 0, whose state has the next two fields.
+  var controllerIndex: UInt64 = 0
 
-  var clusterLow: UInt64 = 0
+  /// The sender's peer address.
+  var address: String = String()
 
-  var node: UInt64 = 0
+  /// The incarnation of each standby node.
+  var standby: Dictionary<UInt64,UInt64> = [:]
 
-  var incarnation: UInt64 = 0
+  /// The term starts and the logged time of the sender's replica of group 0, as in a snapshot's first chunk.
+  var termStarts: [UInt64] = []
 
-  var protocolMin: UInt32 = 0
-
-  var protocolMax: UInt32 = 0
-
-  var featureLevel: UInt32 = 0
-
-  var addresses: Dictionary<String,String> = [:]
-
-  var isBlank: Bool = false
-
-  var purpose: WirePurpose = .stream
-
-  /// Whom the dialling side wants to reach; 0 from the accepting side.
-  var wantedNode: UInt64 = 0
-
-  /// Drawn when the process starts: tells a node that was restarted from one that runs twice. 0 from older versions.
-  var process: UInt64 = 0
+  var loggedTime: UInt64 = 0
 
   var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -530,13 +600,79 @@ nonisolated extension WireEnvelope: SwiftProtobuf.Message, SwiftProtobuf._Messag
   static let protoMessageName: String = _protobuf_package + ".Envelope"
   static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}hello\0\u{1}verdict\0\u{1}ping\0\u{1}goodbye\0\u{1}messages\0\u{3}join_bytes\0")
 
+  mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._hello) }()
+      case 2: try { try decoder.decodeSingularMessageField(value: &self._verdict) }()
+      case 3: try { try decoder.decodeSingularMessageField(value: &self._ping) }()
+      case 4: try { try decoder.decodeSingularMessageField(value: &self._goodbye) }()
+      case 5: try { try decoder.decodeRepeatedMessageField(value: &self.messages) }()
+      case 6: try { try decoder.decodeSingularUInt32Field(value: &self.joinBytes) }()
+      default: break
+      }
+    }
+  }
+
+  func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._hello {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    try { if let v = self._verdict {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
+    } }()
+    try { if let v = self._ping {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
+    } }()
+    try { if let v = self._goodbye {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    } }()
+    if !self.messages.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.messages, fieldNumber: 5)
+    }
+    if self.joinBytes != 0 {
+      try visitor.visitSingularUInt32Field(value: self.joinBytes, fieldNumber: 6)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  static func ==(lhs: WireEnvelope, rhs: WireEnvelope) -> Bool {
+    if lhs._hello != rhs._hello {return false}
+    if lhs._verdict != rhs._verdict {return false}
+    if lhs._ping != rhs._ping {return false}
+    if lhs._goodbye != rhs._goodbye {return false}
+    if lhs.messages != rhs.messages {return false}
+    if lhs.joinBytes != rhs.joinBytes {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireHello: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".Hello"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_high\0\u{3}cluster_low\0\u{1}node\0\u{1}incarnation\0\u{3}protocol_min\0\u{3}protocol_max\0\u{3}feature_level\0\u{1}addresses\0\u{3}is_blank\0\u{1}purpose\0\u{3}wanted_node\0\u{1}process\0\u{1}proof\0")
+
   fileprivate class _StorageClass {
-    var _hello: WireHello? = nil
-    var _verdict: WireVerdict? = nil
-    var _ping: WirePing? = nil
-    var _goodbye: WireGoodbye? = nil
-    var _messages: [WireMessage] = []
-    var _joinBytes: UInt32 = 0
+    var _clusterHigh: UInt64 = 0
+    var _clusterLow: UInt64 = 0
+    var _node: UInt64 = 0
+    var _incarnation: UInt64 = 0
+    var _protocolMin: UInt32 = 0
+    var _protocolMax: UInt32 = 0
+    var _featureLevel: UInt32 = 0
+    var _addresses: Dictionary<String,String> = [:]
+    var _isBlank: Bool = false
+    var _purpose: WirePurpose = .stream
+    var _wantedNode: UInt64 = 0
+    var _process: UInt64 = 0
+    var _proof: WireMembershipProof? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -547,12 +683,19 @@ nonisolated extension WireEnvelope: SwiftProtobuf.Message, SwiftProtobuf._Messag
     private init() {}
 
     init(copying source: _StorageClass) {
-      _hello = source._hello
-      _verdict = source._verdict
-      _ping = source._ping
-      _goodbye = source._goodbye
-      _messages = source._messages
-      _joinBytes = source._joinBytes
+      _clusterHigh = source._clusterHigh
+      _clusterLow = source._clusterLow
+      _node = source._node
+      _incarnation = source._incarnation
+      _protocolMin = source._protocolMin
+      _protocolMax = source._protocolMax
+      _featureLevel = source._featureLevel
+      _addresses = source._addresses
+      _isBlank = source._isBlank
+      _purpose = source._purpose
+      _wantedNode = source._wantedNode
+      _process = source._process
+      _proof = source._proof
     }
   }
 
@@ -571,12 +714,19 @@ nonisolated extension WireEnvelope: SwiftProtobuf.Message, SwiftProtobuf._Messag
         // allocates stack space for every case branch when no optimizations are
         // enabled. https://github.com/apple/swift-protobuf/issues/1034
         switch fieldNumber {
-        case 1: try { try decoder.decodeSingularMessageField(value: &_storage._hello) }()
-        case 2: try { try decoder.decodeSingularMessageField(value: &_storage._verdict) }()
-        case 3: try { try decoder.decodeSingularMessageField(value: &_storage._ping) }()
-        case 4: try { try decoder.decodeSingularMessageField(value: &_storage._goodbye) }()
-        case 5: try { try decoder.decodeRepeatedMessageField(value: &_storage._messages) }()
-        case 6: try { try decoder.decodeSingularUInt32Field(value: &_storage._joinBytes) }()
+        case 1: try { try decoder.decodeSingularFixed64Field(value: &_storage._clusterHigh) }()
+        case 2: try { try decoder.decodeSingularFixed64Field(value: &_storage._clusterLow) }()
+        case 3: try { try decoder.decodeSingularUInt64Field(value: &_storage._node) }()
+        case 4: try { try decoder.decodeSingularFixed64Field(value: &_storage._incarnation) }()
+        case 5: try { try decoder.decodeSingularUInt32Field(value: &_storage._protocolMin) }()
+        case 6: try { try decoder.decodeSingularUInt32Field(value: &_storage._protocolMax) }()
+        case 7: try { try decoder.decodeSingularUInt32Field(value: &_storage._featureLevel) }()
+        case 8: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: &_storage._addresses) }()
+        case 9: try { try decoder.decodeSingularBoolField(value: &_storage._isBlank) }()
+        case 10: try { try decoder.decodeSingularEnumField(value: &_storage._purpose) }()
+        case 11: try { try decoder.decodeSingularUInt64Field(value: &_storage._wantedNode) }()
+        case 12: try { try decoder.decodeSingularFixed64Field(value: &_storage._process) }()
+        case 13: try { try decoder.decodeSingularMessageField(value: &_storage._proof) }()
         default: break
         }
       }
@@ -589,39 +739,67 @@ nonisolated extension WireEnvelope: SwiftProtobuf.Message, SwiftProtobuf._Messag
       // allocates stack space for every if/case branch local when no optimizations
       // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
       // https://github.com/apple/swift-protobuf/issues/1182
-      try { if let v = _storage._hello {
-        try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
-      } }()
-      try { if let v = _storage._verdict {
-        try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
-      } }()
-      try { if let v = _storage._ping {
-        try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
-      } }()
-      try { if let v = _storage._goodbye {
-        try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
-      } }()
-      if !_storage._messages.isEmpty {
-        try visitor.visitRepeatedMessageField(value: _storage._messages, fieldNumber: 5)
+      if _storage._clusterHigh != 0 {
+        try visitor.visitSingularFixed64Field(value: _storage._clusterHigh, fieldNumber: 1)
       }
-      if _storage._joinBytes != 0 {
-        try visitor.visitSingularUInt32Field(value: _storage._joinBytes, fieldNumber: 6)
+      if _storage._clusterLow != 0 {
+        try visitor.visitSingularFixed64Field(value: _storage._clusterLow, fieldNumber: 2)
       }
+      if _storage._node != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._node, fieldNumber: 3)
+      }
+      if _storage._incarnation != 0 {
+        try visitor.visitSingularFixed64Field(value: _storage._incarnation, fieldNumber: 4)
+      }
+      if _storage._protocolMin != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._protocolMin, fieldNumber: 5)
+      }
+      if _storage._protocolMax != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._protocolMax, fieldNumber: 6)
+      }
+      if _storage._featureLevel != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._featureLevel, fieldNumber: 7)
+      }
+      if !_storage._addresses.isEmpty {
+        try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: _storage._addresses, fieldNumber: 8)
+      }
+      if _storage._isBlank != false {
+        try visitor.visitSingularBoolField(value: _storage._isBlank, fieldNumber: 9)
+      }
+      if _storage._purpose != .stream {
+        try visitor.visitSingularEnumField(value: _storage._purpose, fieldNumber: 10)
+      }
+      if _storage._wantedNode != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._wantedNode, fieldNumber: 11)
+      }
+      if _storage._process != 0 {
+        try visitor.visitSingularFixed64Field(value: _storage._process, fieldNumber: 12)
+      }
+      try { if let v = _storage._proof {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
-  static func ==(lhs: WireEnvelope, rhs: WireEnvelope) -> Bool {
+  static func ==(lhs: WireHello, rhs: WireHello) -> Bool {
     if lhs._storage !== rhs._storage {
       let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
         let _storage = _args.0
         let rhs_storage = _args.1
-        if _storage._hello != rhs_storage._hello {return false}
-        if _storage._verdict != rhs_storage._verdict {return false}
-        if _storage._ping != rhs_storage._ping {return false}
-        if _storage._goodbye != rhs_storage._goodbye {return false}
-        if _storage._messages != rhs_storage._messages {return false}
-        if _storage._joinBytes != rhs_storage._joinBytes {return false}
+        if _storage._clusterHigh != rhs_storage._clusterHigh {return false}
+        if _storage._clusterLow != rhs_storage._clusterLow {return false}
+        if _storage._node != rhs_storage._node {return false}
+        if _storage._incarnation != rhs_storage._incarnation {return false}
+        if _storage._protocolMin != rhs_storage._protocolMin {return false}
+        if _storage._protocolMax != rhs_storage._protocolMax {return false}
+        if _storage._featureLevel != rhs_storage._featureLevel {return false}
+        if _storage._addresses != rhs_storage._addresses {return false}
+        if _storage._isBlank != rhs_storage._isBlank {return false}
+        if _storage._purpose != rhs_storage._purpose {return false}
+        if _storage._wantedNode != rhs_storage._wantedNode {return false}
+        if _storage._process != rhs_storage._process {return false}
+        if _storage._proof != rhs_storage._proof {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -631,9 +809,9 @@ nonisolated extension WireEnvelope: SwiftProtobuf.Message, SwiftProtobuf._Messag
   }
 }
 
-nonisolated extension WireHello: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  static let protoMessageName: String = _protobuf_package + ".Hello"
-  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_high\0\u{3}cluster_low\0\u{1}node\0\u{1}incarnation\0\u{3}protocol_min\0\u{3}protocol_max\0\u{3}feature_level\0\u{1}addresses\0\u{3}is_blank\0\u{1}purpose\0\u{3}wanted_node\0\u{1}process\0")
+nonisolated extension WireMembershipProof: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  static let protoMessageName: String = _protobuf_package + ".MembershipProof"
+  static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}controller_index\0\u{1}address\0\u{1}standby\0\u{3}term_starts\0\u{3}logged_time\0")
 
   mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -641,76 +819,41 @@ nonisolated extension WireHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       // allocates stack space for every case branch when no optimizations are
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
-      case 1: try { try decoder.decodeSingularFixed64Field(value: &self.clusterHigh) }()
-      case 2: try { try decoder.decodeSingularFixed64Field(value: &self.clusterLow) }()
-      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.node) }()
-      case 4: try { try decoder.decodeSingularFixed64Field(value: &self.incarnation) }()
-      case 5: try { try decoder.decodeSingularUInt32Field(value: &self.protocolMin) }()
-      case 6: try { try decoder.decodeSingularUInt32Field(value: &self.protocolMax) }()
-      case 7: try { try decoder.decodeSingularUInt32Field(value: &self.featureLevel) }()
-      case 8: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: &self.addresses) }()
-      case 9: try { try decoder.decodeSingularBoolField(value: &self.isBlank) }()
-      case 10: try { try decoder.decodeSingularEnumField(value: &self.purpose) }()
-      case 11: try { try decoder.decodeSingularUInt64Field(value: &self.wantedNode) }()
-      case 12: try { try decoder.decodeSingularFixed64Field(value: &self.process) }()
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.controllerIndex) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.address) }()
+      case 3: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufUInt64,SwiftProtobuf.ProtobufFixed64>.self, value: &self.standby) }()
+      case 4: try { try decoder.decodeRepeatedUInt64Field(value: &self.termStarts) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.loggedTime) }()
       default: break
       }
     }
   }
 
   func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    if self.clusterHigh != 0 {
-      try visitor.visitSingularFixed64Field(value: self.clusterHigh, fieldNumber: 1)
+    if self.controllerIndex != 0 {
+      try visitor.visitSingularUInt64Field(value: self.controllerIndex, fieldNumber: 1)
     }
-    if self.clusterLow != 0 {
-      try visitor.visitSingularFixed64Field(value: self.clusterLow, fieldNumber: 2)
+    if !self.address.isEmpty {
+      try visitor.visitSingularStringField(value: self.address, fieldNumber: 2)
     }
-    if self.node != 0 {
-      try visitor.visitSingularUInt64Field(value: self.node, fieldNumber: 3)
+    if !self.standby.isEmpty {
+      try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufUInt64,SwiftProtobuf.ProtobufFixed64>.self, value: self.standby, fieldNumber: 3)
     }
-    if self.incarnation != 0 {
-      try visitor.visitSingularFixed64Field(value: self.incarnation, fieldNumber: 4)
+    if !self.termStarts.isEmpty {
+      try visitor.visitPackedUInt64Field(value: self.termStarts, fieldNumber: 4)
     }
-    if self.protocolMin != 0 {
-      try visitor.visitSingularUInt32Field(value: self.protocolMin, fieldNumber: 5)
-    }
-    if self.protocolMax != 0 {
-      try visitor.visitSingularUInt32Field(value: self.protocolMax, fieldNumber: 6)
-    }
-    if self.featureLevel != 0 {
-      try visitor.visitSingularUInt32Field(value: self.featureLevel, fieldNumber: 7)
-    }
-    if !self.addresses.isEmpty {
-      try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: self.addresses, fieldNumber: 8)
-    }
-    if self.isBlank != false {
-      try visitor.visitSingularBoolField(value: self.isBlank, fieldNumber: 9)
-    }
-    if self.purpose != .stream {
-      try visitor.visitSingularEnumField(value: self.purpose, fieldNumber: 10)
-    }
-    if self.wantedNode != 0 {
-      try visitor.visitSingularUInt64Field(value: self.wantedNode, fieldNumber: 11)
-    }
-    if self.process != 0 {
-      try visitor.visitSingularFixed64Field(value: self.process, fieldNumber: 12)
+    if self.loggedTime != 0 {
+      try visitor.visitSingularUInt64Field(value: self.loggedTime, fieldNumber: 5)
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
-  static func ==(lhs: WireHello, rhs: WireHello) -> Bool {
-    if lhs.clusterHigh != rhs.clusterHigh {return false}
-    if lhs.clusterLow != rhs.clusterLow {return false}
-    if lhs.node != rhs.node {return false}
-    if lhs.incarnation != rhs.incarnation {return false}
-    if lhs.protocolMin != rhs.protocolMin {return false}
-    if lhs.protocolMax != rhs.protocolMax {return false}
-    if lhs.featureLevel != rhs.featureLevel {return false}
-    if lhs.addresses != rhs.addresses {return false}
-    if lhs.isBlank != rhs.isBlank {return false}
-    if lhs.purpose != rhs.purpose {return false}
-    if lhs.wantedNode != rhs.wantedNode {return false}
-    if lhs.process != rhs.process {return false}
+  static func ==(lhs: WireMembershipProof, rhs: WireMembershipProof) -> Bool {
+    if lhs.controllerIndex != rhs.controllerIndex {return false}
+    if lhs.address != rhs.address {return false}
+    if lhs.standby != rhs.standby {return false}
+    if lhs.termStarts != rhs.termStarts {return false}
+    if lhs.loggedTime != rhs.loggedTime {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -107,7 +107,7 @@ extension TermStarts {
 // The field `term_starts` of a snapshot's first chunk. docs/formats/peer-frame.md
 
 extension TermStarts {
-    var numbers: [UInt64] { starts.flatMap(\.numbers) }
+    package var numbers: [UInt64] { starts.flatMap(\.numbers) }
 
     /// Ignores an incomplete start at the end.
     package init(numbers: [UInt64]) {

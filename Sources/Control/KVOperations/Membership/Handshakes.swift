@@ -19,7 +19,15 @@ package final class Handshakes: @unchecked Sendable {
         (self.core, self.membership, self.recovery) = (core, membership, recovery)
     }
 
+    private var now: UInt64 { core.clock.monotonicNanoseconds }
+
     package var hello: PeerHello {
+        var hello = helloWithoutProof
+        hello.proof = MembershipProof(of: core)
+        return hello
+    }
+
+    var helloWithoutProof: PeerHello {
         var hello = PeerHello(
             cluster: core.identity.cluster,
             node: core.identity.node,
@@ -36,7 +44,7 @@ package final class Handshakes: @unchecked Sendable {
     package func admit(_ hello: PeerHello, completion: @escaping @Sendable (PeerVerdict) -> Void) {
         assert(core.home.isCurrentOrIdle)
         membership.meetIfSurvivor(hello, of: recovery)
-        let verdict = verdict(on: hello)
+        let verdict = core.peers.answer(hello, admission(of: hello), as: core.identity, now: now)
         // If a node has no replica yet, its incarnation need not be stored here. Such a node cannot vote, and group 0
         // records the incarnation before assigning the node a replica.
         guard verdict == .admitted, !core.cluster.isAwaited(hello.node) else { return completion(verdict) }
@@ -58,17 +66,32 @@ package final class Handshakes: @unchecked Sendable {
         }
     }
 
-    private func verdict(on hello: PeerHello) -> PeerVerdict {
+    /// Lets a peer's proof stand in for an introduction; the peer sends the real one as soon as it is connected.
+    private func admission(of hello: PeerHello) -> Admission {
+        let usual = admission(of: hello, introduced: membership.introducedMembers[hello.node]?.incarnation)
+        guard usual != .admitted, let proof = hello.proof,
+            admission(of: hello, introduced: hello.incarnation) == .admitted
+        else { return usual }
+        switch proof.finding(at: core) {
+        case .nothing: return usual
+        case .otherHistory: return .refused(.otherHistory)
+        case .member:
+            core.outbox.transport?.setPeer(hello.node, address: proof.address)
+            return .admitted
+        }
+    }
+
+    private func admission(of hello: PeerHello, introduced: Incarnation?) -> Admission {
         let facts = Admission.Facts(
             identity: core.identityStore.identity,
             participation: core.lifecycle.participation,
             controller: core.controller.state,
             isMember: core.cluster.members[hello.node] != nil,
             isConnected: core.cluster.isConnected(hello.node),
-            introduced: membership.introducedMembers[hello.node]?.incarnation,
+            introduced: introduced,
             plantedBugs: core.settings.plantedBugs
         )
-        return core.peers.answer(hello, .decide(hello, facts), as: core.identity, now: core.clock.monotonicNanoseconds)
+        return .decide(hello, facts)
     }
 
     /// Handles a peer that refuses this node's connection.
@@ -86,7 +109,7 @@ package final class Handshakes: @unchecked Sendable {
                 $0 == core.settings.node || ($0 != node && core.cluster.isConnected($0))
             }),
             elder != core.settings.node, control.replicaNodes.values.contains(node),
-            core.peers.claimHandover(now: core.clock.monotonicNanoseconds)
+            core.peers.claimHandover(now: now)
         else { return }
         core.log.notice("handing over group 0, because a member does not know this node", metadata: ["peer": "\(node)"])
         // Ignore a failure, which can occur during a membership change. The transfer is retried when the peer next
@@ -167,7 +190,7 @@ package final class Handshakes: @unchecked Sendable {
                     "node \(core.settings.node) knows node \(hello.node) under another incarnation; waiting for the leader of group 0"
                 return answer
             }
-            core.peers.noteOtherIncarnation(hello, now: core.clock.monotonicNanoseconds)
+            core.peers.noteOtherIncarnation(hello, now: now)
             // Do not refuse the host: it keeps asking, so an operator can start it before running `member replace`.
             answer.text =
                 "node \(hello.node) is already a member, with another data directory: choose another node.id, or run"

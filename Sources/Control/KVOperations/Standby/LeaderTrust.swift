@@ -155,7 +155,9 @@ final class LeaderTrust: @unchecked Sendable {
                     let group = core.groups[question.group], group.replica == question.replica,
                     var answer = try? HistoryCheck.Answer(decoding: reply.get())
                 else { return }
-                if answer.verdict == .truncated, contradicted.contains(group.id) || group.hasLeft(answer.termStarts) {
+                if answer.verdict == .truncated,
+                    contradicted.contains(group.id) || group.hasLeft(answer.termStarts, at: 0)
+                {
                     answer.verdict = .otherEntry
                 } else if answer.verdict == .truncated, group.appliedIndex < index, group.appliedIndex != formerIndex {
                     // Term starts cover only applied entries, so ask again until the replica has stopped replaying.
@@ -193,14 +195,5 @@ final class LeaderTrust: @unchecked Sendable {
             store.ledger.note(conflict: .init(text: text, forkTime: forkTime), of: group)
         }
         store.save {}
-    }
-}
-
-extension GroupReplica {
-    /// Whether this replica has applied entries that a leader with these term starts cannot have.
-    fileprivate func hasLeft(_ leader: TermStarts) -> Bool {
-        // In a replay, the tablets' time is ahead of the applied entries.
-        let end = (appliedIndex, heldIndex > appliedIndex ? 0 : appliedTime)
-        return termStarts.kinship(at: end, with: leader, at: 0) == .diverged
     }
 }

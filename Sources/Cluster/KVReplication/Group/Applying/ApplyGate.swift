@@ -33,6 +33,15 @@ extension GroupReplica {
     /// The newest timestamp among the applied commands, in milliseconds since 1970.
     package var appliedTime: UInt64 { machine.loggedTime }
 
+    /// Whether this replica has applied entries that another replica cannot have.
+    ///
+    /// `time` is the other replica's logged time, or 0 if it is unknown.
+    package func hasLeft(_ other: TermStarts, at time: UInt64) -> Bool {
+        // In a replay, the tablets' time is ahead of the applied entries.
+        let end = (appliedIndex, heldIndex > appliedIndex ? 0 : appliedTime)
+        return termStarts.kinship(at: end, with: other, at: time) == .diverged
+    }
+
     /// Whether the tablets hold a true prefix of the log, even if the replica cannot continue it.
     package var hasSoundData: Bool { stopReason == nil && activeQuarantine?.isDataSound != false }
 
