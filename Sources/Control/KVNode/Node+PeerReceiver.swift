@@ -14,6 +14,7 @@ extension Node: PeerReceiver {
         core.log.info("peer connected", metadata: ["peer": "\(hello.node)"])
         control.membership.formIfComplete()
         control.membership.introduceMembers(to: hello.node)
+        control.standby.peerConnected(hello.node)
         core.leaders.announceLeaders(to: hello.node)
         requests.messageRelay.updateMessageLink(to: hello.node)
         requests.router.retryWaiting()
@@ -89,7 +90,7 @@ extension Node: PeerReceiver {
         case .openAnswers:
             core.host.answers.receive(try AnswerNotice(decoding: payload), from: node)
             core.turnEnd.ask()
-        case .keptReplies: control.reconciliation.delayRemoval(of: node, notice: payload)
+        case .keptReplies: control.reconciliation.delayRemoval(of: node)
         case .userChange: try control.ruleChanges.order(payload, from: node, reply: reply)
         case .usersApplied: try control.ruleChanges.awaitIndex(payload, reply: reply)
         case .survivingReplica: reply(.success(try control.groupRecoverer.describeSurvivor(payload)))

@@ -34,19 +34,8 @@ extension Situation {
             if case .refused(let reason) = next.apply(command) { throw ServiceError(.conflict, reason) }
         }
         if case .switchSites = change { return commands }
-        if let reason = state.refusalOfShrinkingStandby(to: next) ?? refusalOfLosingShard(in: next) {
-            throw ServiceError(.conflict, reason)
-        }
+        if let reason = refusalOfShrinkingStandby(to: next) { throw ServiceError(.conflict, reason) }
         return commands
-    }
-
-    /// A node without standby replicas may still keep the standby's only copy of a moved shard.
-    private func refusalOfLosingShard(in next: ControllerState) -> String? {
-        guard next.hasStayingStandby, !state.standbyNodes.allSatisfy(next.isStandby) else { return nil }
-        return standbyShortfall.map {
-            "the rest of the standby may lack a shard, because \($0): try again when 'kvctl status' calls the standby"
-                + " consistent"
-        }
     }
 
     /// The zones that have a member.

@@ -96,9 +96,9 @@ import Testing
         #expect(cluster.refusal(of: cancel).contains("lacks the replicas of node 7"))
         cluster.settle()
         var behind = cluster.situation
-        behind.standbyShortfall = "a copy is under way"
+        behind.neededStandbyNodes = [NodeID(7): "node 7 keeps a tablet"]
         let error = #expect(throws: ServiceError.self) { try behind.commands(for: ZoneChange.cancelStandby(["t"])) }
-        #expect(error?.message.contains("may lack a shard") == true)
+        #expect(error?.message.contains("node 7 keeps a tablet") == true)
         try cluster.order(cancel)
         #expect(cluster.groupsLackingCopy(in: "s").isEmpty)
     }

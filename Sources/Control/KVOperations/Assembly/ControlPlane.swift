@@ -58,9 +58,9 @@ package final class ControlPlane {
         reports = Reports(core, requests.router)
         let quorumCheck = QuorumCheck(core, requests.cursors, reports)
         leadership = LeaderTransfers(core, reports, quorumCheck)
-        reconciliation = Reconciliation(core, handshakes, leadership)
+        standby = StandbyKeeper(core, keptTablets, reports)
+        reconciliation = Reconciliation(core, handshakes, leadership) { [standby] in Array(standby.neededNodes.keys) }
         let memberList = MemberList(core, reports)
-        standby = StandbyKeeper(core, keptTablets)
         placementRunner = PlacementRunner(core, reports, memberList, standby)
         administration = Administration(core, reports, quorumCheck, memberList, placementRunner)
         adminRelay = AdminRelay(core)

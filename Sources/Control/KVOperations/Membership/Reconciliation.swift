@@ -20,6 +20,8 @@ package final class Reconciliation: @unchecked Sendable {
     private let core: NodeCore
     private let handshakes: Handshakes
     private let leadership: LeaderTransfers
+    /// The standby nodes that may have the only copy of a shard.
+    private let neededStandbyNodes: () -> [NodeID]
 
     private var removalDelays = RemovalDelays()
     private var seals = Seals()
@@ -27,10 +29,16 @@ package final class Reconciliation: @unchecked Sendable {
     private var notedCopy: (index: LogIndex, until: UInt64) = (0, 0)
     private var isCheckingDepartures = false
 
-    init(_ core: NodeCore, _ handshakes: Handshakes, _ leadership: LeaderTransfers) {
+    init(
+        _ core: NodeCore,
+        _ handshakes: Handshakes,
+        _ leadership: LeaderTransfers,
+        neededStandbyNodes: @escaping () -> [NodeID]
+    ) {
         self.core = core
         self.handshakes = handshakes
         self.leadership = leadership
+        self.neededStandbyNodes = neededStandbyNodes
     }
 
     /// Takes the next membership step in each group that this node leads; `visited`, if given, limits the groups.
@@ -61,16 +69,17 @@ package final class Reconciliation: @unchecked Sendable {
         for peer in core.cluster.connected.keys.ordered() { core.calls.tell(peer, .keptReplies, []) }
     }
 
-    package func delayRemoval(of node: NodeID, notice: [UInt8]) {
+    package func delayRemoval(of node: NodeID) {
         assert(core.home.isCurrentOrIdle)
-        let isForStandby = notice == RemovalDelays.standbyNotice
-        removalDelays.noticeArrived(from: node, at: core.clock.monotonicNanoseconds, isForStandby: isForStandby)
+        removalDelays.noticeArrived(from: node, at: core.clock.monotonicNanoseconds)
     }
 
     private func delayedNodes() -> Set<NodeID> {
-        let (state, now) = (core.controller.state, core.clock.monotonicNanoseconds)
-        if !state.standbyNodes.contains(where: core.cluster.isConnected) { removalDelays.noteStandbyOutage(at: now) }
-        return removalDelays.delayedNodes(at: now, hasStayingStandby: state.hasStayingStandby)
+        let (state, delayed) = (core.controller.state, removalDelays.delayedNodes(at: core.clock.monotonicNanoseconds))
+        // If no node stays in the standby, no other copy will ever arrive.
+        guard state.hasStayingStandby else { return delayed }
+        // A node that was replaced under its own id is not leaving, and its old replica has lost its data.
+        return delayed.union(neededStandbyNodes().filter { state.nodes[$0]?.isLeaving == true })
     }
 
     /// Asks other leaders to transfer leadership to this node if they have lost contact with group 0.
@@ -218,7 +227,7 @@ package final class Reconciliation: @unchecked Sendable {
 
     /// The command that records a member's new incarnation or addresses; nil if group 0 is up to date.
     private func announcement() -> ControllerCommand? {
-        for said in [handshakes.hello] + core.cluster.connected.values.ordered(by: { $0.node < $1.node }) {
+        for said in [handshakes.helloWithoutProof] + core.cluster.connected.values.ordered(by: { $0.node < $1.node }) {
             guard let known = core.controller.state.nodes[said.node], !core.cluster.isAwaited(said.node),
                 let addresses = said.announcedAddresses(known: known.addresses)
             else { continue }

@@ -66,6 +66,7 @@ package final class PlacementRunner: @unchecked Sendable {
                 situation.refusalOfSplitLevel = error.message
             }
         }
+        situation.neededStandbyNodes = standby.neededNodes
         situation.featureLevelMax = core.settings.featureLevel
         situation.plantedBugs = core.settings.plantedBugs
         return situation
@@ -215,9 +216,6 @@ package final class PlacementRunner: @unchecked Sendable {
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
     ) {
-        if case .zones(.cancelStandby) = change {
-            return standby.awaitReadiness { [self] in order(change, isDryRun: isDryRun, readiness: $0, completion) }
-        }
         guard case .zones(.switchSites(let main, _)) = change else {
             return order(change, isDryRun: isDryRun, completion)
         }

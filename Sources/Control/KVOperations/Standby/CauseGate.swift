@@ -185,9 +185,22 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     }
 
     func mayDelete(_ group: GroupReplica) -> Bool {
-        guard trust.isContinued(group) else { return false }
-        let hasSuccessor = progress.index(of: group.id, besides: group.replica) >= group.heldIndex
-        return kept.hasKept(onlyCopies(among: group.tablets, of: group, hasSuccessor: hasSuccessor))
+        trust.isContinued(group) && kept.hasKept(onlyCopies(of: group))
+    }
+
+    /// Whether this node may have the standby's only copy of a shard; `groups` are its data replicas.
+    ///
+    /// A replica that the roster still lists counts, because the main site may have emptied its group meanwhile.
+    func mayHaveOnlyCopy(among groups: [GroupReplica]) -> Bool {
+        // After a conflict no tablet is ever released, and the operator gives the node up by replacing it.
+        guard !isFrozen else { return false }
+        return kept.count > 0
+            || groups.contains { group in
+                guard !group.configuration.isVoter(group.replica) else { return false }
+                let isListed = store.record.roster.counts(group.replica, of: group.id, on: node)
+                return !(isListed ? group.usable(group.tablets) : onlyCopies(of: group)).isEmpty
+            }
+            || progress.missingShard() != nil
     }
 
     func prepareForSnapshot(
@@ -199,6 +212,12 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
             guard isKept, !bugs.contains(.consistentAfterSnapshot) else { return completion(isKept) }
             store.doubt("group \(id) on node \(node) has installed a snapshot") { completion(true) }
         }
+    }
+
+    /// The tablets that must outlast a replica.
+    private func onlyCopies(of group: GroupReplica) -> [HostedTablet] {
+        let hasSuccessor = progress.index(of: group.id, besides: group.replica) >= group.heldIndex
+        return onlyCopies(among: group.tablets, of: group, hasSuccessor: hasSuccessor)
     }
 
     /// Those of a replica's tablets that have data, unless the standby certainly has newer copies of all of them.

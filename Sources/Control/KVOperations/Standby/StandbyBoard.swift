@@ -16,6 +16,8 @@ struct StandbyReport: Sendable, Equatable {
     var conflict = ""
     /// Whether the main site has replaced such a replica.
     var isReplaced = false
+    /// Whether the node may have the standby's only copy of a shard.
+    var isNeeded = false
 }
 
 /// A standby node's question for the terms and commit indexes of a node's replicas.
@@ -31,6 +33,12 @@ struct StandbyBoard {
         /// When the report arrived, or else when the node was first expected.
         var heardAt: UInt64
         var inconsistentSince: UInt64?
+        /// When the reports began after the last silence.
+        var answeringSince: UInt64 = 0
+        /// When the node last connected; its first report follows within a second.
+        var connectedAt: UInt64 = 0
+
+        func isAnswering(at now: UInt64) -> Bool { report != nil && now < heardAt + silenceNanoseconds }
     }
 
     /// A standby node reports at least once a second.
@@ -49,9 +57,31 @@ struct StandbyBoard {
     }
 
     mutating func take(_ report: StandbyReport, from node: NodeID, at now: UInt64) {
-        guard let row = rows[node] else { return }
-        let since = report.inconsistency.isEmpty ? nil : row.inconsistentSince ?? now
-        rows[node] = Row(report: report, heardAt: now, inconsistentSince: since)
+        guard var row = rows[node] else { return }
+        if !row.isAnswering(at: now) { row.answeringSince = now }
+        row.inconsistentSince = report.inconsistency.isEmpty ? nil : row.inconsistentSince ?? now
+        (row.report, row.heardAt) = (report, now)
+        rows[node] = row
+    }
+
+    mutating func noteConnection(of node: NodeID, at now: UInt64) { rows[node]?.connectedAt = now }
+
+    /// The nodes that must not leave the standby yet, each with the reason.
+    ///
+    /// Only a node itself knows that the others have all its data. So a silent node stays, until it has been silent for
+    /// `patience` nanoseconds while another node answered. Otherwise, the link between the sites may be at fault.
+    func neededNodes(at now: UInt64, patience: UInt64) -> [NodeID: String] {
+        let linkedSince = rows.values.filter { $0.isAnswering(at: now) }.map(\.answeringSince).min() ?? now
+        var reasons: [NodeID: String] = [:]
+        for (node, row) in rows {
+            let risk = "may have the standby's only copy of a shard"
+            if row.isAnswering(at: now) {
+                if row.report?.isNeeded == true { reasons[node] = "node \(node) \(risk)" }
+            } else if now - max(row.heardAt, row.connectedAt, linkedSince) < patience {
+                reasons[node] = "node \(node) does not answer, and \(risk)"
+            }
+        }
+        return reasons
     }
 
     /// Nil if the cluster has no standby.
@@ -59,7 +89,7 @@ struct StandbyBoard {
         guard !rows.isEmpty else { return nil }
         let all = rows.ordered { $0.key < $1.key }
         var status = NodeStatus.Standby(nodes: all.map(\.key))
-        let silent = all.first { $0.value.report == nil || now >= $0.value.heardAt + Self.silenceNanoseconds }
+        let silent = all.first { !$0.value.isAnswering(at: now) }
         let silence = silent.map { "standby node \($0.key) does not answer" }
         let reports = all.compactMap { node, row in row.report.map { (node: node, report: $0, heardAt: row.heardAt) } }
         // Each node's point holds for the whole standby, so the newest one counts. But while a node with a conflict was

@@ -24,7 +24,7 @@ final class StandbyFollower: @unchecked Sendable {
     /// The peers that were connected at the last tick, and so have had a complete notice.
     private var informed: [NodeID] = []
     private var hasAdvanced = false
-    private var polledInconsistency = ""
+    private var polledReport = StandbyReport()
     /// The polls that still lack an index, by the time at which they began.
     private var samples: [UInt64: (sample: CommitSample, openCalls: Int)] = [:]
     /// The group that the last poll could not confirm.
@@ -171,7 +171,7 @@ final class StandbyFollower: @unchecked Sendable {
         let report = report
         if hasAdvanced || gate.awaitsHorizon || gate.hasGivenUp || gate.trust.needsPoll
             || tickCount % Self.idleTicks == 0
-            || report.inconsistency != polledInconsistency
+            || report.inconsistency != polledReport.inconsistency || report.isNeeded != polledReport.isNeeded
         {
             poll(with: report)
         }
@@ -179,7 +179,7 @@ final class StandbyFollower: @unchecked Sendable {
     }
 
     private func poll(with report: StandbyReport) {
-        (hasAdvanced, polledInconsistency) = (false, report.inconsistency)
+        (hasAdvanced, polledReport) = (false, report)
         let nodes = core.cluster.connected.keys.ordered() + [core.settings.node]
         var sample = CommitSample(askedAt: now, milliseconds: core.host.clock.wallMilliseconds)
         (sample.loggedTime, sample.storedIndexes) = (loggedTime, gate.progress.storedIndexes)
@@ -255,6 +255,7 @@ final class StandbyFollower: @unchecked Sendable {
         report.inconsistency = silence ?? absence ?? doubt ?? ""
         report.conflict = store.record.conflicts.min { $0.key < $1.key }?.value.text ?? ""
         report.isReplaced = store.record.conflicts.keys.contains { core.groups[$0].map(isReplaced) == true }
+        report.isNeeded = gate.mayHaveOnlyCopy(among: core.groups.data)
         if lag ?? .max > StandbyBoard.usualLagMillisecondsMax { report.hindrance = silence ?? absence ?? delay }
         return report
     }

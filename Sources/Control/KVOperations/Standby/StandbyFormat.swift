@@ -106,7 +106,7 @@ extension ProgressNotice {
 }
 
 extension StandbyPoll {
-    var encoded: [UInt8] { encodedForLevel13 + [UInt8](fields: report.conflict, report.isReplaced) }
+    var encoded: [UInt8] { encodedForLevel13 + [UInt8](fields: report.conflict, report.isReplaced, report.isNeeded) }
 
     var encodedForLevel13: [UInt8] {
         var bytes = [UInt8](fields: rosterIndex)
@@ -125,7 +125,8 @@ extension StandbyPoll {
                     hindrance: reader.readText(),
                     inconsistency: reader.readText(),
                     conflict: reader.isAtEnd ? "" : reader.readText(),
-                    isReplaced: reader.isAtEnd ? false : reader.readFlag()
+                    isReplaced: reader.isAtEnd ? false : reader.readFlag(),
+                    isNeeded: reader.isAtEnd ? false : reader.readFlag()
                 )
             )
         }

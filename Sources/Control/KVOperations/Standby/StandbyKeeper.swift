@@ -5,6 +5,7 @@ import KVEnvironment
 package import KVNodeCore
 import KVPlacement
 import KVReplication
+import KVService
 
 /// Runs a `StandbyFollower` while this node is in the standby, and tells any node how the standby is doing.
 ///
@@ -29,18 +30,18 @@ package final class StandbyKeeper: @unchecked Sendable {
     private let core: NodeCore
     private let store: LedgerStore
     private let kept: KeptTablets
+    private let reports: Reports
     /// In milliseconds since 1970.
     private let startedAt: UInt64
     private var follower: StandbyFollower?
     private var board = StandbyBoard()
     private var isStarted = false
-    private var isDelayingRemoval = false
     /// Group 0's moves, and an index at which it had reached that state.
     private var moves: (arrivals: [ShardID: ControllerState.Arrival], unsettled: Set<ShardID>, index: LogIndex)?
 
     /// Closes the gate before any replica runs, if the record or the flushed state of group 0 says so.
-    init(_ core: NodeCore, _ kept: KeptTablets) {
-        (self.core, self.kept, startedAt) = (core, kept, core.host.clock.wallMilliseconds)
+    init(_ core: NodeCore, _ kept: KeptTablets, _ reports: Reports) {
+        (self.core, self.kept, self.reports, startedAt) = (core, kept, reports, core.host.clock.wallMilliseconds)
         store = LedgerStore(core)
         controllerChanged()
         followRole()
@@ -114,27 +115,14 @@ package final class StandbyKeeper: @unchecked Sendable {
         _ = core.home.schedule(afterNanoseconds: nanoseconds) { [weak self, weak follower] in
             guard let self, let follower, follower === self.follower, !core.lifecycle.isStopping else { return }
             follower.tick()
-            delayOwnRemoval(mayHaveOnlyCopy(follower.gate))
             scheduleTick(of: follower, after: StandbyFollower.tickNanoseconds)
         }
     }
 
-    /// Whether this node may have the standby's only copy of a shard, in a place that the main site does not know of.
-    private func mayHaveOnlyCopy(_ gate: CauseGate) -> Bool {
-        if kept.count > 0 || gate.progress.missingShard() != nil { return true }
-        // After a conflict no tablet is ever released, and the operator gives the node up by replacing it.
-        return !gate.isFrozen
-            && core.groups.data.contains { group in
-                group.usable(group.tablets).contains { $0.isFrozen || store.record.roster.groups[group.id] == nil }
-            }
-    }
-
-    /// Asks for the delay, or withdraws that request; this node may not have learned yet that it is leaving.
-    private func delayOwnRemoval(_ isNeeded: Bool) {
-        guard exchange(&isDelayingRemoval, with: isNeeded) || isNeeded else { return }
-        for peer in core.cluster.connected.keys.ordered() where !store.record.roster.nodes.contains(peer) {
-            core.calls.tell(peer, .keptReplies, isNeeded ? RemovalDelays.standbyNotice : [])
-        }
+    /// The nodes that must not leave the standby yet, each with the reason.
+    var neededNodes: [NodeID: String] {
+        let patience = reports.placementSettings.patienceNanoseconds
+        return currentBoard.neededNodes(at: core.clock.monotonicNanoseconds, patience: patience)
     }
 
     // MARK: Turns and calls
@@ -158,6 +146,8 @@ package final class StandbyKeeper: @unchecked Sendable {
         assert(core.home.isCurrentOrIdle)
         try HistoryCheck(decoding: payload).answer(at: core, startedAt: startedAt) { reply(.success($0.encoded)) }
     }
+
+    package func peerConnected(_ node: NodeID) { board.noteConnection(of: node, at: core.clock.monotonicNanoseconds) }
 
     package func peerDisconnected(_ node: NodeID) { follower?.gate.trust.peerDisconnected(node) }
 

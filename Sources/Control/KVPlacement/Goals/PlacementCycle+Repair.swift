@@ -6,8 +6,6 @@ import KVService
 // being emptied.
 
 extension PlacementCycle {
-    /// How long a new replica may be down before its move is cancelled; long enough for a quick restart.
-    static let arrivalPatienceNanoseconds: UInt64 = 30_000_000_000
     private static let failedTargetsMax = 4
 
     /// How long the group's replica on a host has been failing, in nanoseconds; nil if it is healthy.
@@ -24,7 +22,7 @@ extension PlacementCycle {
     /// Replicas that already vote are not listed; if they fail, the normal repair replaces them.
     func failedArrivals(of group: GroupID) -> [(node: NodeID, reason: String)] {
         guard let report = situation.observations.groups[group] else { return [] }
-        let patience = min(Self.arrivalPatienceNanoseconds, situation.settings.repairAfterNanoseconds)
+        let patience = situation.settings.patienceNanoseconds
         let arriving = (state.groups[group] ?? [:]).filter { $0.value.isArriving && $0.value.isVoter }
         return arriving.ordered { $0.key < $1.key }.compactMap { replica, placement in
             let node = placement.node

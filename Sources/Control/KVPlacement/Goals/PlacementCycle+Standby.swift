@@ -14,6 +14,7 @@ extension PlacementCycle {
         }) {
             remarks[.drain] = "node \(hosts[host].id) still has standby replicas, which the goal 'standby' moves"
         }
+        explainDelayedRemovals()
         guard standby.contains(where: { hosts[$0].isUp }) else {
             memory.lastStandbyOutage = situation.now
             return block(
@@ -46,13 +47,29 @@ extension PlacementCycle {
         begin(step, .standbyDropped(group, from: node), .standby, reason)
     }
 
+    /// Says why a node without replicas is still a member; in a forecast, all copies have arrived.
+    private mutating func explainDelayedRemovals() {
+        guard limitsTransfers, state.hasStayingStandby else { return }
+        for (node, reason) in situation.neededStandbyNodes.ordered(by: { $0.key < $1.key }) {
+            guard state.nodes[node]?.isLeaving == true,
+                !state.dataGroups.contains(where: { state.nodes(of: $0).contains(node) })
+            else { continue }
+            let patience = Words.time(situation.settings.patienceNanoseconds)
+            wait(
+                .standby,
+                "\(reason). It leaves once the other standby nodes have caught up, or once it has been down for"
+                    + " \(patience) while one of them answers"
+            )
+        }
+    }
+
     // MARK: One replica for each group
 
     /// A dead node has nothing to offer, so its removal does not wait for the new replicas.
     ///
     /// A restart or a break in the link does not count, because the node's replicas may be the only ones.
     private mutating func dropFromRemovedDeadNodes() {
-        let patience = min(Self.arrivalPatienceNanoseconds, situation.settings.repairAfterNanoseconds)
+        let patience = situation.settings.patienceNanoseconds
         for (index, group) in groups.enumerated() {
             for host in group.standbys where !hosts[host].isUp && state.nodes[hosts[host].id]?.isLeaving == true {
                 let node = hosts[host].id
@@ -96,7 +113,7 @@ extension PlacementCycle {
         let isNew = isArriving(group, on: host)
         if isNew, hosts[host].isLogFull || hosts[host].isFilled(above: 1) { return "node \(node) is full" }
         guard let age = ownFailureAge(group, on: host) else { return nil }
-        let patience = min(isNew ? Self.arrivalPatienceNanoseconds : .max, situation.settings.repairAfterNanoseconds)
+        let patience = isNew ? situation.settings.patienceNanoseconds : situation.settings.repairAfterNanoseconds
         return age >= patience ? failureText(group, on: host) : nil
     }
 

@@ -70,7 +70,7 @@ struct PlacementCycle {
     private mutating func record(_ zone: String, of node: NodeID) -> String? {
         var next = state
         if case .refused(let reason) = next.apply(.zoneSet(node, zone)) { return reason }
-        if let reason = state.refusalOfShrinkingStandby(to: next) { return reason }
+        if let reason = situation.refusalOfShrinkingStandby(to: next) { return reason }
         _ = propose(.zoneSet(node, zone))
         return nil
     }

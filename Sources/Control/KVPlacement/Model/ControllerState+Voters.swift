@@ -13,17 +13,6 @@ extension ControllerState {
     /// True during a switch of sites, and after a zone with voters has become a standby.
     package var hasVotersInStandby: Bool { standbyNodes.contains(where: hasVote) }
 
-    /// Why nodes cannot leave the standby as they do in `next`; nil if they can, or if the standby ends.
-    ///
-    /// Outside the standby, nothing would keep their replicas until the other nodes have copies.
-    func refusalOfShrinkingStandby(to next: ControllerState) -> String? {
-        guard next.hasStayingStandby else { return nil }
-        let holders = Set(dataGroups.flatMap(standbyReplicas(of:)).map(\.placement.node)).filter { !next.isStandby($0) }
-        guard !holders.isEmpty else { return nil }
-        return "the rest of the standby lacks the replicas of \(Words.list("node", holders.ordered())): move them first"
-            + " with 'kvctl member drain' or 'kvctl member remove', and wait until that has finished"
-    }
-
     /// Why no shard may begin to move; nil if shards may move.
     ///
     /// During a switch, neither site keeps a shard until its next copy has arrived, so the loss of one could lose it.

@@ -15,6 +15,24 @@ extension Situation {
             && observations.groups[group]?.replica(id)?.isCaughtUp == true
     }
 
+    /// Why nodes cannot leave the standby as they do in `next`; nil if they can, or if the standby ends.
+    ///
+    /// Outside the standby, nothing would keep their data until the other nodes have copies.
+    func refusalOfShrinkingStandby(to next: ControllerState) -> String? {
+        guard next.hasStayingStandby else { return nil }
+        let leaving = state.standbyNodes.filter { !next.isStandby($0) }
+        let holders = Set(next.dataGroups.flatMap(state.standbyReplicas(of:)).map(\.placement.node)).intersection(
+            leaving
+        )
+        guard holders.isEmpty else {
+            return "the rest of the standby lacks the replicas of \(Words.list("node", holders.ordered())): move them"
+                + " first with 'kvctl member drain' or 'kvctl member remove', and wait until that has finished"
+        }
+        return leaving.compactMap { neededStandbyNodes[$0] }.first.map {
+            "\($0): wait until 'kvctl status' calls the standby consistent"
+        }
+    }
+
     /// Lists the zones; `status` is the driver's status in this situation.
     package func zones(with status: ClusterPlacement) -> ClusterZones {
         let roles = state.zoneRoles

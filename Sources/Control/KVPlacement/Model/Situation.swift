@@ -22,8 +22,10 @@ package struct Situation: Sendable {
     package var refusalOfSplitLevel: String?
     /// The newest feature level that the leader of group 0 supports.
     package var featureLevelMax = UInt32(FeatureLevel.zoneRoles)
-    /// Why the standby may lack a shard that has moved; only a switch, and a zone that leaves the standby, depend on it.
+    /// Why the standby may lack a shard that has moved; only a switch depends on it.
     package var standbyShortfall: String?
+    /// The nodes that must not leave the standby yet, even without a replica, each with the reason.
+    package var neededStandbyNodes: [NodeID: String] = [:]
     /// Bugs that a test switched on.
     package var plantedBugs: PlantedBugs = []
 

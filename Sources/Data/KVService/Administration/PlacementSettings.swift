@@ -49,4 +49,7 @@ package struct PlacementSettings: Sendable, Equatable {
 
     /// The defaults, with placement off.
     package init() {}
+
+    /// How long a node may be down before a change stops waiting for it; long enough for a quick restart.
+    package var patienceNanoseconds: UInt64 { min(30_000_000_000, repairAfterNanoseconds) }
 }

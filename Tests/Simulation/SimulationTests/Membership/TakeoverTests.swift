@@ -204,45 +204,6 @@ struct TakeoverTests {
         try cluster.verify(keys: 40)
     }
 
-    @Test func `a standby node with the only copy of a shard is not removed`() throws {
-        let (source, target) = (try group(on: standby[0]), try group(on: standby[1]))
-        cluster.deafen(standby[1], to: target, for: .seconds(600))
-        try move(firstShardOf: source, to: target)
-        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
-        try cluster.order { $0.change(.remove(standby[0]), completion: $1) }
-        try cluster.run(for: .seconds(30))
-        #expect(cluster.state.nodes[standby[0]]?.isLeaving == true)
-        cluster.deafen(standby[1], to: target, for: .zero)
-        try cluster.wait("the node leaves") { cluster.state.nodes[standby[0]] == nil }
-    }
-
-    @Test(arguments: [0, 45])
-    func `a standby node is not removed while a removed group has the only copy there`(outageSeconds: Int) throws {
-        let (source, target) = (try group(on: standby[0]), try group(on: standby[1]))
-        cluster.slowTransfers(to: standby[1], .seconds(600))
-        while state.shardMap?.shards(of: source).isEmpty == false { try move(firstShardOf: source, to: target) }
-        try cluster.order { $0.changePlacement(.removeGroup(source), isDryRun: false, completion: $1) }
-        try cluster.run(for: .seconds(2))
-        try cluster.order { $0.change(.remove(standby[0]), completion: $1) }
-        try cluster.run(for: .seconds(4))
-        cluster.isolate(standby)
-        try cluster.run(for: .seconds(outageSeconds))
-        cluster.heal()
-        try cluster.run(for: .seconds(4))
-        try takeOver()
-        try cluster.verify(keys: 40)
-    }
-
-    @Test(arguments: [true, false]) func `a standby is given up by removing all its nodes`(isRunning: Bool) throws {
-        if !isRunning { cluster.lose(standby) }
-        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
-        for id in standby {
-            try cluster.run(for: .seconds(2))
-            try cluster.order { $0.change(.remove(id), completion: $1) }
-        }
-        try cluster.wait("the nodes leave") { state.standbyNodes.isEmpty }
-    }
-
     @Test func `a copy from before the recovery of its group is older, whatever its index`() {
         let abandoned = TabletCopy.Version(epoch: Epoch(1), term: 3, index: 300)
         #expect(abandoned < TabletCopy.Version(epoch: Epoch(1), term: RecoveryTerms.first(after: 3), index: 44))

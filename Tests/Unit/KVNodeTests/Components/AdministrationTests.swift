@@ -18,7 +18,7 @@ struct AdministrationTests {
         let reports = Reports(core, router)
         let quorum = QuorumCheck(core, ScanCursors(core, router), reports)
         let list = MemberList(core, reports)
-        let runner = PlacementRunner(core, reports, list, StandbyKeeper(core, KeptTablets(core)))
+        let runner = PlacementRunner(core, reports, list, StandbyKeeper(core, KeptTablets(core), reports))
         administration = Administration(core, reports, quorum, list, runner)
     }
 

@@ -285,6 +285,21 @@ struct StandbyRulesTests {
         #expect(alarms.allSatisfy { $0.text.contains("group 2 is slow") })
     }
 
+    @Test func `a node may leave once it says so, or once it alone has been silent for long`() {
+        var board = StandbyBoard()
+        func needed(at seconds: UInt64) -> Set<NodeID> {
+            Set(board.neededNodes(at: seconds * second, patience: 5 * second).keys)
+        }
+        board.expect([four, five], at: 0)
+        board.take(StandbyReport(), from: four, at: 0)
+        board.take(StandbyReport(isNeeded: true), from: five, at: 0)
+        #expect(needed(at: 1) == [five] && needed(at: 60) == [four, five])
+        for time in 60...64 { board.take(StandbyReport(), from: four, at: UInt64(time) * second) }
+        #expect(needed(at: 64) == [five] && needed(at: 65).isEmpty)
+        board.noteConnection(of: five, at: 65 * second)
+        #expect(needed(at: 65) == [five])
+    }
+
     // MARK: Settling
 
     private func answer(_ node: NodeID, _ indexes: [GroupID: LogIndex], commit: LogIndex = 9) -> CutAnswer {
