@@ -21,6 +21,11 @@ extension ScriptedCluster {
     package func lose(_ ids: [NodeID]) {
         permitDataLoss()
         cluster.network.reportsOtherClusters = true
+        kill(ids)
+    }
+
+    /// Kills nodes, which stay down until `start`.
+    func kill(_ ids: [NodeID]) {
         for id in ids {
             crash(id)
             cluster.host(id).isWanted = false

@@ -9,7 +9,7 @@ import KVSimulation
 
 /// An operator who runs `kvctl cluster recover` until the cluster serves, while the survivors lose power.
 ///
-/// If the survivors lack some slots, the operator gives them up; the lost nodes never help out.
+/// If a standby node has lost its disk, the operator gives up its slots; the lost nodes never help out.
 final class RecoveryOperator {
     /// The data that a preview promises to keep.
     struct Promise {
@@ -123,6 +123,8 @@ final class RecoveryOperator {
             _ = try placed.cancelRecovery(at: survivors[0])
             counts[.cancelled] = 1
         case .blocked where report.detail.contains("use it alone"): stop { !placed.state.isStandby($0.id) }
+        // An intact standby has every slot, so the operator waits for its nodes to meet.
+        case .blocked where report.plan != nil && isStandbyIntact && promise == nil: break
         case .blocked where report.plan != nil:
             try SiteInvariant.ends.require(
                 standby.consistentNodes?.allSatisfy(survivors.contains) != true,
@@ -141,10 +143,7 @@ final class RecoveryOperator {
 
     /// Gives up some survivors, as a refusal advises.
     private func stop(where isGivenUp: (SimulatedCluster.Host) -> Bool) {
-        for host in survivors.map(placed.cluster.host) where host.node != nil && isGivenUp(host) {
-            placed.crash(host.id)
-            host.isWanted = false
-        }
+        placed.kill(survivors.map(placed.cluster.host).filter { $0.node != nil && isGivenUp($0) }.map(\.id))
     }
 
     private func accept(_ preview: ClusterRecovery) throws {
@@ -183,10 +182,12 @@ final class RecoveryOperator {
             let (committed, isVoter) = (replica?.commitIndex ?? 0, replica?.isLearner == false)
             if isVoter, group != .controller { promise.isFromStandby = false }
             // A voter's log may end with entries that a later leader has replaced.
-            let index =
-                replica?.isLearner == true
-                ? standby.history.sharedIndex(of: group, through: line.lastIndex, loggedTime: line.lastTimeMs)
-                : min(line.lastIndex, committed)
+            var index = min(line.lastIndex, committed)
+            if let host, let replica, replica.isLearner {
+                index = standby.history.sharedIndex(of: group, through: line.lastIndex, loggedTime: line.lastTimeMs)
+                // A wrong time in the preview must not excuse the loss of entries that the replica was seen to have.
+                index = max(index, min(line.lastIndex, standby.reachedIndex(of: replica, on: host.id)))
+            }
             promise.kept[group] = line.losesNothing ? carriedOut[group] ?? .max : index
             if line.lastIndex < committed { counts[.droppedCommitted] = 1 }
         }

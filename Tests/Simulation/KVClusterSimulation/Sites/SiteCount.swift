@@ -11,6 +11,8 @@ enum SiteCount: String, CaseIterable {
     case logOutrun = "standby replicas that skipped entries by a snapshot"
     case diskFilled = "full disks in the standby"
     case nodeReplaced = "standby nodes replaced"
+    case standbyNodeLeft = "healthy standby nodes that left"
+    case joinMissed = "standby nodes that missed a join"
     case switched = "planned switches"
     case oldSiteLost = "old sites lost during a switch"
     case caughtUp = "standbys that caught up after faults"

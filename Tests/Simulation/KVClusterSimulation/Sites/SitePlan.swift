@@ -40,6 +40,8 @@ struct SitePlan {
     let rebuildsStandby: Bool
     /// A host that the operator adds to the main site, and may remove again.
     let furtherNode: NodeID?
+    /// A host that takes the place of a standby node shortly before the loss.
+    let standbySuccessor: NodeID?
     let relapse: Relapse?
     /// Whether the recovery keeps the standby's writes after the common cut.
     let keepsLaterWrites: Bool
@@ -82,11 +84,17 @@ struct SitePlan {
         takesBackups = choice.chance(0.15)
         losesOldSite = choice.chance(0.5) && switchesSites && !hasStorm
         if furtherNode != nil { options.spareNodes += 1 }
+        let keepsSites = loss == .mainSite && oldNodesReturn != .duringRecovery && !switchesSites && self.relapse == nil
+        standbySuccessor = choice.chance(0.3) && keepsSites ? NodeID(UInt64(mainCount + options.spareNodes + 1)) : nil
+        if standbySuccessor != nil { options.spareNodes += 1 }
         self.options = options
     }
 
+    /// The hosts in the standby's zone, whether they are members or not.
+    var standbyHosts: [NodeID] { standbyNodes + [standbySuccessor].compactMap(\.self) }
+
     func configure(_ settings: inout NodeSettings) {
-        if standbyNodes.contains(settings.node) { settings.zone = ScriptedCluster.standbyZone }
+        if standbyHosts.contains(settings.node) { settings.zone = ScriptedCluster.standbyZone }
         (settings.shardCount, settings.placement.shardsPerGroup) = shards
         settings.placement.divide = .auto
         // Ticks and heartbeats would otherwise take most of a seed's time.

@@ -37,7 +37,7 @@ final class SiteRun {
         placed = try ScriptedCluster(seed: seed, plan.options, configure: plan.configure)
         randomness = placed.world.randomness.split()
         bank = SiteBank(placed.cluster)
-        standby = StandbyWatch(placed, bank, standbyHosts: plan.standbyNodes)
+        standby = StandbyWatch(placed, bank, standbyHosts: plan.standbyHosts)
         (faults, admin) = (SiteFaults(placed), SiteOperator(placed, furtherNode: plan.furtherNode))
     }
 
@@ -52,7 +52,10 @@ final class SiteRun {
             if plan.outrunsLog { try outrunLog() }
             if plan.hasStorm { try weatherStorm() }
             let images = plan.relapse == .olderImages ? try takeImages() : [:]
+            let exchange = try plan.standbySuccessor.map(beginExchange)
             let lost = try loseSite()
+            exchange?.end()
+            totals.sites.merge(exchange?.counts ?? [:], uniquingKeysWith: +)
             if let relapse = plan.relapse { try run(lost, from: images, relapse) }
             let (members, promise) = try recover(from: lost)
             try resume(with: members)
@@ -86,7 +89,7 @@ final class SiteRun {
         count(.backedUp, if: plan.takesBackups)
         try addStandby(plan.standbyNodes)
         standby.begin()
-        placed.separate(plan.standbyNodes, byRoundTrip: plan.roundTrip)
+        placed.separate(plan.standbyHosts, byRoundTrip: plan.roundTrip)
         bank.begin()
         admin.begin()
     }
@@ -182,6 +185,11 @@ final class SiteRun {
         count(.caughtUp)
     }
 
+    private func beginExchange(for successor: NodeID) throws -> StandbyExchange {
+        admin.isPaused = false
+        return try StandbyExchange(placed, successor: successor)
+    }
+
     /// Copies the main site's disks, and lets the standby get later entries of every group.
     private func takeImages() throws -> [NodeID: SimulatedFileSystem] {
         admin.isPaused = true
@@ -213,7 +221,7 @@ final class SiteRun {
             try invariant.require(!isStored || relapse == .olderImages, "node \(lost[0]) writes")
         }
         try pause(upTo: 1_500)
-        kill(lost)
+        placed.kill(lost)
         bank.isPaused = false
         count(relapse == .emptyDisks ? .emptyDisks : .olderImages)
     }
@@ -233,7 +241,7 @@ final class SiteRun {
             lost = chooseVictims()
             placed.watch.trace("nodes \(lost) are lost")
             cluster.network.reportsOtherClusters = true
-            if plan.isCutOff { cluster.network.sever(lost) } else { kill(lost) }
+            if plan.isCutOff { cluster.network.sever(lost) } else { placed.kill(lost) }
         }
         admin.abandonReplacing()
         bank.pauseMaxMilliseconds = 300
@@ -251,18 +259,11 @@ final class SiteRun {
     private func chooseVictims() -> [NodeID] {
         if plan.losesOldSite { return plan.mainNodes }
         let main = Set(state.nodes.keys.filter { !state.isStandby($0) } + [plan.furtherNode].compactMap(\.self))
-            .sorted()
+            .filter { $0 != plan.standbySuccessor }.sorted()
         guard plan.loss == .majority, let group = randomness.pick(state.groups.keys.sorted()) else { return main }
         let voters = state.voterNodes(of: group).filter(main.contains)
         let spared = voters.count > 2 ? randomness.pick(voters) : nil
         return spared == nil ? main : voters.filter { $0 != spared }
-    }
-
-    private func kill(_ ids: [NodeID]) {
-        for id in ids {
-            placed.crash(id)
-            cluster.host(id).isWanted = false
-        }
     }
 
     // MARK: The recovery
@@ -315,7 +316,7 @@ final class SiteRun {
         let isMember = { (id: NodeID) in newest.controllerState.nodes[id]?.isLeaving == false }
         let members = cluster.hosts.filter { isMember($0.id) }.map(\.id)
         let others = cluster.hosts.map(\.id).filter { !members.contains($0) }
-        kill(others)
+        placed.kill(others)
         cluster.network.sever([])
         count(
             .fromKeptTablet,

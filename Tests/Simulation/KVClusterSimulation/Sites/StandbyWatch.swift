@@ -88,6 +88,11 @@ final class StandbyWatch {
         return (milliseconds - min(milliseconds, offset)) * 1_000_000
     }
 
+    /// The last index that a replica held while the history was recorded.
+    func reachedIndex(of replica: GroupReplica, on node: NodeID) -> LogIndex {
+        reached[replica.id]?[Seat(node: node, replica: replica.replica)] ?? 0
+    }
+
     private func keeper(of id: NodeID) -> StandbyKeeper? { placed.cluster.host(id).node?.control.standby }
 
     private func point(of id: NodeID) -> UInt64? { keeper(of: id)?.inspection?.point.map(time) }
