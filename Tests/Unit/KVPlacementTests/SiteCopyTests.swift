@@ -103,8 +103,9 @@ import Testing
         #expect(cluster.groupsLackingCopy(in: "s").isEmpty)
     }
 
-    @Test func `a standby node that restarts with a mistyped zone stays in the standby`() throws {
-        var cluster = try ModelCluster.withStandby()
+    @Test(arguments: ["s", "ss"])
+    func `a standby node that restarts with a mistyped zone stays in the standby`(standby: String) throws {
+        var cluster = try ModelCluster.withStandby("abc", standby)
         cluster[4].zone = "z"
         cluster.settle()
         #expect(cluster.state.isStandby(NodeID(4)) && cluster.steps.isEmpty)

@@ -37,6 +37,8 @@ struct StandbyBoard {
         var answeringSince: UInt64 = 0
         /// When the node last connected; its first report follows within a second.
         var connectedAt: UInt64 = 0
+        /// For how long the node has been silent while another one answered, in nanoseconds.
+        var ownSilence: UInt64 = 0
 
         func isAnswering(at now: UInt64) -> Bool { report != nil && now < heardAt + silenceNanoseconds }
     }
@@ -60,24 +62,30 @@ struct StandbyBoard {
         guard var row = rows[node] else { return }
         if !row.isAnswering(at: now) { row.answeringSince = now }
         row.inconsistentSince = report.inconsistency.isEmpty ? nil : row.inconsistentSince ?? now
-        (row.report, row.heardAt) = (report, now)
+        (row.report, row.heardAt, row.ownSilence) = (report, now, 0)
         rows[node] = row
+        for (id, other) in rows where !other.isAnswering(at: now) {
+            let silence = now - max(other.heardAt, other.connectedAt, row.answeringSince)
+            rows[id]?.ownSilence = max(other.ownSilence, silence)
+        }
     }
 
-    mutating func noteConnection(of node: NodeID, at now: UInt64) { rows[node]?.connectedAt = now }
+    mutating func noteConnection(of node: NodeID, at now: UInt64) {
+        rows[node]?.connectedAt = now
+        rows[node]?.ownSilence = 0
+    }
 
     /// The nodes that must not leave the standby yet, each with the reason.
     ///
     /// Only a node itself knows that the others have all its data. So a silent node stays, until it has been silent for
     /// `patience` nanoseconds while another node answered. Otherwise, the link between the sites may be at fault.
     func neededNodes(at now: UInt64, patience: UInt64) -> [NodeID: String] {
-        let linkedSince = rows.values.filter { $0.isAnswering(at: now) }.map(\.answeringSince).min() ?? now
         var reasons: [NodeID: String] = [:]
         for (node, row) in rows {
             let risk = "may have the standby's only copy of a shard"
             if row.isAnswering(at: now) {
                 if row.report?.isNeeded == true { reasons[node] = "node \(node) \(risk)" }
-            } else if now - max(row.heardAt, row.connectedAt, linkedSince) < patience {
+            } else if row.ownSilence < patience {
                 reasons[node] = "node \(node) does not answer, and \(risk)"
             }
         }

@@ -15,15 +15,17 @@ extension Situation {
             && observations.groups[group]?.replica(id)?.isCaughtUp == true
     }
 
-    /// Why nodes cannot leave the standby as they do in `next`; nil if they can, or if the standby ends.
+    /// Why nodes cannot leave the standby as they do in `next`; nil if they can, or if an operator ends the standby.
     ///
     /// Outside the standby, nothing would keep their data until the other nodes have copies.
     func refusalOfShrinkingStandby(to next: ControllerState) -> String? {
-        guard next.hasStayingStandby else { return nil }
         let leaving = state.standbyNodes.filter { !next.isStandby($0) }
-        let holders = Set(next.dataGroups.flatMap(state.standbyReplicas(of:)).map(\.placement.node)).intersection(
-            leaving
-        )
+        guard next.hasStayingStandby else {
+            guard !leaving.isEmpty, next.zoneRoles == state.zoneRoles else { return nil }
+            return "the standby would end. Correct node.zone, or run 'kvctl zone standby ZONE --cancel'"
+        }
+        let replicas = state.dataGroups.flatMap(state.standbyReplicas(of:))
+        let holders = Set(replicas.map(\.placement.node)).intersection(leaving)
         guard holders.isEmpty else {
             return "the rest of the standby lacks the replicas of \(Words.list("node", holders.ordered())): move them"
                 + " first with 'kvctl member drain' or 'kvctl member remove', and wait until that has finished"

@@ -295,9 +295,11 @@ struct StandbyRulesTests {
         board.take(StandbyReport(isNeeded: true), from: five, at: 0)
         #expect(needed(at: 1) == [five] && needed(at: 60) == [four, five])
         for time in 60...64 { board.take(StandbyReport(), from: four, at: UInt64(time) * second) }
-        #expect(needed(at: 64) == [five] && needed(at: 65).isEmpty)
-        board.noteConnection(of: five, at: 65 * second)
-        #expect(needed(at: 65) == [five])
+        #expect(needed(at: 64) == [five])
+        board.take(StandbyReport(), from: four, at: 65 * second)
+        #expect(needed(at: 65).isEmpty && needed(at: 90) == [four])
+        board.noteConnection(of: five, at: 90 * second)
+        #expect(needed(at: 90) == [four, five])
     }
 
     // MARK: Settling
