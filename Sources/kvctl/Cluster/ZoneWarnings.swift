@@ -6,9 +6,18 @@ enum ZoneWarnings {
     /// The warnings for removing a node; empty if the placement plan cannot be fetched.
     static func ask(_ client: KVClient) async -> [String] {
         guard let plan = try? await client.placementPlan() else { return [] }
-        guard hasSeveralZones(plan.result), let known = try? await client.members() else { return [] }
+        let ofStandby = [textOnEmptyStandby(plan.result)].compactMap(\.self)
+        guard hasSeveralZones(plan.result), let known = try? await client.members() else { return ofStandby }
         let learners: [String] = known.members.filter { $0.role == "learner" }.map(\.id)
-        return texts(plan.result, learners: Set(learners))
+        return texts(plan.result, learners: Set(learners)) + ofStandby
+    }
+
+    /// Nil unless a zone is a standby, and no node stays in it.
+    static func textOnEmptyStandby(_ placement: ClusterPlacement) -> String? {
+        guard let zone = placement.standbyZones.first, placement.nodes.allSatisfy({ !$0.isStandby || $0.isDraining })
+        else { return nil }
+        return "No node stays in the standby, so the cluster will not survive the loss of its main site. To avoid that,"
+            + " add a node in zone \(zone)."
     }
 
     /// The warnings for replacing a node that was in `zone`.

@@ -129,6 +129,16 @@ struct PlacementTests {
         #expect(PlacementTarget.divided.verdict(placement) == .reached)
     }
 
+    @Test func `the removal of the standby's last node is warned of`() {
+        var placement = cluster(groupOn: ["1", "2", "3"])
+        #expect(ZoneWarnings.textOnEmptyStandby(placement) == nil)
+        (placement.standbyZones, placement.nodes) = (["west"], [.init(id: NodeID(4))])
+        placement.nodes[0].isStandby = true
+        #expect(ZoneWarnings.textOnEmptyStandby(placement) == nil)
+        placement.nodes[0].isDraining = true
+        #expect(ZoneWarnings.textOnEmptyStandby(placement)?.contains("add a node in zone west") == true)
+    }
+
     @Test func `a growth by three nodes names the costs of dividing once`() {
         var placement = cluster(groupOn: ["1", "2", "3"])
         for count in UInt64(4)...6 {

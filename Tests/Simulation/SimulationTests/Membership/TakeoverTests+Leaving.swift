@@ -85,6 +85,16 @@ extension TakeoverTests {
         try cluster.verify(keys: 40)
     }
 
+    @Test func `the last standby node is not removed while an added host has yet to join`() throws {
+        let (cluster, added) = (try Self(standby: [standby[0]], spares: 1).cluster, NodeID(5))
+        let addition = MemberChange.add(added, peerAddress: ScriptedCluster.address(added), staysLearner: false)
+        try cluster.order { $0.change(addition, completion: $1) }
+        let error = #expect(throws: ServiceError.self) {
+            try cluster.order { $0.change(.remove(standby[0]), completion: $1) }
+        }
+        #expect(error?.message.contains("node 5 has not joined yet") == true)
+    }
+
     @Test func `a dead standby node is given up while another one answers`() throws {
         try strandShards()
         cluster.lose([standby[0]])
