@@ -49,7 +49,8 @@ struct RecoveryPlanner {
             return stop(.waiting, "waiting for \(names), which may only be restarting")
         }
         for survey in survivors.surveys {
-            let others = survey.connected.filter { !survivors.nodes.contains($0) }
+            // A survivor that has missed a node's removal still connects to that node.
+            let others = survey.connected.filter { !survivors.nodes.contains($0) && !hasLeft($0) }
             guard !others.isEmpty else { continue }
             return stop(
                 .blocked,
@@ -68,6 +69,8 @@ struct RecoveryPlanner {
             return stop(.blocked, error.message + adviceOnStandby)
         }
     }
+
+    private func hasLeft(_ node: NodeID) -> Bool { state.nodes[node] == nil && state.removed[node] != nil }
 
     private var adviceOnStandby: String {
         guard standby.map({ $0.inconsistency == nil }) == true else { return "" }

@@ -33,7 +33,7 @@ struct StandbyLedger {
     private(set) var doubtedSince: UInt64
     /// When the last event happened that justifies the doubt.
     private var doubtRenewedAt: UInt64
-    /// The points that the standby has yet to reach, oldest first.
+    /// The points that the standby has yet to reach, oldest first; `askedAt` is 0 for a poll of an earlier process.
     private(set) var goals: [(askedAt: UInt64, point: RecoveryPoint, loggedTime: UInt64)] = []
     /// When the poll of `record.point` began; nil if that was before this process started.
     private(set) var pointAskedAt: UInt64?
@@ -69,9 +69,13 @@ struct StandbyLedger {
         }
         guard let loss = former.loss(in: roster) else { return }
         doubt("the replica of group \(loss.group) on node \(loss.node) has left the standby", at: now)
-        if let point = record.point, !progress.groups(behind: point.indexes).isEmpty { record.point = nil }
+        guard let point = record.point else { return }
         // The only copy of a moved shard may have left with a node, among its kept tablets.
-        if !former.nodes.allSatisfy(roster.nodes.contains), progress.missingShard() != nil { record.point = nil }
+        let mayLackShard = !former.nodes.allSatisfy(roster.nodes.contains) && progress.missingShard() != nil
+        guard mayLackShard || !progress.groups(behind: point.indexes).isEmpty else { return }
+        // The successors may have the data already, and without the main site there will be no later goal.
+        goals.insert((pointAskedAt ?? 0, point, 0), at: 0)
+        (record.point, pointAskedAt) = (nil, nil)
     }
 
     /// Records a group's local standby replica, or that there is none.
@@ -111,7 +115,7 @@ struct StandbyLedger {
     mutating func aim(at point: RecoveryPoint, askedAt: UInt64, loggedTime: UInt64 = 0) {
         guard askedAt > goals.last?.askedAt ?? pointAskedAt ?? 0 else { return }
         // Keep the oldest goal, or a standby that is far behind would never reach one.
-        if goals.count == Self.goalsMax { goals = stride(from: 0, to: goals.count, by: 2).map { goals[$0] } }
+        if goals.count >= Self.goalsMax { goals = stride(from: 0, to: goals.count, by: 2).map { goals[$0] } }
         goals.append((askedAt, point, loggedTime))
     }
 
@@ -124,7 +128,7 @@ struct StandbyLedger {
         guard let last = open.lastIndex(where: { progress.groups(behind: $0.point.indexes).count <= excused }),
             progress.missingShard() == nil
         else { return }
-        (pointAskedAt, record.point) = (goals[last].askedAt, goals[last].point)
+        (pointAskedAt, record.point) = (goals[last].askedAt > 0 ? goals[last].askedAt : nil, goals[last].point)
         if goals[last].askedAt > doubtRenewedAt { record.doubt = nil }
         goals.removeFirst(last + 1)
     }

@@ -23,13 +23,12 @@ extension TakeoverTests {
                 && state.nodes[successor]?.replaces == nil
         }
         try cluster.run(for: .seconds(2))
-        if successor != standby[1] { cluster.lose([standby[1]]) }
     }
 
-    @Test(arguments: [5, 6] as [UInt64], [false, true])
+    @Test(arguments: [(5, false), (6, false), (6, true)] as [(UInt64, Bool)])
     func `a standby node that has missed a replacement takes over with the new node`(
         successor: UInt64,
-        restartsSuccessor: Bool
+        oldHostRuns: Bool
     ) throws {
         let test = try Self(standby: standby, spares: 1)
         let (cluster, survivors) = (test.cluster, [standby[0], NodeID(successor)])
@@ -37,15 +36,14 @@ extension TakeoverTests {
         cluster.lose([standby[0]])
         try cluster.put(key, "later", at: main[0])
         try test.replaceSecondNode(by: survivors[1])
-        cluster.lose(main)
-        if restartsSuccessor { cluster.restart(survivors[1]) }
-        cluster.start(standby[0])
+        cluster.lose(main + (oldHostRuns ? [] : [standby[1]]))
+        cluster.lose([survivors[1]])
+        for id in survivors { cluster.start(id) }
+        let point = try #require(test.status(at: standby[0])?.recoveryPointMs)
         try cluster.run(for: .seconds(3))
-        let point = test.status(at: standby[0])?.recoveryPointMs
         let preview = try cluster.previewRecovery(at: standby[0])
         try #require(preview.survivors == survivors.map(\.description) && preview.lostSlots.isEmpty, "\(preview)")
-        // A node that has lost its disk was not intact, so the standby may have withdrawn its point.
-        #expect(preview.recoveryPointMs == point && (point != nil || survivors == standby))
+        #expect(preview.recoveryPointMs == point)
         #expect(try cluster.finishRecovery(preview, at: survivors).stage == .serving)
         try cluster.verify(keys: 40)
         #expect(try cluster.get(key, at: standby[0]) == "later")
@@ -81,7 +79,7 @@ extension TakeoverTests {
         try cluster.startAgain(main, from: images)
         try cluster.run(for: .seconds(3))
         try test.replaceSecondNode(by: successor)
-        cluster.lose(main)
+        cluster.lose(main + [standby[1]])
         cluster.start(standby[0])
         try cluster.run(for: .seconds(3))
         #expect(try cluster.previewRecovery(at: standby[0]).survivors == ["4"])

@@ -222,6 +222,10 @@ struct StandbyRulesTests {
         later.groups[one] = []
         ledger.adopt(later, on: four, progress(5), at: 10)
         #expect(ledger.record.doubt?.contains("group 1 on node 4") == true && ledger.record.point == nil)
+        ledger.advance(progress(5))
+        #expect(ledger.record.point == nil)
+        ledger.advance(progress(5, 5, 5))
+        #expect(ledger.record.point?.milliseconds == 100 && ledger.record.doubt != nil, "a successor has the entries")
     }
 
     @Test func `a voter that becomes a standby replica raises a doubt once`() {
