@@ -118,18 +118,12 @@ extension Situation {
 
     /// Explains why the other nodes of the standby cannot take a host's standby replicas; nil if they can.
     ///
-    /// Removing a node that is down, or the last node of the standby, gives its replicas up. The last node must wait
-    /// for a host that has not joined yet, because that host may be meant to take them.
+    /// Removing a node that is down, or the last node of the standby, gives its replicas up.
     private func refusalOfEmptyingStandby(_ host: Int, _ present: Layout, isRemoval: Bool) -> String? {
         var layout = present
         let (node, fill) = (layout.hosts[host].id, Layout.urgentFillMax)
         let isLast = !state.standbyNodes.contains { $0 != node && state.nodes[$0]?.isLeaving == false }
-        let awaited = state.nodes.filter { $0.key != node && $0.value.incarnation == nil && !$0.value.isLeaving }.keys
-        if isRemoval, isLast, state.isStandby(node), let added = awaited.min() {
-            return
-                "node \(node) is the standby's last node, and node \(added) has not joined yet, so the standby's data"
-                + " would be deleted: start node \(added) first, or remove it"
-        }
+        if isRemoval, isLast, let reason = refusalOfEndingStandby(byRemoving: node) { return reason }
         guard !isRemoval || (layout.hosts[host].isUp && !isLast) else { return nil }
         let held = layout.groups.indices.filter { layout.groups[$0].standbys == [host] }
         for index in held.ordered(by: { layout.groups[$0].bytes > layout.groups[$1].bytes }) {

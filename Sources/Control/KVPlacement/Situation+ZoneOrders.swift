@@ -147,7 +147,7 @@ extension Situation {
     /// Why a node must stay during a switch; group 0 would drop its replicas without copying them first.
     ///
     /// Removing a node that is down gives its replicas up, and is always allowed.
-    package func refusalOfEmptyingDuringSwitch(_ node: NodeID, isRemoval: Bool) -> String? {
+    func refusalOfEmptyingDuringSwitch(_ node: NodeID, isRemoval: Bool) -> String? {
         let isGivenUp = isRemoval && observations.nodes[node] == nil
         let isStandby = state.isStandby(node)
         let others = state.nodes.keys.filter { $0 != node && state.isStandby($0) == isStandby && isStaying($0) }
@@ -161,6 +161,34 @@ extension Situation {
         let site = isStandby ? "standby" : "main site"
         return "node \(node) has the \(site)'s only replica of \(Words.list("group", needed)): try again when the"
             + " voters have left the standby; 'kvctl zone list' shows the progress"
+    }
+
+    /// Why the standby's last staying node cannot be removed; nil unless the operator seems to be exchanging hosts.
+    ///
+    /// Without a staying node, group 0 deletes all standby replicas.
+    func refusalOfEndingStandby(byRemoving node: NodeID) -> String? {
+        // Removing a replacement cancels it, and the replaced node stays.
+        guard state.isStandby(node), state.nodes[node]?.replaces ?? node == node else { return nil }
+        let effect = "removing node \(node) would end the standby, and delete its data"
+        if let added = state.nodes.filter({ $0.key != node && $0.value.incarnation == nil }).keys.min() {
+            return "\(effect), because node \(added) has not joined yet: start node \(added) first, or remove it"
+        }
+        guard observations.nodes[node] == nil,
+            let leaving = state.standbyNodes.first(where: { observations.nodes[$0] != nil })
+        else { return nil }
+        return
+            "\(effect) on node \(leaving), which is being removed too: add another host to the standby first. To give"
+            + " the standby up, stop node \(leaving) first"
+    }
+
+    /// Why a node cannot be replaced; nil if it can.
+    package func refusalOfReplacing(_ node: NodeID) -> String? {
+        // The new host would count as complete once this node is gone, although the first node still has the data.
+        if let first = state.nodes[node]?.replaces, first != node, state.isStandby(first) {
+            return "node \(node) is still replacing node \(first): cancel that with 'kvctl member remove \(node)', and"
+                + " then replace node \(first) again"
+        }
+        return refusalOfEmptyingDuringSwitch(node, isRemoval: true)
     }
 
     private func isStaying(_ node: NodeID) -> Bool { state.nodes[node].map { !$0.isLeaving && !$0.isDraining } == true }

@@ -143,9 +143,7 @@ package final class PlacementRunner: @unchecked Sendable {
     /// they could.
     func refusalOfEmptying(_ node: NodeID) -> String? { situation.refusalOfEmptying(node, isRemoval: true) }
 
-    func refusalOfReplacing(_ node: NodeID) -> String? {
-        situation.refusalOfEmptyingDuringSwitch(node, isRemoval: true)
-    }
+    func refusalOfReplacing(_ node: NodeID) -> String? { situation.refusalOfReplacing(node) }
 
     package func placement(completion: @escaping @Sendable (Result<ClusterPlacement, ServiceError>) -> Void) {
         core.home.perform { [self] in

@@ -85,14 +85,47 @@ extension TakeoverTests {
         try cluster.verify(keys: 40)
     }
 
-    @Test func `the last standby node is not removed while an added host has yet to join`() throws {
-        let (cluster, added) = (try Self(standby: [standby[0]], spares: 1).cluster, NodeID(5))
-        let addition = MemberChange.add(added, peerAddress: ScriptedCluster.address(added), staysLearner: false)
-        try cluster.order { $0.change(addition, completion: $1) }
-        let error = #expect(throws: ServiceError.self) {
-            try cluster.order { $0.change(.remove(standby[0]), completion: $1) }
+    private func refusal(of change: MemberChange) throws -> String {
+        do { try cluster.order { $0.change(change, completion: $1) } } catch let error as ServiceError {
+            return error.message
         }
-        #expect(error?.message.contains("node 5 has not joined yet") == true)
+        return ""
+    }
+
+    @Test func `an exchange of the standby's only host does not end the standby if the new host fails`() throws {
+        let (test, old, added) = (try Self(standby: [standby[0]], spares: 1), standby[0], NodeID(5))
+        let cluster = test.cluster
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        #expect(
+            try test.refusal(of: .add(added, peerAddress: ScriptedCluster.address(added), staysLearner: false)) == ""
+        )
+        #expect(try test.refusal(of: .remove(old)).contains("node 5 has not joined yet"))
+        cluster.slowTransfers(to: added, .seconds(600))
+        cluster.start(added)
+        try cluster.wait("the host joins") { test.state.nodes[added]?.incarnation != nil }
+        for group in test.state.dataGroups { cluster.deafen(added, to: group, for: .seconds(600)) }
+        try cluster.run(for: .seconds(1))
+        try test.remove(old)
+        cluster.lose([added])
+        try cluster.run(for: .seconds(5))
+        #expect(try test.refusal(of: .remove(added)).contains("delete its data on node 4"))
+    }
+
+    @Test func `a failed replacement in the standby is cancelled, and not replaced`() throws {
+        let (test, old, added) = (try Self(standby: [standby[0]], spares: 1), standby[0], NodeID(5))
+        let cluster = test.cluster
+        #expect(try test.refusal(of: .replace(old, by: added, peerAddress: ScriptedCluster.address(added))) == "")
+        for group in test.state.dataGroups { cluster.deafen(added, to: group, for: .seconds(600)) }
+        cluster.start(added)
+        try cluster.wait("the host joins") { test.state.nodes[old]?.isLeaving == true }
+        try cluster.run(for: .seconds(1))
+        cluster.lose([added])
+        let next = MemberChange.replace(added, by: NodeID(6), peerAddress: ScriptedCluster.address(NodeID(6)))
+        #expect(try test.refusal(of: next).contains("still replacing node 4"))
+        try test.remove(added)
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try cluster.wait("the host leaves") { test.state.nodes[added] == nil }
+        try cluster.wait("the standby is consistent") { test.status(at: old)?.isConsistent == true }
     }
 
     @Test func `a dead standby node is given up while another one answers`() throws {
