@@ -1,6 +1,7 @@
 import KVAdminModel
 import KVBase
 import KVNodeCore
+import KVService
 
 /// One standby node's judgement of the standby.
 struct StandbyReport: Sendable, Equatable {
@@ -39,6 +40,8 @@ struct StandbyBoard {
         var connectedAt: UInt64 = 0
         /// For how long the node has been silent while another one answered, in nanoseconds.
         var ownSilence: UInt64 = 0
+        /// Whether the node was handing over its data when it last reported.
+        var isHandingOver = false
 
         func isAnswering(at now: UInt64) -> Bool { report != nil && now < heardAt + silenceNanoseconds }
     }
@@ -58,8 +61,9 @@ struct StandbyBoard {
         for node in nodes where rows[node] == nil { rows[node] = Row(heardAt: now) }
     }
 
-    mutating func take(_ report: StandbyReport, from node: NodeID, at now: UInt64) {
+    mutating func take(_ report: StandbyReport, from node: NodeID, at now: UInt64, isLeaving: Bool = false) {
         guard var row = rows[node] else { return }
+        row.isHandingOver = isLeaving && report.isNeeded
         if !row.isAnswering(at: now) { row.answeringSince = now }
         row.inconsistentSince = report.inconsistency.isEmpty ? nil : row.inconsistentSince ?? now
         (row.report, row.heardAt, row.ownSilence) = (report, now, 0)
@@ -77,16 +81,21 @@ struct StandbyBoard {
 
     /// The nodes that must not leave the standby yet, each with the reason.
     ///
-    /// Only a node itself knows that the others have all its data. So a silent node stays, until it has been silent for
-    /// `patience` nanoseconds while another node answered. Otherwise, the link between the sites may be at fault.
-    func neededNodes(at now: UInt64, patience: UInt64) -> [NodeID: String] {
+    /// Only a node itself knows that the others have all its data, so a silent node stays for a while. Its silence counts
+    /// only while another node answers, because the link between the sites may be at fault.
+    func neededNodes(at now: UInt64, _ settings: PlacementSettings) -> [NodeID: String] {
+        let risk = "may have the standby's only copy of a shard"
         var reasons: [NodeID: String] = [:]
         for (node, row) in rows {
-            let risk = "may have the standby's only copy of a shard"
+            // An operator who removes a dead node gives it up. A node that fails later may only be rebooting.
+            let patience = row.isHandingOver ? settings.repairAfterNanoseconds : settings.patienceNanoseconds
             if row.isAnswering(at: now) {
-                if row.report?.isNeeded == true { reasons[node] = "node \(node) \(risk)" }
+                guard row.report?.isNeeded == true else { continue }
+                reasons[node] = "node \(node) \(risk), and stays until the other standby nodes have caught up"
             } else if row.ownSilence < patience {
-                reasons[node] = "node \(node) does not answer, and \(risk)"
+                reasons[node] =
+                    "node \(node) does not answer, and \(risk). It stays until it has been down for"
+                    + " \(patience / 1_000_000_000) s while another standby node answers"
             }
         }
         return reasons

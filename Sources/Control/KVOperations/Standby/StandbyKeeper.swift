@@ -5,7 +5,6 @@ import KVEnvironment
 package import KVNodeCore
 import KVPlacement
 import KVReplication
-import KVService
 
 /// Runs a `StandbyFollower` while this node is in the standby, and tells any node how the standby is doing.
 ///
@@ -121,8 +120,7 @@ package final class StandbyKeeper: @unchecked Sendable {
 
     /// The nodes that must not leave the standby yet, each with the reason.
     var neededNodes: [NodeID: String] {
-        let patience = reports.placementSettings.patienceNanoseconds
-        return currentBoard.neededNodes(at: core.clock.monotonicNanoseconds, patience: patience)
+        currentBoard.neededNodes(at: core.clock.monotonicNanoseconds, reports.placementSettings)
     }
 
     // MARK: Turns and calls
@@ -138,7 +136,8 @@ package final class StandbyKeeper: @unchecked Sendable {
     package func answerPoll(_ payload: [UInt8], from node: NodeID) throws -> [UInt8] {
         assert(core.home.isCurrentOrIdle)
         let poll = try StandbyPoll(decoding: payload)
-        board.take(poll.report, from: node, at: core.clock.monotonicNanoseconds)
+        let isLeaving = core.controller.state.nodes[node]?.isLeaving == true
+        board.take(poll.report, from: node, at: core.clock.monotonicNanoseconds, isLeaving: isLeaving)
         return PollAnswer(to: poll, at: core).encoded
     }
 

@@ -54,12 +54,7 @@ extension PlacementCycle {
             guard state.nodes[node]?.isLeaving == true,
                 !state.dataGroups.contains(where: { state.nodes(of: $0).contains(node) })
             else { continue }
-            let patience = Words.time(situation.settings.patienceNanoseconds)
-            wait(
-                .standby,
-                "\(reason). It leaves once the other standby nodes have caught up, or once it has been down for"
-                    + " \(patience) while one of them answers"
-            )
+            wait(.standby, reason)
         }
     }
 
@@ -73,7 +68,9 @@ extension PlacementCycle {
         for (index, group) in groups.enumerated() {
             for host in group.standbys where !hosts[host].isUp && state.nodes[hosts[host].id]?.isLeaving == true {
                 let node = hosts[host].id
-                if let age = ownFailureAge(.controller, on: host), age >= patience {
+                if limitsTransfers, let reason = situation.neededStandbyNodes[node] {
+                    wait(.standby, reason)
+                } else if let age = ownFailureAge(.controller, on: host), age >= patience {
                     dropStandby(index, from: host, "node \(node) is being removed")
                 } else {
                     wait(.standby, "node \(node) loses its replicas once it has been down for \(Words.time(patience))")

@@ -30,9 +30,7 @@ extension Situation {
             return "the rest of the standby lacks the replicas of \(Words.list("node", holders.ordered())): move them"
                 + " first with 'kvctl member drain' or 'kvctl member remove', and wait until that has finished"
         }
-        return leaving.compactMap { neededStandbyNodes[$0] }.first.map {
-            "\($0): wait until 'kvctl status' calls the standby consistent"
-        }
+        return leaving.compactMap { neededStandbyNodes[$0] }.first
     }
 
     /// Lists the zones; `status` is the driver's status in this situation.

@@ -128,6 +128,19 @@ extension TakeoverTests {
         try cluster.wait("the standby is consistent") { test.status(at: old)?.isConsistent == true }
     }
 
+    @Test func `a standby node that reboots while it is being removed keeps its replicas`() throws {
+        cluster.deafen(standby[1], to: try group(on: standby[0]), for: .seconds(600))
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try remove(standby[0])
+        try cluster.run(for: .seconds(3))
+        cluster.lose([standby[0]])
+        try cluster.run(for: .seconds(45))
+        cluster.start(standby[0])
+        try cluster.run(for: .seconds(3))
+        try takeOver()
+        try cluster.verify(keys: 40)
+    }
+
     @Test func `a dead standby node is given up while another one answers`() throws {
         try strandShards()
         cluster.lose([standby[0]])

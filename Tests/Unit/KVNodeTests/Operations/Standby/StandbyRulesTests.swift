@@ -1,6 +1,7 @@
 import KVAdminModel
 import KVBase
 import KVNodeCore
+import KVService
 import Testing
 
 @testable import KVOperations
@@ -290,10 +291,9 @@ struct StandbyRulesTests {
     }
 
     @Test func `a node may leave once it says so, or once it alone has been silent for long`() {
-        var board = StandbyBoard()
-        func needed(at seconds: UInt64) -> Set<NodeID> {
-            Set(board.neededNodes(at: seconds * second, patience: 5 * second).keys)
-        }
+        var (board, settings) = (StandbyBoard(), PlacementSettings())
+        settings.repairAfterNanoseconds = 5 * second
+        func needed(at seconds: UInt64) -> Set<NodeID> { Set(board.neededNodes(at: seconds * second, settings).keys) }
         board.expect([four, five], at: 0)
         board.take(StandbyReport(), from: four, at: 0)
         board.take(StandbyReport(isNeeded: true), from: five, at: 0)
