@@ -228,7 +228,9 @@ final class SiteRun {
 
     private func loseSite() throws -> [NodeID] {
         var lost: [NodeID] = []
-        let mayReplace = plan.hasFaultsUntilLoss && state.standbyNodes.count > 1
+        // If the only node that stays lost its disk, there would be nothing left to recover.
+        let stayingCount = state.standbyNodes.count { state.nodes[$0]?.isLeaving == false }
+        let mayReplace = plan.hasFaultsUntilLoss && min(stayingCount, plan.standbyNodes.count) > 1
         try disturb(
             hasFaults: plan.hasFaultsUntilLoss,
             switches: plan.switchesSites && !plan.hasStorm,
