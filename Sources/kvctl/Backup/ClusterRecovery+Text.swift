@@ -88,9 +88,8 @@ extension ClusterRecovery {
             text += " Without a folder from 'kvctl init', use 'kvctl member add'.\n"
         }
         if startsNewCluster {
-            text +=
-                "Scheduled backups have stopped. Give 'kvctl snapshot schedule' a new destination, and all the options"
-            text += " that 'kvctl snapshot status' shows.\n"
+            text += "If backups were scheduled, they have stopped. Give 'kvctl snapshot schedule' a new destination,"
+            text += " and all the options that 'kvctl snapshot status' shows.\n"
         }
         if !lostSlots.isEmpty {
             text +=
