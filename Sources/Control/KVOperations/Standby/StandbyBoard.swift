@@ -40,7 +40,8 @@ struct StandbyBoard {
         var connectedAt: UInt64 = 0
         /// For how long the node has been silent while another one answered, in nanoseconds.
         var ownSilence: UInt64 = 0
-        /// Whether the node was handing over its data when it last reported.
+        var isLeaving = false
+        /// Whether the node may have been handing over its data when it fell silent.
         var isHandingOver = false
 
         func isAnswering(at now: UInt64) -> Bool { report != nil && now < heardAt + silenceNanoseconds }
@@ -61,9 +62,19 @@ struct StandbyBoard {
         for node in nodes where rows[node] == nil { rows[node] = Row(heardAt: now) }
     }
 
-    mutating func take(_ report: StandbyReport, from node: NodeID, at now: UInt64, isLeaving: Bool = false) {
+    /// Sets the nodes that are being removed or replaced.
+    mutating func noteLeaving(_ nodes: [NodeID], at now: UInt64) {
+        for (node, row) in rows {
+            rows[node]?.isLeaving = nodes.contains(node)
+            // A process that has just started cannot tell whether the node was down before its removal.
+            let isUnknown = row.report == nil && now < row.heardAt + Self.silenceNanoseconds
+            rows[node]?.isHandingOver = nodes.contains(node) && (row.isHandingOver || isUnknown)
+        }
+    }
+
+    mutating func take(_ report: StandbyReport, from node: NodeID, at now: UInt64) {
         guard var row = rows[node] else { return }
-        row.isHandingOver = isLeaving && report.isNeeded
+        row.isHandingOver = row.isLeaving && report.isNeeded
         if !row.isAnswering(at: now) { row.answeringSince = now }
         row.inconsistentSince = report.inconsistency.isEmpty ? nil : row.inconsistentSince ?? now
         (row.report, row.heardAt, row.ownSilence) = (report, now, 0)

@@ -70,6 +70,7 @@ package final class StandbyKeeper: @unchecked Sendable {
         }
         if isListed || state.isStandby(core.settings.node) { adopt(StandbyRoster(state, at: index)) }
         board.expect(nodes, at: core.clock.monotonicNanoseconds)
+        board.noteLeaving(nodes.filter { state.nodes[$0]?.isLeaving == true }, at: core.clock.monotonicNanoseconds)
         chooseDiscardGate()
     }
 
@@ -136,8 +137,7 @@ package final class StandbyKeeper: @unchecked Sendable {
     package func answerPoll(_ payload: [UInt8], from node: NodeID) throws -> [UInt8] {
         assert(core.home.isCurrentOrIdle)
         let poll = try StandbyPoll(decoding: payload)
-        let isLeaving = core.controller.state.nodes[node]?.isLeaving == true
-        board.take(poll.report, from: node, at: core.clock.monotonicNanoseconds, isLeaving: isLeaving)
+        board.take(poll.report, from: node, at: core.clock.monotonicNanoseconds)
         return PollAnswer(to: poll, at: core).encoded
     }
 

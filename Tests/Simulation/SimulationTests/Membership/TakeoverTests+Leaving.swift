@@ -128,12 +128,14 @@ extension TakeoverTests {
         try cluster.wait("the standby is consistent") { test.status(at: old)?.isConsistent == true }
     }
 
-    @Test func `a standby node that reboots while it is being removed keeps its replicas`() throws {
+    @Test(arguments: [false, true])
+    func `a standby node that reboots while it is being removed keeps its replicas`(restartsMainSite: Bool) throws {
         cluster.deafen(standby[1], to: try group(on: standby[0]), for: .seconds(600))
         try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
         try remove(standby[0])
         try cluster.run(for: .seconds(3))
         cluster.lose([standby[0]])
+        if restartsMainSite { for id in main { cluster.restart(id) } }
         try cluster.run(for: .seconds(45))
         cluster.start(standby[0])
         try cluster.run(for: .seconds(3))
