@@ -17,7 +17,7 @@ struct StandbyReport: Sendable, Equatable {
     var conflict = ""
     /// Whether the main site has replaced such a replica.
     var isReplaced = false
-    /// Whether the node may have the standby's only copy of a shard.
+    /// Whether the node may have the standby's only copy of a shard, or of its recovery point.
     var isNeeded = false
 }
 
@@ -102,7 +102,7 @@ struct StandbyBoard {
             let patience = row.isHandingOver ? settings.repairAfterNanoseconds : settings.patienceNanoseconds
             if row.isAnswering(at: now) {
                 guard row.report?.isNeeded == true else { continue }
-                reasons[node] = "node \(node) \(risk), and stays until the other standby nodes have caught up"
+                reasons[node] = "node \(node) \(risk), and stays until the other standby nodes run and have caught up"
             } else if row.ownSilence < patience {
                 reasons[node] =
                     "node \(node) does not answer, and \(risk). It stays until it has been down for"

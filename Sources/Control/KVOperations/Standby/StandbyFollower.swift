@@ -255,9 +255,15 @@ final class StandbyFollower: @unchecked Sendable {
         report.inconsistency = silence ?? absence ?? doubt ?? ""
         report.conflict = store.record.conflicts.min { $0.key < $1.key }?.value.text ?? ""
         report.isReplaced = store.record.conflicts.keys.contains { core.groups[$0].map(isReplaced) == true }
-        report.isNeeded = gate.mayHaveOnlyCopy(among: core.groups.data)
+        report.isNeeded = gate.mayHaveOnlyCopy(among: core.groups.data) || holdsPointForSilentNode
         if lag ?? .max > StandbyBoard.usualLagMillisecondsMax { report.hindrance = silence ?? absence ?? delay }
         return report
+    }
+
+    /// Whether a silent node may need this node's point and horizon, to apply its entries again after a crash.
+    private var holdsPointForSilentNode: Bool {
+        guard store.record.point != nil, !gate.isFrozen else { return false }
+        return roster.groups.contains { group, seats in group != .controller && !seats.allSatisfy { isUp($0.node) } }
     }
 
     /// Names a local standby replica that cannot continue its log.

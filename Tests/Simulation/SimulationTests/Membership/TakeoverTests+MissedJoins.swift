@@ -14,7 +14,7 @@ import Testing
 extension TakeoverTests {
     private func replaceSecondNode(by successor: NodeID) throws {
         let old = state.nodes[standby[1]]?.incarnation
-        if successor == standby[1] { cluster.wipe(successor) }
+        if successor == standby[1] { cluster.wipe(successor) } else { cluster.lose([standby[1]]) }
         let change = MemberChange.replace(standby[1], by: successor, peerAddress: ScriptedCluster.address(successor))
         try cluster.order { $0.change(change, completion: $1) }
         cluster.start(successor)
@@ -36,9 +36,8 @@ extension TakeoverTests {
         cluster.lose([standby[0]])
         try cluster.put(key, "later", at: main[0])
         try test.replaceSecondNode(by: survivors[1])
-        cluster.lose(main + (oldHostRuns ? [] : [standby[1]]))
-        cluster.lose([survivors[1]])
-        for id in survivors { cluster.start(id) }
+        cluster.lose(main + [survivors[1]])
+        for id in survivors + (oldHostRuns ? [standby[1]] : []) { cluster.start(id) }
         let point = try #require(test.status(at: standby[0])?.recoveryPointMs)
         try cluster.run(for: .seconds(3))
         let preview = try cluster.previewRecovery(at: standby[0])
@@ -47,6 +46,19 @@ extension TakeoverTests {
         #expect(try cluster.finishRecovery(preview, at: survivors).stage == .serving)
         try cluster.verify(keys: 40)
         #expect(try cluster.get(key, at: standby[0]) == "later")
+    }
+
+    @Test func `a replaced node stays with its recovery point until a crashed node is back`() throws {
+        let test = try Self(standby: standby, spares: 1)
+        let (cluster, successor) = (test.cluster, NodeID(6))
+        cluster.lose([standby[0]])
+        let change = MemberChange.replace(standby[1], by: successor, peerAddress: ScriptedCluster.address(successor))
+        try cluster.order { $0.change(change, completion: $1) }
+        cluster.start(successor)
+        try cluster.run(for: .seconds(20))
+        #expect(test.state.nodes[standby[1]]?.isLeaving == true)
+        cluster.start(standby[0])
+        try cluster.wait("the old node leaves") { test.state.nodes[standby[1]] == nil }
     }
 
     @Test func `a standby node follows a main site whose hosts were all replaced while it was down`() throws {
@@ -79,7 +91,7 @@ extension TakeoverTests {
         try cluster.startAgain(main, from: images)
         try cluster.run(for: .seconds(3))
         try test.replaceSecondNode(by: successor)
-        cluster.lose(main + [standby[1]])
+        cluster.lose(main)
         cluster.start(standby[0])
         try cluster.run(for: .seconds(3))
         #expect(try cluster.previewRecovery(at: standby[0]).survivors == ["4"])
