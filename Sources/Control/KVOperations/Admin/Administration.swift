@@ -144,6 +144,7 @@ package final class Administration: @unchecked Sendable {
             case .replace(let old, let new, let address, _):
                 .nodeReplaced(old, by: new, addresses: ["peer": address])
             }
+        placementRunner.noteOrder(command)
         core.log.notice("changing the membership", metadata: ["change": "\(change)"])
         core.controllerClient.order(command, group) { completion($0.map { .failure($0) } ?? .success(true)) }
     }

@@ -145,6 +145,8 @@ package final class PlacementRunner: @unchecked Sendable {
 
     func refusalOfReplacing(_ node: NodeID) -> String? { situation.refusalOfReplacing(node) }
 
+    func noteOrder(_ command: ControllerCommand) { standby.noteOrder(command) }
+
     package func placement(completion: @escaping @Sendable (Result<ClusterPlacement, ServiceError>) -> Void) {
         core.home.perform { [self] in
             if let retirement = core.lifecycle.retirement { return completion(.failure(retirement)) }

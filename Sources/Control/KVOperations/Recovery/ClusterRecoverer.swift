@@ -194,6 +194,7 @@ package final class ClusterRecoverer: @unchecked Sendable {
         do throws(ServiceError) {
             let control = try core.controllerClient.controllerForOrders()
             guard let last = commands.last else { return completion(.success(report)) }
+            commands.forEach(standby.noteOrder)
             for command in commands.dropLast() { control.proposeControl(command.encoded) }
             core.controllerClient.order(last, control) { error in
                 completion(error.map { .failure($0) } ?? .success(report.at(.underWay, report.detail)))

@@ -40,9 +40,8 @@ struct StandbyBoard {
         var connectedAt: UInt64 = 0
         /// For how long the node has been silent while another one answered, in nanoseconds.
         var ownSilence: UInt64 = 0
-        var isLeaving = false
-        /// Whether the node may have been handing over its data when it fell silent.
-        var isHandingOver = false
+        /// Whether an operator has ordered the node's removal here, and the node has given no sign of life since.
+        var isGivenUp = false
 
         func isAnswering(at now: UInt64) -> Bool { report != nil && now < heardAt + silenceNanoseconds }
     }
@@ -62,22 +61,13 @@ struct StandbyBoard {
         for node in nodes where rows[node] == nil { rows[node] = Row(heardAt: now) }
     }
 
-    /// Sets the nodes that are being removed or replaced.
-    mutating func noteLeaving(_ nodes: [NodeID], at now: UInt64) {
-        for (node, row) in rows {
-            rows[node]?.isLeaving = nodes.contains(node)
-            // A process that has just started cannot tell whether the node was down before its removal.
-            let isUnknown = row.report == nil && now < row.heardAt + Self.silenceNanoseconds
-            rows[node]?.isHandingOver = nodes.contains(node) && (row.isHandingOver || isUnknown)
-        }
-    }
+    mutating func noteRemoval(of node: NodeID) { rows[node]?.isGivenUp = true }
 
     mutating func take(_ report: StandbyReport, from node: NodeID, at now: UInt64) {
         guard var row = rows[node] else { return }
-        row.isHandingOver = row.isLeaving && report.isNeeded
         if !row.isAnswering(at: now) { row.answeringSince = now }
         row.inconsistentSince = report.inconsistency.isEmpty ? nil : row.inconsistentSince ?? now
-        (row.report, row.heardAt, row.ownSilence) = (report, now, 0)
+        (row.report, row.heardAt, row.ownSilence, row.isGivenUp) = (report, now, 0, false)
         rows[node] = row
         for (id, other) in rows where !other.isAnswering(at: now) {
             let silence = now - max(other.heardAt, other.connectedAt, row.answeringSince)
@@ -88,6 +78,7 @@ struct StandbyBoard {
     mutating func noteConnection(of node: NodeID, at now: UInt64) {
         rows[node]?.connectedAt = now
         rows[node]?.ownSilence = 0
+        rows[node]?.isGivenUp = false
     }
 
     /// The nodes that must not leave the standby yet, each with the reason.
@@ -98,8 +89,8 @@ struct StandbyBoard {
         let risk = "may have the standby's only copy of a shard"
         var reasons: [NodeID: String] = [:]
         for (node, row) in rows {
-            // An operator who removes a dead node gives it up. A node that fails later may only be rebooting.
-            let patience = row.isHandingOver ? settings.repairAfterNanoseconds : settings.patienceNanoseconds
+            // Any other silent node may only be rebooting.
+            let patience = row.isGivenUp ? settings.patienceNanoseconds : settings.repairAfterNanoseconds
             if row.isAnswering(at: now) {
                 guard row.report?.isNeeded == true else { continue }
                 reasons[node] = "node \(node) \(risk), and stays until the other standby nodes run and have caught up"
@@ -107,6 +98,7 @@ struct StandbyBoard {
                 reasons[node] =
                     "node \(node) does not answer, and \(risk). It stays until it has been down for"
                     + " \(patience / 1_000_000_000) s while another standby node answers"
+                    + (row.isGivenUp ? "" : ". If its host is lost, run 'kvctl member remove \(node)' now")
             }
         }
         return reasons

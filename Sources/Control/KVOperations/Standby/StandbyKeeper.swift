@@ -70,7 +70,6 @@ package final class StandbyKeeper: @unchecked Sendable {
         }
         if isListed || state.isStandby(core.settings.node) { adopt(StandbyRoster(state, at: index)) }
         board.expect(nodes, at: core.clock.monotonicNanoseconds)
-        board.noteLeaving(nodes.filter { state.nodes[$0]?.isLeaving == true }, at: core.clock.monotonicNanoseconds)
         chooseDiscardGate()
     }
 
@@ -122,6 +121,15 @@ package final class StandbyKeeper: @unchecked Sendable {
     /// The nodes that must not leave the standby yet, each with the reason.
     var neededNodes: [NodeID: String] {
         currentBoard.neededNodes(at: core.clock.monotonicNanoseconds, reports.placementSettings)
+    }
+
+    /// Notes an operator's command; removing or replacing a silent node gives it up.
+    func noteOrder(_ command: ControllerCommand) {
+        assert(core.home.isCurrentOrIdle)
+        switch command {
+        case .nodeRemoved(let node), .nodeReplaced(let node, _, _): board.noteRemoval(of: node)
+        default: break
+        }
     }
 
     // MARK: Turns and calls

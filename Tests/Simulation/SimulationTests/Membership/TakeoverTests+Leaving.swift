@@ -143,8 +143,11 @@ extension TakeoverTests {
         try cluster.verify(keys: 40)
     }
 
-    @Test func `a dead standby node is given up while another one answers`() throws {
+    @Test(arguments: [false, true])
+    func `a dead standby node is given up while another one answers`(wasLeaving: Bool) throws {
         try strandShards()
+        if wasLeaving { try remove(standby[0]) }
+        try cluster.run(for: .seconds(2))
         cluster.lose([standby[0]])
         try remove(standby[0])
         try cluster.run(for: .seconds(20))
