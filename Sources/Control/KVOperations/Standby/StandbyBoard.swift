@@ -40,7 +40,7 @@ struct StandbyBoard {
         var connectedAt: UInt64 = 0
         /// For how long the node has been silent while another one answered, in nanoseconds.
         var ownSilence: UInt64 = 0
-        /// Whether an operator has ordered the node's removal here, and the node has given no sign of life since.
+        /// Whether an operator has begun the node's removal here while it was down, and it has not returned since.
         var isGivenUp = false
 
         func isAnswering(at now: UInt64) -> Bool { report != nil && now < heardAt + silenceNanoseconds }
@@ -98,7 +98,7 @@ struct StandbyBoard {
                 reasons[node] =
                     "node \(node) does not answer, and \(risk). It stays until it has been down for"
                     + " \(patience / 1_000_000_000) s while another standby node answers"
-                    + (row.isGivenUp ? "" : ". If its host is lost, run 'kvctl member remove \(node)' now")
+                    + (row.isGivenUp ? "" : " (placement.repair_after)")
             }
         }
         return reasons

@@ -123,11 +123,15 @@ package final class StandbyKeeper: @unchecked Sendable {
         currentBoard.neededNodes(at: core.clock.monotonicNanoseconds, reports.placementSettings)
     }
 
-    /// Notes an operator's command; removing or replacing a silent node gives it up.
+    /// Notes an operator's command; removing or replacing a disconnected node gives it up.
+    ///
+    /// A repeated command does not, because it may only resume a wait while the node reboots.
     func noteOrder(_ command: ControllerCommand) {
         assert(core.home.isCurrentOrIdle)
         switch command {
-        case .nodeRemoved(let node), .nodeReplaced(let node, _, _): board.noteRemoval(of: node)
+        case .nodeRemoved(let node), .nodeReplaced(let node, _, _):
+            guard !core.cluster.isReachable(node), core.controller.state.nodes[node]?.isLeaving == false else { return }
+            board.noteRemoval(of: node)
         default: break
         }
     }

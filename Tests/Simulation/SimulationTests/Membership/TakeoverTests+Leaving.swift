@@ -133,9 +133,10 @@ extension TakeoverTests {
         cluster.deafen(standby[1], to: try group(on: standby[0]), for: .seconds(600))
         try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
         try remove(standby[0])
-        try cluster.run(for: .seconds(3))
         cluster.lose([standby[0]])
         if restartsMainSite { for id in main { cluster.restart(id) } }
+        try cluster.run(for: .seconds(5))
+        try remove(standby[0])
         try cluster.run(for: .seconds(45))
         cluster.start(standby[0])
         try cluster.run(for: .seconds(3))
@@ -143,12 +144,10 @@ extension TakeoverTests {
         try cluster.verify(keys: 40)
     }
 
-    @Test(arguments: [false, true])
-    func `a dead standby node is given up while another one answers`(wasLeaving: Bool) throws {
+    @Test func `a dead standby node is given up while another one answers`() throws {
         try strandShards()
-        if wasLeaving { try remove(standby[0]) }
-        try cluster.run(for: .seconds(2))
         cluster.lose([standby[0]])
+        try cluster.run(for: .seconds(3))
         try remove(standby[0])
         try cluster.run(for: .seconds(20))
         #expect(state.nodes[standby[0]] != nil)

@@ -15,6 +15,7 @@ extension TakeoverTests {
     private func replaceSecondNode(by successor: NodeID) throws {
         let old = state.nodes[standby[1]]?.incarnation
         if successor == standby[1] { cluster.wipe(successor) } else { cluster.lose([standby[1]]) }
+        try cluster.run(for: .seconds(3))
         let change = MemberChange.replace(standby[1], by: successor, peerAddress: ScriptedCluster.address(successor))
         try cluster.order { $0.change(change, completion: $1) }
         cluster.start(successor)
