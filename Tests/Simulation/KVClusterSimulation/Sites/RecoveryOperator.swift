@@ -181,9 +181,9 @@ final class RecoveryOperator {
             let replica = host?.node?.hostedReplica(of: group)
             let (committed, isVoter) = (replica?.commitIndex ?? 0, replica?.isLearner == false)
             if isVoter, group != .controller { promise.isFromStandby = false }
-            // A voter's log may end with entries that a later leader has replaced.
+            // Outside the standby, a log may end with entries that a later leader has replaced.
             var index = min(line.lastIndex, committed)
-            if let host, let replica, replica.isLearner {
+            if let host, let replica, replica.isLearner, host.node?.control.standby.inspection != nil {
                 index = standby.history.sharedIndex(of: group, through: line.lastIndex, loggedTime: line.lastTimeMs)
                 // A wrong time in the preview must not excuse the loss of entries that the replica was seen to have.
                 index = max(index, min(line.lastIndex, standby.reachedIndex(of: replica, on: host.id)))
