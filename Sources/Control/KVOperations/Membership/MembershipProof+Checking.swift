@@ -5,7 +5,7 @@ import KVReplication
 import KVTransport
 
 extension MembershipProof {
-    /// What a proof shows about a sender that the receiver does not know.
+    /// The result of checking the proof of a sender that the receiver does not know.
     enum Finding {
         case nothing
         case member
