@@ -139,7 +139,8 @@ enum MemberChanges {
             guard let members = try? await client.members() else { return false }
             if await isDone(members) { return true }
             hasWaited = true
-            let progress = MemberProgress(members, await snapshots(for: members, client))
+            let waits = MemberProgress.needsWaits(members) ? (try? await client.placement().waiting) ?? [] : []
+            let progress = MemberProgress(members, await snapshots(for: members, client), waits)
             last = progress.line
             // Print immediately if the state has changed. If only the numbers have changed, print every two
             // seconds.

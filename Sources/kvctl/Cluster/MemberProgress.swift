@@ -12,9 +12,16 @@ struct MemberProgress: Equatable {
         members.members.contains { member in member.isReachable && (!member.isSteady || member.role == "learner") }
     }
 
-    /// Describes the pending changes and their snapshot transfers.
-    init(_ members: ClusterMembers, _ snapshots: [NodeStatus.Snapshot]) {
-        let open = members.members.filter { !$0.isSteady }.map { Self.describe($0, snapshots) }
+    /// Whether a member is leaving, so that the placement's waits are worth querying.
+    static func needsWaits(_ members: ClusterMembers) -> Bool { members.members.contains { $0.state == "leaving" } }
+
+    /// Describes the pending changes, their snapshot transfers, and why the standby keeps a leaving node.
+    init(_ members: ClusterMembers, _ snapshots: [NodeStatus.Snapshot], _ waits: [ClusterPlacement.Wait]) {
+        let open = members.members.filter { !$0.isSteady }.map { member in
+            let delay = waits.first { $0.goal == "standby" && $0.text.firstRange(of: "node \(member.id) ") != nil }
+            guard member.state == "leaving", let delay else { return Self.describe(member, snapshots) }
+            return delay.text
+        }
         let learners = members.members.filter { $0.isSteady && $0.role == "learner" }.map { member in
             guard member.isReachable else { return "learner \(member.id) cannot be reached: start it with --join" }
             let parts = member.replicas.compactMap { replica in

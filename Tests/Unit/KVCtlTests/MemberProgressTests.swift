@@ -5,7 +5,12 @@ import Testing
 @testable import kvctl
 
 @Suite struct `how far a change of members is` {
-    private func line(state: String = "catching_up", role: String = "voter", snapshots: String = "") throws -> String {
+    private func line(
+        state: String = "catching_up",
+        role: String = "voter",
+        snapshots: String = "",
+        waits: [ClusterPlacement.Wait] = []
+    ) throws -> String {
         let members = """
             {"cluster":"1","leader":"1","members":[{"id":"4","role":"\(role)","state":"\(state)","reachable":true,
             "replicas":[{"group":"1","replica":"9","role":"learner","lag":120}]}]}
@@ -13,8 +18,15 @@ import Testing
         let decoder = JSONDecoder()
         return MemberProgress(
             try decoder.decode(ClusterMembers.self, from: Data(members.utf8)),
-            try decoder.decode([NodeStatus.Snapshot].self, from: Data("[\(snapshots)]".utf8))
+            try decoder.decode([NodeStatus.Snapshot].self, from: Data("[\(snapshots)]".utf8)),
+            waits
         ).line
+    }
+
+    @Test func `says why the standby keeps a leaving node`() throws {
+        let waits = [41, 4].map { ClusterPlacement.Wait(goal: "standby", isBlocked: false, text: "node \($0) stays") }
+        #expect(try line(state: "leaving", waits: waits) == "node 4 stays")
+        #expect(try line(state: "leaving", waits: [waits[0]]) == "node 4 is leaving")
     }
 
     @Test func `shows a snapshot's progress, size and rate`() throws {
