@@ -66,7 +66,8 @@ struct SiteAudit {
         in operation: SiteBank.Operation,
         _ kept: SiteHistory.Cut
     ) throws {
-        if !operation.isAfterRecovery, promise?.loses(Slot(key: Array(receipt.key.utf8))) == true { return }
+        let slot = Slot(key: Array(receipt.key.utf8))
+        if !operation.isAfterRecovery, promise?.loses(slot) == true { return }
         if let time = operation.acknowledgedAt {
             let text = "\(receipt.key) was acknowledged at \(time / 1_000_000) ms"
             try SiteInvariant.preview.require(promise != nil && !operation.isAfterRecovery, text)
@@ -78,7 +79,7 @@ struct SiteAudit {
         guard let position = history.receipts[receipt] else { return }
         // The preview has warned of this: the group has passed the shard on, and the next group lacks it.
         if promise?.preview.warnings.contains(where: { $0.contains("just moved") }) == true,
-            history.hasPassedOnShard(since: position, within: kept)
+            history.hasPassedOn(slot, from: position.group, within: kept)
         {
             return
         }

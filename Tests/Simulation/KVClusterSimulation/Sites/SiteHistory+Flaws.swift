@@ -23,25 +23,14 @@ extension SiteHistory {
         return nil
     }
 
-    /// Whether a group has released a shard by the cut that it served at an earlier position, or has since split off.
-    func hasPassedOnShard(since position: Position, within cut: Cut) -> Bool {
-        let timeline = tablets[position.group]
-        let last = timeline?.value(at: cut[position.group] ?? 0) ?? [:]
+    /// Whether a group has given up the data of a slot by the cut.
+    func hasPassedOn(_ slot: Slot, from group: GroupID, within cut: Cut) -> Bool {
         // A group may be removed before it has released its frozen shards.
         let isRemoved = controller.value(at: cut[.controller] ?? 0).map {
-            position.group < $0.nextGroup && $0.groups[position.group] == nil
+            group < $0.nextGroup && $0.groups[group] == nil
         }
-        var served = timeline?.value(at: position.index) ?? [:]
-        for index in timeline?.indexes ?? [] where index > position.index && index <= cut[position.group] ?? 0 {
-            let (before, after) = (timeline?.value(at: index - 1) ?? [:], timeline?.value(at: index) ?? [:])
-            let isSplit = after.contains { shard, new in
-                before[shard].map { $0.epoch < new.epoch && !$0.isFrozen && !new.isFrozen } == true
-            }
-            if isSplit { served.merge(after.filter { before[$0.key] == nil }) { $1 } }
-        }
-        return served.contains { shard, holding in
-            !holding.isFrozen && (last[shard]?.isReleased != false || isRemoved == true)
-        }
+        let held = slots[group]?.value(at: cut[group] ?? 0) ?? []
+        return isRemoved == true || !held.contains { $0.contains(Int(slot.rawValue)) }
     }
 
     /// Whether a round holds a lock at the cut that it has used, or will use, for writes.

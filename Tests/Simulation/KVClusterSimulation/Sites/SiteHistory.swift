@@ -47,6 +47,8 @@ final class SiteHistory {
     private(set) var newest: Cut = [:]
     private(set) var controller = Timeline<ControllerState>()
     private(set) var tablets: [GroupID: Timeline<[ShardID: ShardHolding]>] = [:]
+    /// The slots of each group's tablets, unless they are released.
+    private(set) var slots: [GroupID: Timeline<[Range<Int>]>] = [:]
     private(set) var rounds: [Round] = []
     /// The entry after which a receipt was first found in a tablet.
     private(set) var receipts: [SiteBank.Receipt: Position] = [:]
@@ -85,6 +87,11 @@ final class SiteHistory {
             )
         }
         tablets[replica.id, default: Timeline()].set(held, at: position.index)
+        let initialCount = controller.newest?.shardMap?.ranges.initialCount ?? 1
+        let ranges = replica.tablets.filter { !$0.isReleased }.compactMap {
+            $0.tablet.mark.slots ?? ShardRanges.initialSlots(of: $0.shard, among: initialCount)
+        }
+        slots[replica.id, default: Timeline()].set(ranges, at: position.index)
         payload.withUnsafeBytes { payload in
             var reader = EntryReader(payload)
             while let logged = try? reader.next() {
