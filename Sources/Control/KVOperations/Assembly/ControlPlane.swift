@@ -59,7 +59,7 @@ package final class ControlPlane {
         let quorumCheck = QuorumCheck(core, requests.cursors, reports)
         leadership = LeaderTransfers(core, reports, quorumCheck)
         standby = StandbyKeeper(core, keptTablets, reports)
-        reconciliation = Reconciliation(core, handshakes, leadership) { [standby] in Array(standby.neededNodes.keys) }
+        reconciliation = Reconciliation(core, handshakes, leadership, standby)
         let memberList = MemberList(core, reports)
         placementRunner = PlacementRunner(core, reports, memberList, standby)
         administration = Administration(core, reports, quorumCheck, memberList, placementRunner)

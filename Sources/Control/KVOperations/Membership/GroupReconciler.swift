@@ -72,10 +72,11 @@ struct GroupReconciler {
     /// Returns the next step, or nil if the leader must wait.
     ///
     /// `successor` must return the best next leader that is not in `excluded`. The `delayed` nodes stay in group 0,
-    /// and so stay connected.
+    /// and so stay connected. `isKept` has the last word on each replica that could be removed.
     func step(
         _ standing: Standing,
         delaying delayed: Set<NodeID> = [],
+        keeping isKept: (ReplicaID) -> Bool = { _ in false },
         successor: (_ excluded: Set<NodeID>) -> NodeID?
     ) -> Step? {
         if let id = replicas(where: { !$1.isLeaving && !configuration.contains($0) }).first, let new = placements[id] {
@@ -96,6 +97,7 @@ struct GroupReconciler {
         if group == .controller {
             for node in delayed { removed.removeAll { placements[$0]?.node == node } }
         }
+        removed.removeAll(where: isKept)
         var demoted = replicas { !$1.isLeaving && !$1.isVoter && configuration.voters.contains($0) }
         // A node that is leaving the cluster must first stop leading group 0. The leader of group 0 has to record that
         // the node has left the data groups. The node cannot do that reliably itself, because it may never hear that a

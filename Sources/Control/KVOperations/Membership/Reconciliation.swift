@@ -6,6 +6,15 @@ import KVRaft
 package import KVReplication
 import Logging
 
+/// Knows which nodes and replicas the standby cannot do without yet.
+protocol StandbyNeeds: AnyObject {
+    /// The nodes that must not leave the standby yet, each with the reason.
+    var neededNodes: [NodeID: String] { get }
+
+    /// Whether the recovery point may still depend on a leaving replica.
+    func isNeeded(_ replica: ReplicaID, of group: GroupID) -> Bool
+}
+
 /// Carries out the steps that `GroupReconciler` decides, and reports finished changes to group 0.
 ///
 /// SENDABLE: touched on the home scheduler only.
@@ -20,8 +29,7 @@ package final class Reconciliation: @unchecked Sendable {
     private let core: NodeCore
     private let handshakes: Handshakes
     private let leadership: LeaderTransfers
-    /// The standby nodes that may have the only copy of a shard.
-    private let neededStandbyNodes: () -> [NodeID]
+    private let standby: any StandbyNeeds
 
     private var removalDelays = RemovalDelays()
     private var seals = Seals()
@@ -29,16 +37,11 @@ package final class Reconciliation: @unchecked Sendable {
     private var notedCopy: (index: LogIndex, until: UInt64) = (0, 0)
     private var isCheckingDepartures = false
 
-    init(
-        _ core: NodeCore,
-        _ handshakes: Handshakes,
-        _ leadership: LeaderTransfers,
-        neededStandbyNodes: @escaping () -> [NodeID]
-    ) {
+    init(_ core: NodeCore, _ handshakes: Handshakes, _ leadership: LeaderTransfers, _ standby: any StandbyNeeds) {
         self.core = core
         self.handshakes = handshakes
         self.leadership = leadership
-        self.neededStandbyNodes = neededStandbyNodes
+        self.standby = standby
     }
 
     /// Takes the next membership step in each group that this node leads; `visited`, if given, limits the groups.
@@ -79,7 +82,7 @@ package final class Reconciliation: @unchecked Sendable {
         // If no node stays in the standby, no other copy will ever arrive.
         guard state.hasStayingStandby else { return delayed }
         // A node that was replaced under its own id is not leaving, and its old replica has lost its data.
-        return delayed.union(neededStandbyNodes().filter { state.nodes[$0]?.isLeaving == true })
+        return delayed.union(standby.neededNodes.keys.filter { state.nodes[$0]?.isLeaving == true })
     }
 
     /// Asks other leaders to transfer leadership to this node if they have lost contact with group 0.
@@ -126,7 +129,9 @@ package final class Reconciliation: @unchecked Sendable {
         let isFenced = group.membershipStamp?.fences(core.controller.appliedIndex) == true
         guard !isFenced || core.settings.plantedBugs.contains(.pursuesOldAim) else { return }
         let standing = standing(ofLed: group)
-        let step = reconciler.step(standing, delaying: group.id == .controller ? delayedNodes() : []) { excluded in
+        let step = reconciler.step(standing, delaying: group.id == .controller ? delayedNodes() : []) {
+            standby.isNeeded($0, of: group.id)
+        } successor: { excluded in
             group.successor { core.cluster.couldLead($0, group) && $0 != core.settings.node && !excluded.contains($0) }
         }
         switch step {

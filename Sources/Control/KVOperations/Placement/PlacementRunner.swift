@@ -66,7 +66,7 @@ package final class PlacementRunner: @unchecked Sendable {
                 situation.refusalOfSplitLevel = error.message
             }
         }
-        situation.neededStandbyNodes = standby.neededNodes
+        (situation.neededStandbyNodes, situation.neededStandbyReplicas) = (standby.neededNodes, standby.neededReplicas)
         situation.featureLevelMax = core.settings.featureLevel
         situation.plantedBugs = core.settings.plantedBugs
         return situation

@@ -14,6 +14,8 @@ final class LedgerStore: @unchecked Sendable {
     private static let retryNanoseconds: UInt64 = 500_000_000
 
     var ledger: StandbyLedger
+    /// The recovery point that a restart would find.
+    private(set) var durablePoint: RecoveryPoint?
 
     private let home: any Scheduler
     private let clock: any Clock
@@ -42,7 +44,7 @@ final class LedgerStore: @unchecked Sendable {
             }
         }
         (home, clock, lifecycle, log) = (core.home, core.clock, core.lifecycle, core.log)
-        mayStoreFurtherGroups = record.roster.hasFurtherGroups
+        (mayStoreFurtherGroups, durablePoint) = (record.roster.hasFurtherGroups, record.point)
         ledger = StandbyLedger(record, now: core.clock.monotonicNanoseconds)
         file = DurableState(record, workers: core.environment.errands, home: core.home) { record in
             do {
@@ -101,12 +103,14 @@ final class LedgerStore: @unchecked Sendable {
         mayStoreFurtherGroups = needsHorizon
         file.change { [record] in
             $0 = record
-        } completion: { [self] error in
+        } completion: { [self, point = record.point] error in
             writeCount -= 1
             if let error, !hasFailed {
                 log.error("the standby's record cannot be written; check the disk", metadata: ["error": "\(error)"])
             }
             hasFailed = error != nil
+            // A failed write may have removed the file.
+            durablePoint = hasFailed ? nil : point
             if !hasFailed, writeCount == 0 { mayStoreFurtherGroups = file.state.roster.hasFurtherGroups }
             completion()
         }

@@ -1,7 +1,6 @@
 import KVAdminModel
 import KVBase
 import KVNodeCore
-import KVService
 
 /// One standby node's judgement of the standby.
 struct StandbyReport: Sendable, Equatable {
@@ -19,6 +18,8 @@ struct StandbyReport: Sendable, Equatable {
     var isReplaced = false
     /// Whether the node may have the standby's only copy of a shard, or of its recovery point.
     var isNeeded = false
+    /// The leaving replicas on which the node's point does not depend; nil if it asks for none to stay.
+    var releasedReplicas: [GroupID: [ReplicaID]]?
 }
 
 /// A standby node's question for the terms and commit indexes of a node's replicas.
@@ -29,6 +30,13 @@ struct StandbyPoll: Sendable, Equatable {
 
 /// Combines the standby nodes' reports into the status and the alarms that every node shows.
 struct StandbyBoard {
+    /// How a standby node looks from here.
+    enum Presence {
+        case answering(StandbyReport)
+        /// `alone` is the time for which the node has been silent while another one answered, in nanoseconds.
+        case silent(alone: UInt64)
+    }
+
     private struct Row {
         var report: StandbyReport?
         /// When the report arrived, or else when the node was first expected.
@@ -38,10 +46,8 @@ struct StandbyBoard {
         var answeringSince: UInt64 = 0
         /// When the node last connected; its first report follows within a second.
         var connectedAt: UInt64 = 0
-        /// For how long the node has been silent while another one answered, in nanoseconds.
+        /// See `Presence.silent`.
         var ownSilence: UInt64 = 0
-        /// Whether an operator has begun the node's removal here while it was down, and it has not returned since.
-        var isGivenUp = false
 
         func isAnswering(at now: UInt64) -> Bool { report != nil && now < heardAt + silenceNanoseconds }
     }
@@ -61,13 +67,11 @@ struct StandbyBoard {
         for node in nodes where rows[node] == nil { rows[node] = Row(heardAt: now) }
     }
 
-    mutating func noteRemoval(of node: NodeID) { rows[node]?.isGivenUp = true }
-
     mutating func take(_ report: StandbyReport, from node: NodeID, at now: UInt64) {
         guard var row = rows[node] else { return }
         if !row.isAnswering(at: now) { row.answeringSince = now }
         row.inconsistentSince = report.inconsistency.isEmpty ? nil : row.inconsistentSince ?? now
-        (row.report, row.heardAt, row.ownSilence, row.isGivenUp) = (report, now, 0, false)
+        (row.report, row.heardAt, row.ownSilence) = (report, now, 0)
         rows[node] = row
         for (id, other) in rows where !other.isAnswering(at: now) {
             let silence = now - max(other.heardAt, other.connectedAt, row.answeringSince)
@@ -78,30 +82,13 @@ struct StandbyBoard {
     mutating func noteConnection(of node: NodeID, at now: UInt64) {
         rows[node]?.connectedAt = now
         rows[node]?.ownSilence = 0
-        rows[node]?.isGivenUp = false
     }
 
-    /// The nodes that must not leave the standby yet, each with the reason.
-    ///
-    /// Only a node itself knows that the others have all its data, so a silent node stays for a while. Its silence counts
-    /// only while another node answers, because the link between the sites may be at fault.
-    func neededNodes(at now: UInt64, _ settings: PlacementSettings) -> [NodeID: String] {
-        let risk = "may have the standby's only copy of a shard"
-        var reasons: [NodeID: String] = [:]
-        for (node, row) in rows {
-            // Any other silent node may only be rebooting.
-            let patience = row.isGivenUp ? settings.patienceNanoseconds : settings.repairAfterNanoseconds
-            if row.isAnswering(at: now) {
-                guard row.report?.isNeeded == true else { continue }
-                reasons[node] = "node \(node) \(risk), and stays until the other standby nodes run and have caught up"
-            } else if row.ownSilence < patience {
-                reasons[node] =
-                    "node \(node) does not answer, and \(risk). It stays until it has been down for"
-                    + " \(patience / 1_000_000_000) s while another standby node answers"
-                    + (row.isGivenUp ? "" : " (placement.repair_after)")
-            }
+    func presences(at now: UInt64) -> [NodeID: Presence] {
+        rows.mapValues { row in
+            guard let report = row.report, row.isAnswering(at: now) else { return .silent(alone: row.ownSilence) }
+            return .answering(report)
         }
-        return reasons
     }
 
     /// Nil if the cluster has no standby.

@@ -24,6 +24,8 @@ final class StandbyFollower: @unchecked Sendable {
     /// The peers that were connected at the last tick, and so have had a complete notice.
     private var informed: [NodeID] = []
     private var hasAdvanced = false
+    /// See `ProgressNotice.isDispensable`.
+    private var isDispensable = false
     private var polledReport = StandbyReport()
     /// The polls that still lack an index, by the time at which they began.
     private var samples: [UInt64: (sample: CommitSample, openCalls: Int)] = [:]
@@ -124,7 +126,10 @@ final class StandbyFollower: @unchecked Sendable {
         for group in learners where gate.observe(group) { (isNews, hasAdvanced) = (true, true) }
         informed = peers
         var notice = ProgressNotice(isComplete: true, replicas: learners.map(gate.news))
-        notice.pointIndexes = store.record.point?.indexes ?? [:]
+        (notice.pointIndexes, notice.isDispensable) = (store.record.point?.indexes ?? [:], isDispensable)
+        if roster.groups[.controller]?.outgoing.isEmpty == false {
+            notice.durablePointIndexes = store.durablePoint?.indexes ?? [:]
+        }
         announce(notice, to: isNews ? informed : [])
         return learners
     }
@@ -139,6 +144,18 @@ final class StandbyFollower: @unchecked Sendable {
         for node in nodes {
             core.calls.tell(node, .standbyProgress, knowsCuts(node) ? payload : sent.encodedForLevel13)
         }
+    }
+
+    /// The other nodes must hear this before a poll lets the main site remove the node.
+    private func announce(isDispensable: Bool) {
+        guard exchange(&self.isDispensable, with: isDispensable) != isDispensable else { return }
+        informed = []
+        _ = observeAll()
+    }
+
+    func peerDisconnected(_ node: NodeID) {
+        gate.trust.peerDisconnected(node)
+        gate.progress.noteDisconnection(of: node)
     }
 
     func receive(_ notice: ProgressNotice, from node: NodeID) {
@@ -157,6 +174,7 @@ final class StandbyFollower: @unchecked Sendable {
         assert(core.home.isCurrentOrIdle)
         _ = observeAll()
         gate.advance()
+        store.ledger.note(isRetiring: roster.isRetiring(core.settings.node) && passesPointOn)
         // A frozen node gets no newer roster, so it cannot know which replicas have lost their leaders' attention.
         if gate.isFrozen { for group in core.groups.data where group.isLearner { _ = gate.trust.isContinued(group) } }
         let log = core.host.log
@@ -169,9 +187,11 @@ final class StandbyFollower: @unchecked Sendable {
         )
         store.saveIfDue()
         let report = report
+        announce(isDispensable: !report.isNeeded && roster.isRetiring(core.settings.node))
         if hasAdvanced || gate.awaitsHorizon || gate.hasGivenUp || gate.trust.needsPoll
             || tickCount % Self.idleTicks == 0
             || report.inconsistency != polledReport.inconsistency || report.isNeeded != polledReport.isNeeded
+            || report.releasedReplicas != polledReport.releasedReplicas
         {
             poll(with: report)
         }
@@ -248,7 +268,7 @@ final class StandbyFollower: @unchecked Sendable {
 
     var report: StandbyReport {
         let lag = store.ledger.lag(at: now, wallMilliseconds: core.host.clock.wallMilliseconds)
-        var report = StandbyReport(point: store.record.point?.milliseconds, lag: lag ?? 0)
+        var report = StandbyReport(point: store.ledger.reportedPoint?.milliseconds, lag: lag ?? 0)
         let silence = roster.nodes.first { !isUp($0) }.map { "standby node \($0) does not answer" }
         let absent = roster.groups.keys.filter { gate.progress.best(of: $0) == nil }.min()
         let absence = absent.map { "group \($0) has no standby replica with data yet" }
@@ -256,9 +276,15 @@ final class StandbyFollower: @unchecked Sendable {
         report.conflict = store.record.conflicts.min { $0.key < $1.key }?.value.text ?? ""
         report.isReplaced = store.record.conflicts.keys.contains { core.groups[$0].map(isReplaced) == true }
         report.isNeeded = gate.mayHaveOnlyCopy(among: core.groups.data) || holdsPointForSilentNode
+        if passesPointOn {
+            report.releasedReplicas = store.ledger.releasedReplicas(on: core.settings.node, gate.progress)
+        }
         if lag ?? .max > StandbyBoard.usualLagMillisecondsMax { report.hindrance = silence ?? absence ?? delay }
         return report
     }
+
+    /// After a conflict no successor catches up, and a node of an earlier release does not tell its durable point.
+    private var passesPointOn: Bool { !gate.isFrozen && gate.cut.outdatedNode == nil }
 
     /// Whether a silent node may need this node's point and horizon, to apply its entries again after a crash.
     private var holdsPointForSilentNode: Bool {
@@ -285,8 +311,12 @@ final class StandbyFollower: @unchecked Sendable {
     }
 
     private var delay: String {
-        let behind = store.ledger.goals.first.map { gate.progress.groups(behind: $0.point.indexes) } ?? []
-        let replicas = behind.compactMap { gate.progress.best(of: $0) }
+        let behind = store.ledger.goals.first.map { store.ledger.groups(behind: $0.point, gate.progress) } ?? []
+        let replicas = behind.compactMap { group in
+            let leaving = roster.groups[group]?.outgoing.map(\.node) ?? []
+            let successor = gate.progress.best(of: group) { !leaving.contains($0) }
+            return successor?.news.prefix.index ?? 0 > 0 ? successor : gate.progress.best(of: group)
+        }
         // Prefer a replica that lacks entries or does not wait, because the others may be waiting for it.
         let lacking = replicas.first {
             $0.news.storedIndex < store.ledger.goals.first?.point.indexes[$0.news.group] ?? 0

@@ -59,7 +59,7 @@ extension ProgressNotice {
         for replica in replicas {
             bytes.append(fields: replica.storedIndex, replica.hasConflict, replica.prefix.released.ordered())
         }
-        bytes.append(fields: pointIndexes)
+        bytes.append(fields: pointIndexes, durablePointIndexes, isDispensable)
         return bytes
     }
 
@@ -99,14 +99,20 @@ extension ProgressNotice {
                 notice.replicas[position].hasConflict = try reader.readFlag()
                 notice.replicas[position].prefix.released = Set(try reader.readIDs() as [ShardID])
             }
-            notice.pointIndexes = try reader.readIndexes()
+            (notice.pointIndexes, notice.durablePointIndexes) = (try reader.readIndexes(), try reader.readIndexes())
+            notice.isDispensable = try reader.readFlag()
             return notice
         }
     }
 }
 
 extension StandbyPoll {
-    var encoded: [UInt8] { encodedForLevel13 + [UInt8](fields: report.conflict, report.isReplaced, report.isNeeded) }
+    var encoded: [UInt8] {
+        var bytes = encodedForLevel13
+        bytes.append(fields: report.conflict, report.isReplaced, report.isNeeded, report.releasedReplicas != nil)
+        if let released = report.releasedReplicas { bytes.append(table: released) { $0.append(fields: $1) } }
+        return bytes
+    }
 
     var encodedForLevel13: [UInt8] {
         var bytes = [UInt8](fields: rosterIndex)
@@ -117,18 +123,22 @@ extension StandbyPoll {
 
     init(decoding payload: [UInt8]) throws(DecodingError) {
         self = try ByteReader.decode(payload) { reader throws(DecodingError) in
-            try StandbyPoll(
-                rosterIndex: reader.readVarint(),
-                report: StandbyReport(
-                    point: reader.readFlag() ? reader.readVarint() : nil,
-                    lag: reader.readVarint(),
-                    hindrance: reader.readText(),
-                    inconsistency: reader.readText(),
-                    conflict: reader.isAtEnd ? "" : reader.readText(),
-                    isReplaced: reader.isAtEnd ? false : reader.readFlag(),
-                    isNeeded: reader.isAtEnd ? false : reader.readFlag()
-                )
+            let rosterIndex = try reader.readVarint()
+            var report = try StandbyReport(
+                point: reader.readFlag() ? reader.readVarint() : nil,
+                lag: reader.readVarint(),
+                hindrance: reader.readText(),
+                inconsistency: reader.readText()
             )
+            guard !reader.isAtEnd else { return StandbyPoll(rosterIndex: rosterIndex, report: report) }
+            report.conflict = try reader.readText()
+            (report.isReplaced, report.isNeeded) = (try reader.readFlag(), try reader.readFlag())
+            if try reader.readFlag() {
+                report.releasedReplicas = try reader.readTable { reader throws(DecodingError) in
+                    try reader.readIDs() as [ReplicaID]
+                }
+            }
+            return StandbyPoll(rosterIndex: rosterIndex, report: report)
         }
     }
 }

@@ -11,7 +11,7 @@ import KVReplication
 /// In a cluster without a standby it has no timer, and sends nothing. See docs/design/recovery-point.md.
 ///
 /// SENDABLE: touched on the home scheduler only.
-package final class StandbyKeeper: @unchecked Sendable {
+package final class StandbyKeeper: StandbyNeeds, @unchecked Sendable {
     /// One standby node's own knowledge, for tests.
     package struct Inspection: Sendable, Equatable {
         /// In milliseconds since 1970, by this node's clock.
@@ -34,6 +34,7 @@ package final class StandbyKeeper: @unchecked Sendable {
     private let startedAt: UInt64
     private var follower: StandbyFollower?
     private var board = StandbyBoard()
+    private var departures = StandbyDepartures()
     private var isStarted = false
     /// Group 0's moves, and an index at which it had reached that state.
     private var moves: (arrivals: [ShardID: ControllerState.Arrival], unsettled: Set<ShardID>, index: LogIndex)?
@@ -118,9 +119,28 @@ package final class StandbyKeeper: @unchecked Sendable {
         }
     }
 
-    /// The nodes that must not leave the standby yet, each with the reason.
-    var neededNodes: [NodeID: String] {
-        currentBoard.neededNodes(at: core.clock.monotonicNanoseconds, reports.placementSettings)
+    // MARK: Departures
+
+    private var departureFacts: StandbyDepartures.Facts {
+        .init(nodes: currentBoard.presences(at: core.clock.monotonicNanoseconds), settings: reports.placementSettings)
+    }
+
+    var neededNodes: [NodeID: String] { departures.neededNodes(departureFacts) }
+
+    /// The nodes of the leaving replicas on which the recovery point may still depend, by group.
+    var neededReplicas: [GroupID: [NodeID]] {
+        let (state, facts) = (core.controller.state, departureFacts)
+        var needed: [GroupID: [NodeID]] = [:]
+        for group in state.groups.keys where !facts.nodes.isEmpty && state.isChanging(group) {
+            needed[group] = departures.neededSeats(among: StandbyRoster.seats(of: group, in: state), of: group, facts)
+                .map(\.node)
+        }
+        return needed
+    }
+
+    func isNeeded(_ replica: ReplicaID, of group: GroupID) -> Bool {
+        let seats = StandbyRoster.seats(of: group, in: core.controller.state)
+        return departures.neededSeats(among: seats, of: group, departureFacts).contains { $0.replica == replica }
     }
 
     /// Notes an operator's command; removing or replacing a disconnected node gives it up.
@@ -130,8 +150,10 @@ package final class StandbyKeeper: @unchecked Sendable {
         assert(core.home.isCurrentOrIdle)
         switch command {
         case .nodeRemoved(let node), .nodeReplaced(let node, _, _):
-            guard !core.cluster.isReachable(node), core.controller.state.nodes[node]?.isLeaving == false else { return }
-            board.noteRemoval(of: node)
+            guard nodes.contains(node), !core.cluster.isReachable(node),
+                core.controller.state.nodes[node]?.isLeaving == false
+            else { return }
+            departures.noteRemoval(of: node)
         default: break
         }
     }
@@ -150,6 +172,7 @@ package final class StandbyKeeper: @unchecked Sendable {
         assert(core.home.isCurrentOrIdle)
         let poll = try StandbyPoll(decoding: payload)
         board.take(poll.report, from: node, at: core.clock.monotonicNanoseconds)
+        departures.noteReturn(of: node)
         return PollAnswer(to: poll, at: core).encoded
     }
 
@@ -158,9 +181,12 @@ package final class StandbyKeeper: @unchecked Sendable {
         try HistoryCheck(decoding: payload).answer(at: core, startedAt: startedAt) { reply(.success($0.encoded)) }
     }
 
-    package func peerConnected(_ node: NodeID) { board.noteConnection(of: node, at: core.clock.monotonicNanoseconds) }
+    package func peerConnected(_ node: NodeID) {
+        board.noteConnection(of: node, at: core.clock.monotonicNanoseconds)
+        departures.noteReturn(of: node)
+    }
 
-    package func peerDisconnected(_ node: NodeID) { follower?.gate.trust.peerDisconnected(node) }
+    package func peerDisconnected(_ node: NodeID) { follower?.peerDisconnected(node) }
 
     // MARK: Status
 

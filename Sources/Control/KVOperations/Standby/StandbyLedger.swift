@@ -33,7 +33,7 @@ struct StandbyLedger {
     private(set) var doubtedSince: UInt64
     /// When the last event happened that justifies the doubt.
     private var doubtRenewedAt: UInt64
-    /// The points that the standby has yet to reach, oldest first; `askedAt` is 0 for a poll of an earlier process.
+    /// The points that the standby has yet to reach, oldest first.
     private(set) var goals: [(askedAt: UInt64, point: RecoveryPoint, loggedTime: UInt64)] = []
     /// When the poll of `record.point` began; nil if that was before this process started.
     private(set) var pointAskedAt: UInt64?
@@ -41,6 +41,12 @@ struct StandbyLedger {
     private(set) var storedAskedAt: UInt64 = 0
     /// Whether the goals that the standby does not store yet must wait, because the main site may return with other entries.
     var isSuspended = false
+    /// Nil once the rest of the standby is known to have the point.
+    private var loss: StandbyLoss?
+    private var withdrawnPoint: RecoveryPoint?
+    /// Whether the node is about to leave the standby, and so reports no later point than `lastPoint`.
+    private var isRetiring = false
+    private var lastPoint: (point: RecoveryPoint, askedAt: UInt64?)?
 
     init(_ record: StandbyRecord, now: UInt64) { (self.record, doubtedSince, doubtRenewedAt) = (record, now, now) }
 
@@ -60,6 +66,7 @@ struct StandbyLedger {
         guard roster.nodes.contains(node) else {
             doubt("node \(node) was outside the standby", at: now)
             (record.learners, record.conflicts, record.point, goals) = ([:], [:], nil, [])
+            (withdrawnPoint, lastPoint) = (nil, nil)
             return
         }
         if !former.nodes.contains(node) { doubtedSince = now }
@@ -67,15 +74,31 @@ struct StandbyLedger {
         if let removed = former.groups.keys.filter({ roster.groups[$0] == nil && !progress.isRemoved($0) }).min() {
             doubt("group \(removed) was removed, and the standby may lack its last entries", at: now)
         }
-        guard let loss = former.loss(in: roster) else { return }
-        doubt("the replica of group \(loss.group) on node \(loss.node) has left the standby", at: now)
-        guard let point = record.point else { return }
-        // The only copy of a moved shard may have left with a node, among its kept tablets.
-        let mayLackShard = !former.nodes.allSatisfy(roster.nodes.contains) && progress.missingShard() != nil
-        guard mayLackShard || !progress.groups(behind: point.indexes).isEmpty else { return }
-        // The successors may have the data already, and without the main site there will be no later goal.
-        goals.insert((pointAskedAt ?? 0, point, 0), at: 0)
-        (record.point, pointAskedAt) = (nil, nil)
+        let losses = former.losses(in: roster)
+        guard let first = losses.first else { return }
+        doubt("the replica of group \(first.group) on node \(first.node) has left the standby", at: now)
+        let lostNodes =
+            former.nodes.filter { !roster.nodes.contains($0) } + losses.filter { $0.group == .controller }.map(\.node)
+        var sum = loss ?? StandbyLoss()
+        sum.groups.formUnion(losses.map(\.group))
+        if !progress.dispensableNodes.isSuperset(of: lostNodes) { sum.mayIncludeTablets = true }
+        loss = sum
+        judgeLoss(progress)
+    }
+
+    /// Withdraws the point while the standby lacks data of it.
+    ///
+    /// The point returns with that data, because without the main site there will be no later one.
+    private mutating func judgeLoss(_ progress: StandbyProgress) {
+        guard let point = record.point ?? withdrawnPoint else {
+            loss = nil
+            return
+        }
+        switch loss?.verdict(on: point, record.roster, progress) {
+        case .harmless: (record.point, withdrawnPoint, loss) = (point, nil, nil)
+        case .harmful: (record.point, withdrawnPoint) = (nil, point)
+        case .unknown, nil: break
+        }
     }
 
     /// Records a group's local standby replica, or that there is none.
@@ -123,20 +146,72 @@ struct StandbyLedger {
     mutating func advance(_ progress: StandbyProgress, bugs: PlantedBugs = []) {
         let excused = bugs.contains(.pointIgnoresLaggingGroup) ? 1 : 0
         raiseHorizon(progress)
+        judgeLoss(progress)
         let open = goals.prefix { !isSuspended || $0.askedAt <= storedAskedAt }
         // A snapshot can take a replica past a goal, although the standby never got the writes of a shard that has left.
-        guard let last = open.lastIndex(where: { progress.groups(behind: $0.point.indexes).count <= excused }),
+        guard let last = open.lastIndex(where: { groups(behind: $0.point, progress).count <= excused }),
             progress.missingShard() == nil
         else { return }
-        (pointAskedAt, record.point) = (goals[last].askedAt > 0 ? goals[last].askedAt : nil, goals[last].point)
+        (pointAskedAt, record.point, withdrawnPoint, loss) = (goals[last].askedAt, goals[last].point, nil, nil)
         if goals[last].askedAt > doubtRenewedAt { record.doubt = nil }
         goals.removeFirst(last + 1)
     }
 
-    /// The age of the recovery point, in milliseconds.
+    /// The groups that keep the standby from reaching a goal, in ascending order.
+    ///
+    /// A leaving replica stops counting once a successor has data. The point then waits for the successor, which could
+    /// otherwise never be sure to have it.
+    func groups(behind goal: RecoveryPoint, _ progress: StandbyProgress) -> [GroupID] {
+        goal.indexes.filter { group, index in
+            !progress.has(index, of: group) || successorIndex(of: group, progress).map { $0 < index } == true
+        }.keys.ordered()
+    }
+
+    /// Nil unless a replica of the group is leaving, and one that stays has data.
+    private func successorIndex(of group: GroupID, _ progress: StandbyProgress) -> LogIndex? {
+        guard record.roster.groups[group]?.outgoing.isEmpty == false else { return nil }
+        let index = progress.stayingIndex(of: group, record.roster)
+        return index > 0 ? index : nil
+    }
+
+    /// The point that the node tells others.
+    var reportedPoint: RecoveryPoint? { isRetiring && record.point != nil ? lastPoint?.point : record.point }
+
+    /// The age of the reported point, in milliseconds.
     func lag(at now: UInt64, wallMilliseconds: UInt64) -> UInt64? {
-        guard let point = record.point else { return nil }
-        return pointAskedAt.map { (now - $0) / 1_000_000 }
+        guard let point = reportedPoint else { return nil }
+        return (isRetiring ? lastPoint?.askedAt : pointAskedAt).map { (now - $0) / 1_000_000 }
             ?? wallMilliseconds - min(wallMilliseconds, point.milliseconds)
+    }
+
+    // MARK: Leaving
+
+    /// Lets the reported point of a node that is about to leave stand still, so that the other nodes can overtake it.
+    mutating func note(isRetiring: Bool) {
+        guard exchange(&self.isRetiring, with: isRetiring) != isRetiring else { return }
+        lastPoint = isRetiring ? record.point.map { ($0, pointAskedAt) } : nil
+    }
+
+    /// The leaving replicas on which this node's point does not depend, now or later.
+    ///
+    /// The node's own replica of group 0 is among them once the point would outlast the node.
+    func releasedReplicas(on node: NodeID, _ progress: StandbyProgress) -> [GroupID: [ReplicaID]] {
+        var released: [GroupID: [ReplicaID]] = [:]
+        for (group, seats) in record.roster.groups {
+            guard let index = successorIndex(of: group, progress), index >= record.point?.indexes[group] ?? 0 else {
+                continue
+            }
+            let free = seats.outgoing.filter { group != .controller || $0.node != node || hasPassedOnPoint(progress) }
+            released[group] = free.map(\.replica)
+        }
+        return released
+    }
+
+    private func hasPassedOnPoint(_ progress: StandbyProgress) -> Bool {
+        guard isRetiring, let point = reportedPoint else { return isRetiring }
+        let needed = point.indexes.filter { record.roster.groups[$0.key] != nil }
+        return record.roster.groups[.controller]?.contains { seat in
+            !seat.isLeaving && needed.allSatisfy { progress.durablePoints[seat.node]?[$0] ?? 0 >= $1 }
+        } == true
     }
 }

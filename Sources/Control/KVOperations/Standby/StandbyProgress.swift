@@ -22,6 +22,10 @@ struct ProgressNotice: Sendable, Equatable {
     var horizon: UInt64 = 0
     /// Only in a complete notice: the indexes of the sender's recovery point.
     var pointIndexes: [GroupID: LogIndex] = [:]
+    /// The same for the point that would outlast a restart of the sender; empty unless a node is leaving.
+    var durablePointIndexes: [GroupID: LogIndex] = [:]
+    /// Only in a complete notice: whether the sender is about to leave, and has no data that the standby needs.
+    var isDispensable = false
 }
 
 /// The entries that the standby has durably applied, as far as this node has heard.
@@ -49,6 +53,12 @@ struct StandbyProgress {
     private var closedRound = RoundID()
     /// The indexes of each node's recovery point.
     private var points: [NodeID: [GroupID: LogIndex]] = [:]
+    /// See `ProgressNotice.durablePointIndexes`.
+    private(set) var durablePoints: [NodeID: [GroupID: LogIndex]] = [:]
+    /// The leaving nodes that have called themselves dispensable.
+    private(set) var dispensableNodes: Set<NodeID> = []
+    /// The replicas in each node's last complete notice, unless the connection has broken since.
+    private var listings: [NodeID: [GroupID: ReplicaID]] = [:]
     /// The logged time through which all data groups apply their entries; a standby node has stored it.
     var horizon: UInt64 = 0
 
@@ -59,7 +69,9 @@ struct StandbyProgress {
         if notice.isComplete {
             let listed = Dictionary(notice.replicas.map { ($0.group, $0.id) }) { one, _ in one }
             keep { $0.node != node || listed[$0.news.group] == $0.news.id }
-            points[node] = notice.pointIndexes
+            (points[node], durablePoints[node]) = (notice.pointIndexes, notice.durablePointIndexes)
+            listings[node] = listed
+            if notice.isDispensable { dispensableNodes.insert(node) }
         }
         for news in notice.replicas where roster.counts(news.id, of: news.group, on: node) {
             closedRound = max(closedRound, news.prefix.closedRound)
@@ -79,7 +91,19 @@ struct StandbyProgress {
     }
 
     /// Forgets the replicas that have left the standby.
-    mutating func follow(_ roster: StandbyRoster) { keep { roster.counts($0.news.id, of: $0.news.group, on: $0.node) } }
+    mutating func follow(_ roster: StandbyRoster) {
+        keep { roster.counts($0.news.id, of: $0.news.group, on: $0.node) }
+        // The node stays after all, or its id belongs to a new host.
+        dispensableNodes.subtract(roster.groups[.controller]?.filter { !$0.isLeaving }.map(\.node) ?? [])
+    }
+
+    mutating func noteDisconnection(of node: NodeID) { listings[node] = nil }
+
+    /// Whether the present state of a replica is known, or it is known that its node has not created it yet.
+    func hasHeard(of seat: StandbyRoster.Seat, in group: GroupID) -> Bool {
+        guard let listing = listings[seat.node] else { return false }
+        return listing[group] != seat.replica || groups[group]?.contains { $0.news.id == seat.replica } == true
+    }
 
     private mutating func keep(where isKept: (Replica) -> Bool) {
         guard !groups.values.joined().allSatisfy(isKept) else { return }
@@ -122,6 +146,12 @@ struct StandbyProgress {
     /// The groups in which the standby has not reached these indexes, in ascending order.
     func groups(behind indexes: [GroupID: LogIndex]) -> [GroupID] {
         indexes.compactMap { has($1, of: $0) ? nil : $0 }.ordered()
+    }
+
+    /// The highest index that a replica has announced, unless it is leaving.
+    func stayingIndex(of group: GroupID, _ roster: StandbyRoster) -> LogIndex {
+        let leaving = roster.groups[group]?.filter(\.isLeaving).map(\.replica) ?? []
+        return groups[group]?.reduce(0) { leaving.contains($1.news.id) ? $0 : max($0, $1.news.prefix.index) } ?? 0
     }
 
     /// The group's most advanced replica among those on the given nodes.

@@ -27,14 +27,17 @@ struct StandbyRoster: Sendable, Equatable {
         nodes.contains(node) && groups[group]?.contains { $0.replica == replica } != false
     }
 
-    /// The lowest group that has lost a standby replica in a later roster, and the node of that replica.
-    func loss(in later: StandbyRoster) -> (group: GroupID, node: NodeID)? {
-        for group in groups.keys.ordered() {
-            if let seat = groups[group]?.first(where: { !later.counts($0.replica, of: group, on: $0.node) }) {
-                return (group, seat.node)
-            }
+    /// Whether a node is being removed, and has only its replica of group 0 left.
+    func isRetiring(_ node: NodeID) -> Bool {
+        groups[.controller]?.outgoing.contains { $0.node == node } == true
+            && groups.allSatisfy { group, seats in group == .controller || !seats.contains { $0.node == node } }
+    }
+
+    /// The replicas that a later roster no longer counts, by ascending group.
+    func losses(in later: StandbyRoster) -> [(group: GroupID, node: NodeID)] {
+        groups.ordered { $0.key < $1.key }.flatMap { group, seats in
+            seats.filter { !later.counts($0.replica, of: group, on: $0.node) }.map { (group, $0.node) }
         }
-        return nil
     }
 }
 
@@ -42,10 +45,19 @@ extension StandbyRoster {
     init(_ state: ControllerState, at index: LogIndex) {
         (self.index, nodes) = (index, state.standbyNodes)
         coordinator = state.shardMap?.owners.first?.group ?? .controller
-        for group in state.groups.keys {
-            groups[group] = state.standbyReplicas(of: group).map {
-                Seat(replica: $0.id, node: $0.placement.node, isLeaving: $0.placement.isLeaving)
-            }
-        }
+        for group in state.groups.keys { groups[group] = Self.seats(of: group, in: state) }
     }
+
+    /// Omits a replica whose node was replaced under the same id, because its data is lost.
+    static func seats(of group: GroupID, in state: ControllerState) -> [Seat] {
+        let all = state.standbyReplicas(of: group).map {
+            Seat(replica: $0.id, node: $0.placement.node, isLeaving: $0.placement.isLeaving)
+        }
+        return all.filter { old in !all.contains { $0.node == old.node && $0.replica > old.replica } }
+    }
+}
+
+extension [StandbyRoster.Seat] {
+    /// Those leaving replicas of one group that must pass the recovery point on to a replica that stays.
+    var outgoing: Self { allSatisfy(\.isLeaving) ? [] : filter(\.isLeaving) }
 }

@@ -47,14 +47,27 @@ extension PlacementCycle {
         begin(step, .standbyDropped(group, from: node), .standby, reason)
     }
 
-    /// Says why a node without replicas is still a member; in a forecast, all copies have arrived.
+    /// Says why a dropped replica or a node without replicas is still there; in a forecast, all copies have arrived.
     private mutating func explainDelayedRemovals() {
         guard limitsTransfers, state.hasStayingStandby else { return }
-        for (node, reason) in situation.neededStandbyNodes.ordered(by: { $0.key < $1.key }) {
-            guard state.nodes[node]?.isLeaving == true,
-                !state.dataGroups.contains(where: { state.nodes(of: $0).contains(node) })
+        let needed = situation.neededStandbyReplicas
+        for group in needed.keys.ordered() where group != .controller {
+            for node in needed[group] ?? [] {
+                wait(
+                    .standby,
+                    "group \(group) keeps its standby replica on node \(node) until the new one has reached the"
+                        + " recovery point"
+                )
+            }
+        }
+        for node in state.standbyNodes where state.nodes[node]?.isLeaving == true {
+            guard !state.dataGroups.contains(where: { state.standbyReplicas(of: $0).contains { $1.node == node } })
             else { continue }
-            wait(.standby, reason)
+            if let reason = situation.neededStandbyNodes[node] {
+                wait(.standby, reason)
+            } else if needed[.controller]?.contains(node) == true {
+                wait(.standby, "node \(node) stays until another standby node has stored its recovery point")
+            }
         }
     }
 

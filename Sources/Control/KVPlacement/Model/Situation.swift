@@ -26,6 +26,8 @@ package struct Situation: Sendable {
     package var standbyShortfall: String?
     /// The nodes that must not leave the standby yet, even without a replica, each with the reason.
     package var neededStandbyNodes: [NodeID: String] = [:]
+    /// The nodes of the leaving standby replicas on which the recovery point may still depend, by group.
+    package var neededStandbyReplicas: [GroupID: [NodeID]] = [:]
     /// Bugs that a test switched on.
     package var plantedBugs: PlantedBugs = []
 

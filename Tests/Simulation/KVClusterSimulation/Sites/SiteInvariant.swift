@@ -2,6 +2,7 @@
 enum SiteInvariant: String {
     case causes = "a consistent standby has the cause of each entry"
     case point = "the standby has every entry from before its recovery point"
+    case pointStays = "an intact standby that has reported a point goes on reporting one"
     case noVote = "no standby replica votes"
     case catchesUp = "the standby catches up after the faults"
     case ends = "the recovery ends"

@@ -88,6 +88,7 @@ final class SiteRun {
         if plan.takesBackups { backups = try SiteBackups(placed) }
         count(.backedUp, if: plan.takesBackups)
         try addStandby(plan.standbyNodes)
+        standby.isIntact = { [unowned admin] in !admin.hasWipedStandbyNode }
         standby.begin()
         placed.separate(plan.standbyHosts, byRoundTrip: plan.roundTrip)
         bank.begin()

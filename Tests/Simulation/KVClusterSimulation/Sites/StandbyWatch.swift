@@ -19,6 +19,8 @@ final class StandbyWatch {
     let history: SiteHistory
     /// Whether the standby's hosts may have voters, because the sites have been switched.
     var allowsVotes = false
+    /// Whether no standby node has lost its disk since the standby last caught up.
+    var isIntact: () -> Bool = { true }
     private(set) var counts: [SiteCount: Int] = [:]
     private unowned let placed: ScriptedCluster
     private let standbyHosts: [NodeID]
@@ -27,6 +29,8 @@ final class StandbyWatch {
     private var lastApplied: [GroupID: [Seat: LogIndex]] = [:]
     private var checked: (cut: SiteHistory.Cut, flaw: String?) = ([:], nil)
     private var checkedPoints: [NodeID: UInt64] = [:]
+    /// The processes that reported a point at the last check.
+    private var reporters: [StandbyKeeper] = []
     private var isEnded = false
 
     init(_ placed: ScriptedCluster, _ bank: SiteBank, standbyHosts: [NodeID]) {
@@ -45,6 +49,7 @@ final class StandbyWatch {
             guard !isEnded else { return }
             checkCauses()
             checkPoints()
+            checkPointStays()
             begin()
         }
     }
@@ -150,6 +155,16 @@ final class StandbyWatch {
             else { continue }
             report(.point, "node \(id) reports \(point / 1_000_000) ms, but the standby lacks \(entry)")
         }
+    }
+
+    /// A restart may lose a first point that was not stored yet, and a switch begins another standby.
+    private func checkPointStays() {
+        let keepers = placed.state.standbyNodes.map(keeper)
+        let former = exchange(&reporters, with: keepers.compactMap { $0?.inspection?.point == nil ? nil : $0 })
+        guard reporters.isEmpty, !former.isEmpty, isIntact(), keepers.allSatisfy({ $0?.inspection != nil }),
+            former.allSatisfy({ old in standbyHosts.contains { keeper(of: $0) === old } }), !allowsVotes
+        else { return }
+        report(.pointStays, "\(keepers.map { $0?.inspection })")
     }
 
     private func report(_ invariant: SiteInvariant, _ details: String) {

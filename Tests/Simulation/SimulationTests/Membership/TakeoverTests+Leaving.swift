@@ -22,9 +22,9 @@ extension TakeoverTests {
         try cluster.run(for: .seconds(2))
     }
 
-    private func remove(_ node: NodeID) throws { try cluster.order { $0.change(.remove(node), completion: $1) } }
+    func remove(_ node: NodeID) throws { try cluster.order { $0.change(.remove(node), completion: $1) } }
 
-    private func explanations() throws -> String {
+    func explanations() throws -> String {
         try cluster.order { $0.placement(completion: $1) }.waiting.map(\.text).joined(separator: "\n")
     }
 

@@ -179,7 +179,7 @@ struct StandbyRulesTests {
     @Test func `a notice for level 13 lacks only the newer fields`() throws {
         var new = notice(one, at: 5)
         (new.horizon, new.replicas[0].storedIndex, new.replicas[0].hasConflict) = (9, 8, true)
-        new.pointIndexes = [one: 4]
+        (new.pointIndexes, new.durablePointIndexes, new.isDispensable) = ([one: 4], [one: 3], true)
         #expect(try ProgressNotice(decoding: new.encoded) == new)
         #expect(try ProgressNotice(decoding: new.encodedForLevel13) == notice(one, at: 5))
         #expect(new.encodedForLevel13 == [0, 1, 1, 11, 5, 0, 0, 0, 0, 0])
@@ -227,6 +227,21 @@ struct StandbyRulesTests {
         #expect(ledger.record.point == nil)
         ledger.advance(progress(5, 5, 5))
         #expect(ledger.record.point?.milliseconds == 100 && ledger.record.doubt != nil, "a successor has the entries")
+    }
+
+    @Test func `a point is not withdrawn before the successor's node has been heard`() {
+        var (ledger, later, progress) = (ledger, roster, progress(5, 5, 5))
+        later.groups[one] = [.init(replica: ReplicaID(13), node: five)]
+        progress.follow(later)
+        ledger.adopt(later, on: four, progress, at: 10)
+        #expect(ledger.reportedPoint?.milliseconds == 100)
+        for index in [4, 5] as [LogIndex] {
+            var heard = notice(one, at: index)
+            (heard.isComplete, heard.replicas[0].id) = (true, ReplicaID(13))
+            progress.take(heard, from: five, later)
+            ledger.advance(progress)
+            #expect(ledger.reportedPoint?.milliseconds == (index == 5 ? 100 : nil))
+        }
     }
 
     @Test func `a voter that becomes a standby replica raises a doubt once`() {
@@ -293,7 +308,11 @@ struct StandbyRulesTests {
     @Test func `a node may leave once it says so, or once it alone has been silent for long`() {
         var (board, settings) = (StandbyBoard(), PlacementSettings())
         settings.repairAfterNanoseconds = 5 * second
-        func needed(at seconds: UInt64) -> Set<NodeID> { Set(board.neededNodes(at: seconds * second, settings).keys) }
+        func needed(at seconds: UInt64) -> Set<NodeID> {
+            let now = seconds * second
+            let facts = StandbyDepartures.Facts(nodes: board.presences(at: now), settings: settings)
+            return Set(StandbyDepartures().neededNodes(facts).keys)
+        }
         board.expect([four, five], at: 0)
         board.take(StandbyReport(), from: four, at: 0)
         board.take(StandbyReport(isNeeded: true), from: five, at: 0)
@@ -304,6 +323,35 @@ struct StandbyRulesTests {
         #expect(needed(at: 65).isEmpty && needed(at: 90) == [four])
         board.noteConnection(of: five, at: 90 * second)
         #expect(needed(at: 90) == [four, five])
+    }
+
+    @Test func `a leaving replica is kept until all nodes that answer release it`() {
+        let (settings, old) = (
+            PlacementSettings(), StandbyRoster.Seat(replica: ReplicaID(11), node: four, isLeaving: true)
+        )
+        var seats = [old, .init(replica: ReplicaID(13), node: five)]
+        func keeps(_ own: StandbyBoard.Presence, _ other: StandbyBoard.Presence) -> Bool {
+            let facts = StandbyDepartures.Facts(nodes: [four: own, five: other], settings: settings)
+            return StandbyDepartures().neededSeats(among: seats, of: one, facts) == [old]
+        }
+        let needs = StandbyBoard.Presence.answering(StandbyReport(releasedReplicas: [:]))
+        let releases = StandbyBoard.Presence.answering(StandbyReport(releasedReplicas: [one: [old.replica]]))
+        let dead = StandbyBoard.Presence.silent(alone: settings.repairAfterNanoseconds)
+        #expect(keeps(releases, needs) && !keeps(releases, releases))
+        #expect(!keeps(releases, .answering(StandbyReport())), "an earlier release asks for nothing")
+        #expect(keeps(.silent(alone: 0), needs) && keeps(.silent(alone: 0), .silent(alone: 0)))
+        #expect(!keeps(dead, needs) && !keeps(needs, dead))
+        seats = [old]
+        #expect(!keeps(needs, needs), "no replica would take over")
+    }
+
+    @Test(arguments: [nil, [:], [GroupID(1): [ReplicaID(11)]]] as [[GroupID: [ReplicaID]]?])
+    func `a poll for level 13 lacks only the newer fields`(released: [GroupID: [ReplicaID]]?) throws {
+        let old = StandbyPoll(rosterIndex: 3, report: StandbyReport(point: 9, lag: 2))
+        var new = old
+        (new.report.conflict, new.report.isNeeded, new.report.releasedReplicas) = ("a", true, released)
+        #expect(try StandbyPoll(decoding: new.encoded) == new)
+        #expect(try StandbyPoll(decoding: new.encodedForLevel13) == old)
     }
 
     // MARK: Settling

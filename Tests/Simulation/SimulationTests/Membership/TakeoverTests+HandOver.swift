@@ -1,0 +1,96 @@
+import KVAdminModel
+import KVBase
+import KVController
+import KVNode
+import KVNodeCore
+import KVRequests
+import KVService
+import KVSimulation
+import Testing
+
+@testable import KVClusterSimulation
+
+// A replica or a node leaves the standby only once the rest has its recovery point.
+
+extension TakeoverTests {
+    private var point: UInt64? { standby.compactMap { status(at: $0)?.recoveryPointMs }.max() }
+
+    /// Drops a standby replica that is ahead of its successor, as the driver does after an outdated report.
+    private func dropReplicaAheadOfSuccessor() throws -> GroupID {
+        let moved = try group(on: standby[0])
+        cluster.propose(.standbyAdded(moved, on: standby[1]))
+        try cluster.wait("the successor arrives") {
+            state.replica(of: moved, on: standby[1])?.placement.isArriving == false
+        }
+        cluster.deafen(standby[1], to: moved, for: .seconds(6_000))
+        try cluster.put(try key(in: moved), "late", at: main[0])
+        try cluster.run(for: .seconds(2))
+        cluster.propose(.standbyDropped(moved, from: standby[0]))
+        try cluster.run(for: .seconds(5))
+        return moved
+    }
+
+    @Test func `a standby replica stays until its successor has reached the recovery point`() throws {
+        let moved = try dropReplicaAheadOfSuccessor()
+        let held = try #require(point)
+        #expect(try explanations().contains("group \(moved) keeps its standby replica on node 4"))
+        try cluster.put(try key(in: moved) + "2", "later", at: main[0])
+        try cluster.run(for: .seconds(5))
+        #expect(point == held, "the successor must be able to catch up with the point")
+        cluster.deafen(standby[1], to: moved, for: .zero)
+        try cluster.wait("the replica leaves", seconds: 5) { state.standbyReplicas(of: moved).count == 1 }
+        try cluster.wait("the point moves on", seconds: 5) { point ?? 0 > held }
+    }
+
+    @Test func `the standby takes over from a replica that is ahead of its successor`() throws {
+        let late = try key(in: try dropReplicaAheadOfSuccessor())
+        try takeOver()
+        #expect(try cluster.get(late, at: standby[0]) == "late")
+    }
+
+    @Test func `a group whose successor dies is rebuilt on the old replica's node`() throws {
+        let moved = try dropReplicaAheadOfSuccessor()
+        cluster.lose([standby[1]])
+        try repairStandby()
+        #expect(state.standbyReplicas(of: moved).map(\.placement.node) == [standby[0]])
+        #expect(status(at: standby[0])?.lagMs ?? .max < 3_000)
+    }
+
+    @Test func `the node with the newest point stays until another node has stored that point`() throws {
+        let test = try Self(standby: standby + [NodeID(6)])
+        let (cluster, empty) = (test.cluster, try #require(test.nodeWithoutData))
+        let staying = test.standby.filter { $0 != empty }
+        // The other nodes still get their entries, but their polls reach no majority.
+        for group in test.state.groups.keys.sorted() { try cluster.lead(group, at: main[0]) }
+        for id in staying { for other in main.dropFirst() { cluster.cut(id, other) } }
+        cluster.propose(.recordSet("late", [1], base: 0))
+        try cluster.run(for: .seconds(2))
+        let newest = try #require(test.status(at: staying[0])?.recoveryPointMs)
+        try test.remove(empty)
+        try cluster.run(for: .seconds(10))
+        #expect(test.status(at: staying[0])?.recoveryPointMs ?? 0 >= newest)
+        #expect(try test.explanations().contains("node \(empty) stays until another standby node has stored"))
+        cluster.heal()
+        try cluster.wait("the node leaves", seconds: 10) { test.state.nodes[empty] == nil }
+    }
+
+    private var nodeWithoutData: NodeID? {
+        standby.first { id in !state.dataGroups.contains { state.replica(of: $0, on: id) != nil } }
+    }
+
+    @Test func `the standby reports no point while a node that has lost its disk gets its copies`() throws {
+        let (wiped, lost) = (standby[0], try group(on: standby[0]))
+        let old = state.nodes[wiped]?.incarnation
+        cluster.wipe(wiped)
+        cluster.deafen(wiped, to: lost, for: .seconds(600))
+        let change = MemberChange.replace(wiped, by: wiped, peerAddress: ScriptedCluster.address(wiped))
+        try cluster.order { $0.change(change, completion: $1) }
+        try cluster.wait("the node is awaited") { state.nodes[wiped]?.incarnation != old }
+        cluster.start(wiped)
+        try cluster.run(for: .seconds(8))
+        #expect(status(at: main[0])?.recoveryPointMs == nil)
+        cluster.deafen(wiped, to: lost, for: .zero)
+        try cluster.wait("the old replica leaves") { state.standbyReplicas(of: lost).count == 1 }
+        try cluster.wait("the point returns") { point != nil }
+    }
+}
