@@ -8,6 +8,8 @@ struct StandbyDepartures {
     /// The inputs of a decision.
     struct Facts {
         var nodes: [NodeID: StandbyBoard.Presence]
+        /// The nodes that are being drained or removed.
+        var emptying: Set<NodeID> = []
         var settings: PlacementSettings
     }
 
@@ -51,12 +53,16 @@ struct StandbyDepartures {
 
     /// The leaving replicas on which a node's recovery point may still depend; `seats` are all of the group.
     ///
-    /// No replica waits for a node that is given up, because the group may have to be rebuilt on the replica's node.
+    /// A replica does not wait if its node is given up, or if the group can be rebuilt only on that node.
     func neededSeats(among seats: [StandbyRoster.Seat], of group: GroupID, _ facts: Facts) -> [StandbyRoster.Seat] {
-        let reports = facts.nodes.values.compactMap { if case .answering(let report) = $0 { report } else { nil } }
-        return seats.filter { !isGivenUp($0.node, facts) }.outgoing.filter { seat in
-            reports.isEmpty
-                || reports.compactMap(\.releasedReplicas).contains { $0[group]?.contains(seat.replica) != true }
+        let reports = facts.nodes.compactMapValues { if case .answering(let report) = $0 { report } else { nil } }
+        let hasSuccessor = seats.contains { !$0.isLeaving && !isGivenUp($0.node, facts) }
+        let targets = Set(reports.keys).subtracting(facts.emptying)
+        let isInTheWay = !hasSuccessor && targets.isSubset(of: seats.map(\.node))
+        return seats.outgoing.filter { seat in
+            guard !isGivenUp(seat.node, facts), !(isInTheWay && targets.contains(seat.node)) else { return false }
+            return reports.isEmpty
+                || reports.values.compactMap(\.releasedReplicas).contains { $0[group]?.contains(seat.replica) != true }
         }
     }
 

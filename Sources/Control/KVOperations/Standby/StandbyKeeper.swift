@@ -122,7 +122,11 @@ package final class StandbyKeeper: StandbyNeeds, @unchecked Sendable {
     // MARK: Departures
 
     private var departureFacts: StandbyDepartures.Facts {
-        .init(nodes: currentBoard.presences(at: core.clock.monotonicNanoseconds), settings: reports.placementSettings)
+        .init(
+            nodes: currentBoard.presences(at: core.clock.monotonicNanoseconds),
+            emptying: Set(core.controller.state.nodes.filter { $1.isLeaving || $1.isDraining }.keys),
+            settings: reports.placementSettings
+        )
     }
 
     var neededNodes: [NodeID: String] { departures.neededNodes(departureFacts) }

@@ -330,8 +330,13 @@ struct StandbyRulesTests {
             PlacementSettings(), StandbyRoster.Seat(replica: ReplicaID(11), node: four, isLeaving: true)
         )
         var seats = [old, .init(replica: ReplicaID(13), node: five)]
+        var emptying: Set<NodeID> = []
         func keeps(_ own: StandbyBoard.Presence, _ other: StandbyBoard.Presence) -> Bool {
-            let facts = StandbyDepartures.Facts(nodes: [four: own, five: other], settings: settings)
+            let facts = StandbyDepartures.Facts(
+                nodes: [four: own, five: other],
+                emptying: emptying,
+                settings: settings
+            )
             return StandbyDepartures().neededSeats(among: seats, of: one, facts) == [old]
         }
         let needs = StandbyBoard.Presence.answering(StandbyReport(releasedReplicas: [:]))
@@ -341,6 +346,8 @@ struct StandbyRulesTests {
         #expect(!keeps(releases, .answering(StandbyReport())), "an earlier release asks for nothing")
         #expect(keeps(.silent(alone: 0), needs) && keeps(.silent(alone: 0), .silent(alone: 0)))
         #expect(!keeps(dead, needs) && !keeps(needs, dead))
+        emptying = [four]
+        #expect(keeps(needs, dead), "the group will not be rebuilt on that node")
         seats = [old]
         #expect(!keeps(needs, needs), "no replica would take over")
     }
