@@ -216,6 +216,9 @@ package final class PlacementRunner: @unchecked Sendable {
         isDryRun: Bool,
         completion: @escaping @Sendable (Result<PlacementPlan, ServiceError>) -> Void
     ) {
+        if case .zones(.cancelStandby(let zones)) = change {
+            return whenStandbyCanSpare(zones) { [self] in order(change, isDryRun: isDryRun, completion) }
+        }
         guard case .zones(.switchSites(let main, _)) = change else {
             return order(change, isDryRun: isDryRun, completion)
         }
@@ -231,6 +234,15 @@ package final class PlacementRunner: @unchecked Sendable {
                 }
                 standby.awaitReadiness { [self] in order(change, isDryRun: isDryRun, readiness: $0, completion) }
             }
+        }
+    }
+
+    /// Lets a command that follows a drain succeed, although the drained nodes have yet to pass their recovery point on.
+    private func whenStandbyCanSpare(_ zones: Set<String>, completion: @escaping @Sendable () -> Void) {
+        core.home.perform { [self] in
+            let state = core.controller.state
+            let leaving = state.standbyNodes.filter { zones.contains(state.nodes[$0]?.zone ?? "") }
+            standby.awaitDeparture(of: leaving == state.standbyNodes ? [] : leaving, completion: completion)
         }
     }
 

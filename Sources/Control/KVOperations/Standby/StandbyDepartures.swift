@@ -11,6 +11,11 @@ struct StandbyDepartures {
         /// The nodes that are being drained or removed.
         var emptying: Set<NodeID> = []
         var settings: PlacementSettings
+
+        /// Whether a node has been silent for this many nanoseconds while another one answered.
+        func isSilent(_ node: NodeID, for nanoseconds: UInt64) -> Bool {
+            if case .silent(let alone) = nodes[node] { alone >= nanoseconds } else { false }
+        }
     }
 
     /// The nodes whose removal an operator has begun here while they were down, and that have not returned since.
@@ -22,18 +27,18 @@ struct StandbyDepartures {
 
     mutating func noteReturn(of node: NodeID) { removedWhileDown.remove(node) }
 
-    /// The nodes that may have the only copy of a shard, each with the reason.
+    /// The nodes that may have the only copy of a shard or of the recovery point, each with the reason.
     ///
     /// Only a node itself knows that the others have all its data, so a silent node stays for a while. Its silence counts
     /// only while another node answers, because the link between the sites may be at fault.
     func neededNodes(_ facts: Facts) -> [NodeID: String] {
-        let risk = "may have the standby's only copy of a shard"
+        let risk = "may have the standby's only copy of a shard or of its recovery point"
         var reasons: [NodeID: String] = [:]
         for (node, presence) in facts.nodes {
             switch presence {
             case .answering(let report) where report.isNeeded:
                 reasons[node] = "node \(node) \(risk), and stays until the other standby nodes run and have caught up"
-            case .silent where !isGivenUp(node, facts):
+            case .silent(let alone) where alone < patience(with: node, facts.settings):
                 reasons[node] =
                     "node \(node) does not answer, and \(risk). It stays until it has been down for"
                     + " \(patience(with: node, facts.settings) / 1_000_000_000) s while another standby node answers"
@@ -53,21 +58,27 @@ struct StandbyDepartures {
 
     /// The leaving replicas on which a node's recovery point may still depend; `seats` are all of the group.
     ///
-    /// A replica does not wait if its node is given up, or if the group can be rebuilt only on that node.
-    func neededSeats(among seats: [StandbyRoster.Seat], of group: GroupID, _ facts: Facts) -> [StandbyRoster.Seat] {
+    /// Each leader asks this for its own group, so the answer does not depend on who has taken an operator's command.
+    static func neededSeats(
+        among seats: [StandbyRoster.Seat],
+        of group: GroupID,
+        _ facts: Facts
+    ) -> [StandbyRoster.Seat] {
+        func isDead(_ node: NodeID) -> Bool {
+            let isEmptying = facts.emptying.contains(node)
+            return facts.isSilent(
+                node,
+                for: isEmptying ? facts.settings.patienceNanoseconds : facts.settings.repairAfterNanoseconds
+            )
+        }
         let reports = facts.nodes.compactMapValues { if case .answering(let report) = $0 { report } else { nil } }
-        let hasSuccessor = seats.contains { !$0.isLeaving && !isGivenUp($0.node, facts) }
         let targets = Set(reports.keys).subtracting(facts.emptying)
-        let isInTheWay = !hasSuccessor && targets.isSubset(of: seats.map(\.node))
+        // Without a live successor, the group may have to be rebuilt where a leaving replica is.
+        let lacksRoom = seats.allSatisfy { $0.isLeaving || isDead($0.node) } && targets.isSubset(of: seats.map(\.node))
         return seats.outgoing.filter { seat in
-            guard !isGivenUp(seat.node, facts), !(isInTheWay && targets.contains(seat.node)) else { return false }
+            guard !isDead(seat.node), !(lacksRoom && targets.contains(seat.node)) else { return false }
             return reports.isEmpty
                 || reports.values.compactMap(\.releasedReplicas).contains { $0[group]?.contains(seat.replica) != true }
         }
-    }
-
-    private func isGivenUp(_ node: NodeID, _ facts: Facts) -> Bool {
-        guard case .silent(let alone) = facts.nodes[node] else { return false }
-        return alone >= patience(with: node, facts.settings)
     }
 }

@@ -26,6 +26,7 @@ final class StandbyFollower: @unchecked Sendable {
     private var hasAdvanced = false
     /// See `ProgressNotice.isDispensable`.
     private var isDispensable = false
+    private var announcedDurableIndexes: [GroupID: LogIndex] = [:]
     private var polledReport = StandbyReport()
     /// The polls that still lack an index, by the time at which they began.
     private var samples: [UInt64: (sample: CommitSample, openCalls: Int)] = [:]
@@ -49,9 +50,12 @@ final class StandbyFollower: @unchecked Sendable {
     }
 
     private func isUp(_ node: NodeID) -> Bool {
-        node == core.settings.node
-            || (core.cluster.isConnected(node)
-                && heardAt[node].map { now < $0 + StandbyBoard.silenceNanoseconds } == true)
+        wasHeard(node) && (node == core.settings.node || core.cluster.isConnected(node))
+    }
+
+    /// Whether a node has sent a notice in the last seconds, even if it has disconnected since.
+    private func wasHeard(_ node: NodeID) -> Bool {
+        node == core.settings.node || heardAt[node].map { now < $0 + StandbyBoard.silenceNanoseconds } == true
     }
 
     /// Whether a group's leader is out of reach while this node refuses a node that its copy of group 0 lacks so far.
@@ -127,8 +131,11 @@ final class StandbyFollower: @unchecked Sendable {
         informed = peers
         var notice = ProgressNotice(isComplete: true, replicas: learners.map(gate.news))
         (notice.pointIndexes, notice.isDispensable) = (store.record.point?.indexes ?? [:], isDispensable)
-        if roster.groups[.controller]?.outgoing.isEmpty == false {
+        if !roster.nodes.allSatisfy(roster.holdsData) {
             notice.durablePointIndexes = store.durablePoint?.indexes ?? [:]
+        }
+        if exchange(&announcedDurableIndexes, with: notice.durablePointIndexes) != notice.durablePointIndexes {
+            isNews = true
         }
         announce(notice, to: isNews ? informed : [])
         return learners
@@ -173,8 +180,10 @@ final class StandbyFollower: @unchecked Sendable {
     func tick() {
         assert(core.home.isCurrentOrIdle)
         _ = observeAll()
+        store.ledger.silentNodes = Set(roster.nodes.filter { !wasHeard($0) })
         gate.advance()
-        store.ledger.note(isRetiring: roster.isRetiring(core.settings.node) && passesPointOn)
+        let holdsData = roster.holdsData(core.settings.node)
+        store.ledger.passPointOn(isTrailing: !holdsData && passesPointOn, gate.progress)
         // A frozen node gets no newer roster, so it cannot know which replicas have lost their leaders' attention.
         if gate.isFrozen { for group in core.groups.data where group.isLearner { _ = gate.trust.isContinued(group) } }
         let log = core.host.log
@@ -187,7 +196,7 @@ final class StandbyFollower: @unchecked Sendable {
         )
         store.saveIfDue()
         let report = report
-        announce(isDispensable: !report.isNeeded && roster.isRetiring(core.settings.node))
+        announce(isDispensable: !report.isNeeded && !holdsData)
         if hasAdvanced || gate.awaitsHorizon || gate.hasGivenUp || gate.trust.needsPoll
             || tickCount % Self.idleTicks == 0
             || report.inconsistency != polledReport.inconsistency || report.isNeeded != polledReport.isNeeded
@@ -277,7 +286,8 @@ final class StandbyFollower: @unchecked Sendable {
         report.isReplaced = store.record.conflicts.keys.contains { core.groups[$0].map(isReplaced) == true }
         report.isNeeded = gate.mayHaveOnlyCopy(among: core.groups.data) || holdsPointForSilentNode
         if passesPointOn {
-            report.releasedReplicas = store.ledger.releasedReplicas(on: core.settings.node, gate.progress)
+            report.releasedReplicas = store.ledger.releasedReplicas(gate.progress)
+            if store.ledger.hasOnlyPoint(gate.progress) { report.isNeeded = true }
         }
         if lag ?? .max > StandbyBoard.usualLagMillisecondsMax { report.hindrance = silence ?? absence ?? delay }
         return report
@@ -312,11 +322,7 @@ final class StandbyFollower: @unchecked Sendable {
 
     private var delay: String {
         let behind = store.ledger.goals.first.map { store.ledger.groups(behind: $0.point, gate.progress) } ?? []
-        let replicas = behind.compactMap { group in
-            let leaving = roster.groups[group]?.outgoing.map(\.node) ?? []
-            let successor = gate.progress.best(of: group) { !leaving.contains($0) }
-            return successor?.news.prefix.index ?? 0 > 0 ? successor : gate.progress.best(of: group)
-        }
+        let replicas = behind.compactMap { store.ledger.successor(in: $0, gate.progress) ?? gate.progress.best(of: $0) }
         // Prefer a replica that lacks entries or does not wait, because the others may be waiting for it.
         let lacking = replicas.first {
             $0.news.storedIndex < store.ledger.goals.first?.point.indexes[$0.news.group] ?? 0

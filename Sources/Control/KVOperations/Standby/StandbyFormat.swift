@@ -17,6 +17,7 @@ extension StandbyRecord {
         body.append(ifPresent: point)
         body.append(fields: horizon)
         body.append(table: conflicts) { $0.append(fields: $1.text, $1.forkTime) }
+        if let loss { body.append(fields: loss.groups.ordered(), loss.mayIncludeTablets) }
         var bytes: [UInt8] = []
         bytes.append(littleEndian: CRC32C.checksum(body))
         return bytes + body
@@ -47,6 +48,11 @@ extension StandbyRecord {
             record.conflicts = try reader.readTable { reader throws(DecodingError) in
                 Conflict(text: try reader.readText(), forkTime: try reader.readVarint())
             }
+            guard !reader.isAtEnd else { return record }
+            record.loss = try StandbyLoss(
+                groups: Set(reader.readIDs() as [GroupID]),
+                mayIncludeTablets: reader.readFlag()
+            )
             return record
         }
     }

@@ -25,6 +25,7 @@ package final class StandbyKeeper: StandbyNeeds, @unchecked Sendable {
 
     private static let settlingPauseNanoseconds: UInt64 = 50_000_000
     private static let readinessPatienceNanoseconds: UInt64 = 1_200_000_000
+    private static let departurePatienceNanoseconds: UInt64 = 2_000_000_000
 
     private let core: NodeCore
     private let store: LedgerStore
@@ -136,15 +137,34 @@ package final class StandbyKeeper: StandbyNeeds, @unchecked Sendable {
         let (state, facts) = (core.controller.state, departureFacts)
         var needed: [GroupID: [NodeID]] = [:]
         for group in state.groups.keys where !facts.nodes.isEmpty && state.isChanging(group) {
-            needed[group] = departures.neededSeats(among: StandbyRoster.seats(of: group, in: state), of: group, facts)
-                .map(\.node)
+            needed[group] = StandbyDepartures.neededSeats(
+                among: StandbyRoster.seats(of: group, in: state),
+                of: group,
+                facts
+            )
+            .map(\.node)
         }
         return needed
     }
 
     func isNeeded(_ replica: ReplicaID, of group: GroupID) -> Bool {
         let seats = StandbyRoster.seats(of: group, in: core.controller.state)
-        return departures.neededSeats(among: seats, of: group, departureFacts).contains { $0.replica == replica }
+        return StandbyDepartures.neededSeats(among: seats, of: group, departureFacts).contains { $0.replica == replica }
+    }
+
+    /// Waits until these nodes are not needed, or for two seconds; a node that was just drained is needed for about one.
+    ///
+    /// `completion` runs on the home scheduler.
+    func awaitDeparture(of nodes: [NodeID], since start: UInt64? = nil, completion: @escaping @Sendable () -> Void) {
+        assert(core.home.isCurrentOrIdle)
+        let now = core.clock.monotonicNanoseconds
+        let start = start ?? now
+        guard neededNodes.keys.contains(where: nodes.contains), now < start + Self.departurePatienceNanoseconds else {
+            return completion()
+        }
+        _ = core.home.schedule(afterNanoseconds: Self.settlingPauseNanoseconds) { [self] in
+            awaitDeparture(of: nodes, since: start, completion: completion)
+        }
     }
 
     /// Notes an operator's command; removing or replacing a disconnected node gives it up.

@@ -19,6 +19,8 @@ struct StandbyRecord: Sendable, Equatable {
     /// The standby stores all writes that were acknowledged before this logged time, in milliseconds since 1970.
     var horizon: UInt64 = 0
     var conflicts: [GroupID: Conflict] = [:]
+    /// Nil once the rest of the standby is known to have the point.
+    var loss: StandbyLoss?
 }
 
 /// Decides a standby node's recovery point, and when the node doubts that the standby is consistent.
@@ -41,12 +43,11 @@ struct StandbyLedger {
     private(set) var storedAskedAt: UInt64 = 0
     /// Whether the goals that the standby does not store yet must wait, because the main site may return with other entries.
     var isSuspended = false
-    /// Nil once the rest of the standby is known to have the point.
-    private var loss: StandbyLoss?
+    /// The nodes that have not been heard for some seconds.
+    var silentNodes: Set<NodeID> = []
     private var withdrawnPoint: RecoveryPoint?
-    /// Whether the node is about to leave the standby, and so reports no later point than `lastPoint`.
-    private var isRetiring = false
-    private var lastPoint: (point: RecoveryPoint, askedAt: UInt64?)?
+    /// Nil unless the node could leave the standby at any moment.
+    private var trailing: TrailingPoint?
 
     init(_ record: StandbyRecord, now: UInt64) { (self.record, doubtedSince, doubtRenewedAt) = (record, now, now) }
 
@@ -66,7 +67,7 @@ struct StandbyLedger {
         guard roster.nodes.contains(node) else {
             doubt("node \(node) was outside the standby", at: now)
             (record.learners, record.conflicts, record.point, goals) = ([:], [:], nil, [])
-            (withdrawnPoint, lastPoint) = (nil, nil)
+            (withdrawnPoint, trailing) = (nil, nil)
             return
         }
         if !former.nodes.contains(node) { doubtedSince = now }
@@ -79,10 +80,10 @@ struct StandbyLedger {
         doubt("the replica of group \(first.group) on node \(first.node) has left the standby", at: now)
         let lostNodes =
             former.nodes.filter { !roster.nodes.contains($0) } + losses.filter { $0.group == .controller }.map(\.node)
-        var sum = loss ?? StandbyLoss()
+        var sum = record.loss ?? StandbyLoss()
         sum.groups.formUnion(losses.map(\.group))
         if !progress.dispensableNodes.isSuperset(of: lostNodes) { sum.mayIncludeTablets = true }
-        loss = sum
+        record.loss = sum
         judgeLoss(progress)
     }
 
@@ -91,11 +92,11 @@ struct StandbyLedger {
     /// The point returns with that data, because without the main site there will be no later one.
     private mutating func judgeLoss(_ progress: StandbyProgress) {
         guard let point = record.point ?? withdrawnPoint else {
-            loss = nil
+            record.loss = nil
             return
         }
-        switch loss?.verdict(on: point, record.roster, progress) {
-        case .harmless: (record.point, withdrawnPoint, loss) = (point, nil, nil)
+        switch record.loss?.verdict(on: point, record.roster, progress) {
+        case .harmless: (record.point, withdrawnPoint, record.loss) = (point, nil, nil)
         case .harmful: (record.point, withdrawnPoint) = (nil, point)
         case .unknown, nil: break
         }
@@ -152,66 +153,74 @@ struct StandbyLedger {
         guard let last = open.lastIndex(where: { groups(behind: $0.point, progress).count <= excused }),
             progress.missingShard() == nil
         else { return }
-        (pointAskedAt, record.point, withdrawnPoint, loss) = (goals[last].askedAt, goals[last].point, nil, nil)
+        (pointAskedAt, record.point, withdrawnPoint, record.loss) = (goals[last].askedAt, goals[last].point, nil, nil)
         if goals[last].askedAt > doubtRenewedAt { record.doubt = nil }
         goals.removeFirst(last + 1)
     }
 
     /// The groups that keep the standby from reaching a goal, in ascending order.
     ///
-    /// A leaving replica stops counting once a successor has data. The point then waits for the successor, which could
+    /// A leaving replica stops counting while it has a successor. The point then waits for the successor, which could
     /// otherwise never be sure to have it.
     func groups(behind goal: RecoveryPoint, _ progress: StandbyProgress) -> [GroupID] {
         goal.indexes.filter { group, index in
-            !progress.has(index, of: group) || successorIndex(of: group, progress).map { $0 < index } == true
+            !progress.has(index, of: group) || successor(in: group, progress)?.news.prefix.index ?? .max < index
         }.keys.ordered()
     }
 
-    /// Nil unless a replica of the group is leaving, and one that stays has data.
-    private func successorIndex(of group: GroupID, _ progress: StandbyProgress) -> LogIndex? {
-        guard record.roster.groups[group]?.outgoing.isEmpty == false else { return nil }
-        let index = progress.stayingIndex(of: group, record.roster)
-        return index > 0 ? index : nil
+    /// The most advanced replica that takes the place of a leaving one; nil unless it has data, and its node answers.
+    func successor(in group: GroupID, _ progress: StandbyProgress) -> StandbyProgress.Replica? {
+        guard let outgoing = record.roster.groups[group]?.outgoing, !outgoing.isEmpty else { return nil }
+        let best = progress.best(of: group) { node in
+            !silentNodes.contains(node) && !outgoing.contains { $0.node == node }
+        }
+        return best?.news.prefix.index ?? 0 > 0 ? best : nil
+    }
+
+    private var ownPoint: PolledPoint? { record.point.map { PolledPoint(point: $0, askedAt: pointAskedAt) } }
+
+    private var reported: PolledPoint? {
+        guard let trailing, record.point != nil else { return ownPoint }
+        return trailing.reported
     }
 
     /// The point that the node tells others.
-    var reportedPoint: RecoveryPoint? { isRetiring && record.point != nil ? lastPoint?.point : record.point }
+    var reportedPoint: RecoveryPoint? { reported?.point }
 
     /// The age of the reported point, in milliseconds.
     func lag(at now: UInt64, wallMilliseconds: UInt64) -> UInt64? {
-        guard let point = reportedPoint else { return nil }
-        return (isRetiring ? lastPoint?.askedAt : pointAskedAt).map { (now - $0) / 1_000_000 }
-            ?? wallMilliseconds - min(wallMilliseconds, point.milliseconds)
+        guard let reported else { return nil }
+        return reported.askedAt.map { (now - $0) / 1_000_000 }
+            ?? wallMilliseconds - min(wallMilliseconds, reported.point.milliseconds)
     }
 
     // MARK: Leaving
 
-    /// Lets the reported point of a node that is about to leave stand still, so that the other nodes can overtake it.
-    mutating func note(isRetiring: Bool) {
-        guard exchange(&self.isRetiring, with: isRetiring) != isRetiring else { return }
-        lastPoint = isRetiring ? record.point.map { ($0, pointAskedAt) } : nil
+    /// While `isTrailing` is true, the node reports a new point only once another node has stored it.
+    mutating func passPointOn(isTrailing: Bool, _ progress: StandbyProgress) {
+        guard isTrailing else {
+            trailing = nil
+            return
+        }
+        var next = trailing ?? TrailingPoint(after: ownPoint)
+        next.follow(ownPoint) { progress.isDurable($0, record.roster) }
+        trailing = next
+    }
+
+    /// Whether the node has reported a point that would not outlast it, or may do so at any moment.
+    func hasOnlyPoint(_ progress: StandbyProgress) -> Bool {
+        reportedPoint.map { trailing == nil || !progress.isDurable($0, record.roster) } == true
     }
 
     /// The leaving replicas on which this node's point does not depend, now or later.
-    ///
-    /// The node's own replica of group 0 is among them once the point would outlast the node.
-    func releasedReplicas(on node: NodeID, _ progress: StandbyProgress) -> [GroupID: [ReplicaID]] {
+    func releasedReplicas(_ progress: StandbyProgress) -> [GroupID: [ReplicaID]] {
         var released: [GroupID: [ReplicaID]] = [:]
         for (group, seats) in record.roster.groups {
-            guard let index = successorIndex(of: group, progress), index >= record.point?.indexes[group] ?? 0 else {
-                continue
-            }
-            let free = seats.outgoing.filter { group != .controller || $0.node != node || hasPassedOnPoint(progress) }
-            released[group] = free.map(\.replica)
+            guard let index = successor(in: group, progress)?.news.prefix.index,
+                index >= record.point?.indexes[group] ?? 0
+            else { continue }
+            released[group] = seats.outgoing.map(\.replica)
         }
         return released
-    }
-
-    private func hasPassedOnPoint(_ progress: StandbyProgress) -> Bool {
-        guard isRetiring, let point = reportedPoint else { return isRetiring }
-        let needed = point.indexes.filter { record.roster.groups[$0.key] != nil }
-        return record.roster.groups[.controller]?.contains { seat in
-            !seat.isLeaving && needed.allSatisfy { progress.durablePoints[seat.node]?[$0] ?? 0 >= $1 }
-        } == true
     }
 }

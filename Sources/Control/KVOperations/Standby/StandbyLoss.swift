@@ -1,7 +1,7 @@
 import KVBase
 
 /// The replicas and nodes that have left the standby since a node reached its recovery point.
-struct StandbyLoss {
+struct StandbyLoss: Sendable, Equatable {
     enum Verdict {
         /// The rest of the standby has the point.
         case harmless

@@ -22,9 +22,9 @@ struct ProgressNotice: Sendable, Equatable {
     var horizon: UInt64 = 0
     /// Only in a complete notice: the indexes of the sender's recovery point.
     var pointIndexes: [GroupID: LogIndex] = [:]
-    /// The same for the point that would outlast a restart of the sender; empty unless a node is leaving.
+    /// The same for the point that would outlast a restart of the sender; empty while all nodes have data replicas.
     var durablePointIndexes: [GroupID: LogIndex] = [:]
-    /// Only in a complete notice: whether the sender is about to leave, and has no data that the standby needs.
+    /// Only in a complete notice: whether the sender has no data replicas, and is not needed.
     var isDispensable = false
 }
 
@@ -54,8 +54,8 @@ struct StandbyProgress {
     /// The indexes of each node's recovery point.
     private var points: [NodeID: [GroupID: LogIndex]] = [:]
     /// See `ProgressNotice.durablePointIndexes`.
-    private(set) var durablePoints: [NodeID: [GroupID: LogIndex]] = [:]
-    /// The leaving nodes that have called themselves dispensable.
+    private var durablePoints: [NodeID: [GroupID: LogIndex]] = [:]
+    /// The nodes that have called themselves dispensable since they last had a data replica.
     private(set) var dispensableNodes: Set<NodeID> = []
     /// The replicas in each node's last complete notice, unless the connection has broken since.
     private var listings: [NodeID: [GroupID: ReplicaID]] = [:]
@@ -71,7 +71,7 @@ struct StandbyProgress {
             keep { $0.node != node || listed[$0.news.group] == $0.news.id }
             (points[node], durablePoints[node]) = (notice.pointIndexes, notice.durablePointIndexes)
             listings[node] = listed
-            if notice.isDispensable { dispensableNodes.insert(node) }
+            if notice.isDispensable, !roster.holdsData(node) { dispensableNodes.insert(node) }
         }
         for news in notice.replicas where roster.counts(news.id, of: news.group, on: node) {
             closedRound = max(closedRound, news.prefix.closedRound)
@@ -93,8 +93,7 @@ struct StandbyProgress {
     /// Forgets the replicas that have left the standby.
     mutating func follow(_ roster: StandbyRoster) {
         keep { roster.counts($0.news.id, of: $0.news.group, on: $0.node) }
-        // The node stays after all, or its id belongs to a new host.
-        dispensableNodes.subtract(roster.groups[.controller]?.filter { !$0.isLeaving }.map(\.node) ?? [])
+        dispensableNodes = dispensableNodes.filter { !roster.holdsData($0) }
     }
 
     mutating func noteDisconnection(of node: NodeID) { listings[node] = nil }
@@ -148,12 +147,6 @@ struct StandbyProgress {
         indexes.compactMap { has($1, of: $0) ? nil : $0 }.ordered()
     }
 
-    /// The highest index that a replica has announced, unless it is leaving.
-    func stayingIndex(of group: GroupID, _ roster: StandbyRoster) -> LogIndex {
-        let leaving = roster.groups[group]?.filter(\.isLeaving).map(\.replica) ?? []
-        return groups[group]?.reduce(0) { leaving.contains($1.news.id) ? $0 : max($0, $1.news.prefix.index) } ?? 0
-    }
-
     /// The group's most advanced replica among those on the given nodes.
     func best(of group: GroupID, on isUp: (NodeID) -> Bool = { _ in true }) -> Replica? {
         groups[group]?.filter { isUp($0.node) }.max { $0.news.prefix.index < $1.news.prefix.index }
@@ -177,6 +170,13 @@ struct StandbyProgress {
 
     func stores(_ indexes: [GroupID: LogIndex]) -> Bool {
         indexes.allSatisfy { storedIndex(of: $0) >= $1 || isRemoved($0) }
+    }
+
+    /// Whether a node with data replicas has stored a point with these indexes, or later ones.
+    func isDurable(_ point: RecoveryPoint, _ roster: StandbyRoster) -> Bool {
+        durablePoints.contains { node, stored in
+            roster.holdsData(node) && point.indexes.allSatisfy { roster.groups[$0] == nil || stored[$0] ?? 0 >= $1 }
+        }
     }
 
     /// The nodes with a replica whose committed entries its leader lacks.

@@ -27,10 +27,9 @@ struct StandbyRoster: Sendable, Equatable {
         nodes.contains(node) && groups[group]?.contains { $0.replica == replica } != false
     }
 
-    /// Whether a node is being removed, and has only its replica of group 0 left.
-    func isRetiring(_ node: NodeID) -> Bool {
-        groups[.controller]?.outgoing.contains { $0.node == node } == true
-            && groups.allSatisfy { group, seats in group == .controller || !seats.contains { $0.node == node } }
+    /// Whether a node has a replica of a data group.
+    func holdsData(_ node: NodeID) -> Bool {
+        groups.contains { group, seats in group != .controller && seats.contains { $0.node == node } }
     }
 
     /// The replicas that a later roster no longer counts, by ascending group.

@@ -66,7 +66,7 @@ extension PlacementCycle {
             if let reason = situation.neededStandbyNodes[node] {
                 wait(.standby, reason)
             } else if needed[.controller]?.contains(node) == true {
-                wait(.standby, "node \(node) stays until another standby node has stored its recovery point")
+                wait(.standby, "node \(node) stays until another standby node answers, and has caught up with group 0")
             }
         }
     }

@@ -56,29 +56,69 @@ extension TakeoverTests {
         #expect(status(at: standby[0])?.lagMs ?? .max < 3_000)
     }
 
+    @Test func `the removal of a dead node waits for no copy, whichever node leads the group`() throws {
+        let lost = try group(on: standby[0])
+        try cluster.lead(.controller, at: main[0])
+        try cluster.lead(lost, at: main[1])
+        cluster.deafen(standby[1], to: lost, for: .seconds(600))
+        cluster.lose([standby[0]])
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try cluster.run(for: .seconds(1))
+        try remove(standby[0])
+        try cluster.wait("the node leaves", seconds: 40) { state.nodes[standby[0]] == nil }
+    }
+
+    /// Leaves the first node without data replicas, but with the newest point.
+    private func emptyNodeWithNewestPoint() throws {
+        let moved = try group(on: standby[0])
+        // The other node still gets its entries, but its polls reach no majority.
+        for group in state.groups.keys.sorted() { try cluster.lead(group, at: main[0]) }
+        for other in main.dropFirst() { cluster.cut(standby[1], other) }
+        cluster.propose(.standbyAdded(moved, on: standby[1]))
+        try cluster.run(for: .seconds(3))
+        cluster.propose(.standbyDropped(moved, from: standby[0]))
+        try cluster.wait("the replica leaves") { state.standbyReplicas(of: moved).count == 1 }
+    }
+
     @Test func `the node with the newest point stays until another node has stored that point`() throws {
-        let test = try Self(standby: standby + [NodeID(6)])
-        let (cluster, empty) = (test.cluster, try #require(test.nodeWithoutData))
-        let staying = test.standby.filter { $0 != empty }
-        // The other nodes still get their entries, but their polls reach no majority.
-        for group in test.state.groups.keys.sorted() { try cluster.lead(group, at: main[0]) }
-        for id in staying { for other in main.dropFirst() { cluster.cut(id, other) } }
-        cluster.propose(.recordSet("late", [1], base: 0))
-        try cluster.run(for: .seconds(2))
-        let newest = try #require(test.status(at: staying[0])?.recoveryPointMs)
-        try test.remove(empty)
+        try emptyNodeWithNewestPoint()
+        let newest = try #require(point)
+        try remove(standby[0])
         try cluster.run(for: .seconds(10))
-        #expect(test.status(at: staying[0])?.recoveryPointMs ?? 0 >= newest)
-        #expect(try test.explanations().contains("node \(empty) stays until another standby node has stored"))
+        #expect(status(at: main[0])?.recoveryPointMs ?? 0 >= newest)
+        #expect(try explanations().contains("or of its recovery point"))
         cluster.heal()
-        try cluster.wait("the node leaves", seconds: 10) { test.state.nodes[empty] == nil }
+        try cluster.wait("the node leaves", seconds: 10) { state.nodes[standby[0]] == nil }
     }
 
-    private var nodeWithoutData: NodeID? {
-        standby.first { id in !state.dataGroups.contains { state.replica(of: $0, on: id) != nil } }
+    @Test func `the node with the newest point stays in the standby if it restarts in another zone`() throws {
+        try emptyNodeWithNewestPoint()
+        try cluster.run(for: .seconds(5))
+        cluster.cluster.settings[standby[0]]?.zone = "elsewhere"
+        cluster.restart(standby[0])
+        try cluster.run(for: .seconds(10))
+        #expect(state.isStandby(standby[0]))
+        cluster.heal()
+        try cluster.wait("the node leaves the standby", seconds: 10) { !state.isStandby(standby[0]) }
     }
 
-    @Test func `the standby reports no point while a node that has lost its disk gets its copies`() throws {
+    @Test func `the point moves on if the new host of a replacement dies`() throws {
+        let (test, old, added) = (try Self(standby: [standby[0]], spares: 1), standby[0], NodeID(5))
+        let cluster = test.cluster
+        let change = MemberChange.replace(old, by: added, peerAddress: ScriptedCluster.address(added))
+        try cluster.order { $0.change(change, completion: $1) }
+        for group in test.state.dataGroups { cluster.deafen(added, to: group, for: .seconds(600)) }
+        cluster.start(added)
+        try cluster.run(for: .seconds(4))
+        cluster.lose([added])
+        cluster.propose(.recordSet("late", [1], base: 0))
+        try cluster.run(for: .seconds(10))
+        #expect(test.status(at: old)?.lagMs ?? .max < 3_000)
+    }
+
+    @Test(arguments: [false, true])
+    func `the standby reports no point while a node that has lost its disk gets its copies`(restartsOther: Bool) throws
+    {
         let (wiped, lost) = (standby[0], try group(on: standby[0]))
         let old = state.nodes[wiped]?.incarnation
         cluster.wipe(wiped)
@@ -86,7 +126,11 @@ extension TakeoverTests {
         let change = MemberChange.replace(wiped, by: wiped, peerAddress: ScriptedCluster.address(wiped))
         try cluster.order { $0.change(change, completion: $1) }
         try cluster.wait("the node is awaited") { state.nodes[wiped]?.incarnation != old }
+        if restartsOther { cluster.cut(wiped, standby[1]) }
         cluster.start(wiped)
+        try cluster.run(for: .seconds(5))
+        if restartsOther { cluster.restart(standby[1]) }
+        cluster.heal()
         try cluster.run(for: .seconds(8))
         #expect(status(at: main[0])?.recoveryPointMs == nil)
         cluster.deafen(wiped, to: lost, for: .zero)

@@ -271,6 +271,8 @@ struct StandbyRulesTests {
         (record.horizon, record.conflicts) = (7, [one: .init(text: "b", forkTime: 9)])
         #expect(Array(record.encoded.dropFirst(4)) == [2] + cluster + rest + [7, 1, 1, 1, 98, 9])
         #expect(try StandbyRecord(decoding: record.encoded) == record)
+        record.loss = StandbyLoss(groups: [one, two], mayIncludeTablets: true)
+        #expect(try StandbyRecord(decoding: record.encoded) == record)
         for position in record.encoded.indices {
             var bytes = record.encoded
             bytes[position] ^= 1
@@ -337,7 +339,7 @@ struct StandbyRulesTests {
                 emptying: emptying,
                 settings: settings
             )
-            return StandbyDepartures().neededSeats(among: seats, of: one, facts) == [old]
+            return StandbyDepartures.neededSeats(among: seats, of: one, facts) == [old]
         }
         let needs = StandbyBoard.Presence.answering(StandbyReport(releasedReplicas: [:]))
         let releases = StandbyBoard.Presence.answering(StandbyReport(releasedReplicas: [one: [old.replica]]))
@@ -348,6 +350,7 @@ struct StandbyRulesTests {
         #expect(!keeps(dead, needs) && !keeps(needs, dead))
         emptying = [four]
         #expect(keeps(needs, dead), "the group will not be rebuilt on that node")
+        #expect(!keeps(.silent(alone: settings.patienceNanoseconds), needs))
         seats = [old]
         #expect(!keeps(needs, needs), "no replica would take over")
     }
