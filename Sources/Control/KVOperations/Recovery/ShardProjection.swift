@@ -129,7 +129,8 @@ struct ShardProjection {
                 continue
             }
             let (owner, heldEpoch) = (map.owner(of: shard), tablets[group]?[shard]?.epoch)
-            let isAhead = tablet.epoch > owner.epoch || (tablet.isFrozen && tablet.epoch == owner.epoch)
+            // A released tablet counts too, because its group would never adopt the shard under a lower epoch.
+            let isAhead = repaired.epoch(of: shard) > owner.epoch || (tablet.isFrozen && tablet.epoch == owner.epoch)
             let arrival = state.arrivals[shard]?.epoch ?? Epoch(0)
             let lacksArrival = arrival > heldEpoch ?? Epoch(0)
             // The shard has left and returned in moves that group 0 lacks; only an arrival lets the copy be released.

@@ -225,6 +225,13 @@ extension ShardOrder {
         #expect(state.shardMap?.owner(of: shard).group == GroupID(1) && state.arrivals[shard]?.epoch == Epoch(3))
     }
 
+    @Test func `a shard's epoch passes that of a tablet that was released in moves that group 0 lacks`() throws {
+        var scene = try Scene()
+        scene.surveys[0].replicas[GroupID(2)]?.tablets[shard] = .init(epoch: Epoch(3), isFrozen: true, isReleased: true)
+        let owner = try #require(try scene.outcome().state.shardMap?.owner(of: shard))
+        #expect(owner.group == GroupID(1) && owner.epoch > Epoch(3))
+    }
+
     @Test func `group 0 gets the split that it has missed`() throws {
         var scene = try Scene()
         try scene.log(.split(try #require(scene.state.middleSplit(of: shard)), isRepeat: false), in: 1, at: 45)
