@@ -11,11 +11,6 @@ struct StandbyDepartures {
         /// The nodes that are being drained or removed.
         var emptying: Set<NodeID> = []
         var settings: PlacementSettings
-
-        /// Whether a node has been silent for this many nanoseconds while another one answered.
-        func isSilent(_ node: NodeID, for nanoseconds: UInt64) -> Bool {
-            if case .silent(let alone) = nodes[node] { alone >= nanoseconds } else { false }
-        }
     }
 
     /// The nodes whose removal an operator has begun here while they were down, and that have not returned since.
@@ -64,21 +59,13 @@ struct StandbyDepartures {
         of group: GroupID,
         _ facts: Facts
     ) -> [StandbyRoster.Seat] {
-        func isDead(_ node: NodeID) -> Bool {
-            let isEmptying = facts.emptying.contains(node)
-            return facts.isSilent(
-                node,
-                for: isEmptying ? facts.settings.patienceNanoseconds : facts.settings.repairAfterNanoseconds
-            )
-        }
-        let reports = facts.nodes.compactMapValues { if case .answering(let report) = $0 { report } else { nil } }
-        let targets = Set(reports.keys).subtracting(facts.emptying)
-        // Without a live successor, the group may have to be rebuilt where a leaving replica is.
-        let lacksRoom = seats.allSatisfy { $0.isLeaving || isDead($0.node) } && targets.isSubset(of: seats.map(\.node))
+        let reports = facts.nodes.values.compactMap { if case .answering(let report) = $0 { report } else { nil } }
         return seats.outgoing.filter { seat in
-            guard !isDead(seat.node), !(lacksRoom && targets.contains(seat.node)) else { return false }
+            let isEmptying = facts.emptying.contains(seat.node)
+            let patience = isEmptying ? facts.settings.patienceNanoseconds : facts.settings.repairAfterNanoseconds
+            if case .silent(let alone) = facts.nodes[seat.node], alone >= patience { return false }
             return reports.isEmpty
-                || reports.values.compactMap(\.releasedReplicas).contains { $0[group]?.contains(seat.replica) != true }
+                || reports.compactMap(\.releasedReplicas).contains { $0[group]?.contains(seat.replica) != true }
         }
     }
 }

@@ -48,12 +48,16 @@ extension TakeoverTests {
         #expect(try cluster.get(late, at: standby[0]) == "late")
     }
 
-    @Test func `a group whose successor dies is rebuilt on the old replica's node`() throws {
+    @Test func `the old replica goes on if its successor dies, and is rebuilt once that node is removed`() throws {
         let moved = try dropReplicaAheadOfSuccessor()
+        let old = try #require(state.standbyReplicas(of: moved).first?.id)
         cluster.lose([standby[1]])
         try repairStandby()
-        #expect(state.standbyReplicas(of: moved).map(\.placement.node) == [standby[0]])
+        #expect(state.standbyReplicas(of: moved).first?.id == old)
         #expect(status(at: standby[0])?.lagMs ?? .max < 3_000)
+        try remove(standby[1])
+        try cluster.wait("the node leaves") { state.standbyNodes == [standby[0]] }
+        try cluster.wait("the standby is consistent") { status(at: standby[0])?.isConsistent == true }
     }
 
     @Test func `the removal of a dead node waits for no copy, whichever node leads the group`() throws {

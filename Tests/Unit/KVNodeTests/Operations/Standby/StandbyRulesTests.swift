@@ -347,9 +347,8 @@ struct StandbyRulesTests {
         #expect(keeps(releases, needs) && !keeps(releases, releases))
         #expect(!keeps(releases, .answering(StandbyReport())), "an earlier release asks for nothing")
         #expect(keeps(.silent(alone: 0), needs) && keeps(.silent(alone: 0), .silent(alone: 0)))
-        #expect(!keeps(dead, needs) && !keeps(needs, dead))
+        #expect(!keeps(dead, needs) && keeps(needs, dead))
         emptying = [four]
-        #expect(keeps(needs, dead), "the group will not be rebuilt on that node")
         #expect(!keeps(.silent(alone: settings.patienceNanoseconds), needs))
         seats = [old]
         #expect(!keeps(needs, needs), "no replica would take over")
