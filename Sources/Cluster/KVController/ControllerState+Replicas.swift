@@ -156,9 +156,14 @@ extension ControllerState {
     /// The original move cannot simply be cancelled, because the group may already have completed it.
     mutating func reverse(_ new: ReplicaID, to old: ReplicaID, of group: GroupID) {
         markLeaving(new, of: group)
-        groups[group]?[old]?.isLeaving = false
-        groups[group]?[old]?.isArriving = true
+        cancelRemoval(of: old, in: group)
         groups[group]?[old]?.replaces = new
+    }
+
+    /// The replica arrives anew, because its group may already have removed it.
+    mutating func cancelRemoval(of replica: ReplicaID, in group: GroupID) {
+        groups[group]?[replica]?.isLeaving = false
+        groups[group]?[replica]?.isArriving = true
         reversals &+= 1
     }
 

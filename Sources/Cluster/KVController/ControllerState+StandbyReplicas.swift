@@ -3,7 +3,7 @@ import KVBase
 // Changes the standby replicas of a data group. See docs/design/standby.md.
 //
 //     standbyAdded ───▶ arriving ─▶ replicasConfirmed as ready, once it has caught up
-//     standbyDropped ─▶ leaving ──▶ replicasConfirmed as gone
+//     standbyDropped ─▶ leaving ──▶ replicasConfirmed as gone, unless standbyAdded takes it back first
 //     replicaVoteChanged ─▶ the replica keeps its data, and gains or loses its vote
 //
 // Only a change of vote is a change of the group's voters. The other two commands wait for nothing and delay nothing.
@@ -17,6 +17,12 @@ extension ControllerState {
         }
         guard node.incarnation != nil, !node.isLeaving, !node.isDraining else {
             return .refused("node \(id) has not joined yet, or is being drained or removed")
+        }
+        // A dropped replica waits for its successor, so it is still there if that fails. It may be the only good copy.
+        let dropped = standbyReplicas(of: group).last { $1.node == id && $1.incarnation == node.incarnation }
+        if let dropped, featureLevel >= FeatureLevel.commonCuts {
+            cancelRemoval(of: dropped.id, in: group)
+            return .applied
         }
         if let reason = refusalWhileChanging(group, counts: { $0.node == id }) ?? refusalOfFurtherReplica(group) {
             return .refused(reason)

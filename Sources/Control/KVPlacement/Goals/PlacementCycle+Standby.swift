@@ -56,7 +56,7 @@ extension PlacementCycle {
                 wait(
                     .standby,
                     "group \(group) keeps its standby replica on node \(node) until the new one has reached the"
-                        + " recovery point"
+                        + " recovery point. If the new one cannot, stop and remove its node"
                 )
             }
         }
@@ -200,7 +200,9 @@ extension PlacementCycle {
         let linked = Set(state.shardsInTransit.flatMap { [$0.source, $0.target] })
         var movable = groups.indices.ordered { groups[$0].weight > groups[$1].weight }.filter { index in
             let group = groups[index]
-            return group.weight > 0 && group.standbys.count == 1 && hosts[group.standbys[0]].isStandbyHolder
+            // A dropped replica must leave first, or a move to its node would take it back.
+            return group.weight > 0 && state.standbyReplicas(of: group.id).count == 1 && group.standbys.count == 1
+                && hosts[group.standbys[0]].isStandbyHolder
                 && !linked.contains(group.id) && group.leader != nil && !isArriving(group.id, on: group.standbys[0])
         }
         for index in movable {

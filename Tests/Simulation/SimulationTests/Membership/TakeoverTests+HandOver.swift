@@ -48,16 +48,28 @@ extension TakeoverTests {
         #expect(try cluster.get(late, at: standby[0]) == "late")
     }
 
-    @Test func `the old replica goes on if its successor dies, and is rebuilt once that node is removed`() throws {
+    @Test(arguments: [false, true])
+    func `a dropped replica is taken back if the node of its successor is removed`(isDead: Bool) throws {
+        let moved = try dropReplicaAheadOfSuccessor()
+        let old = try #require(state.standbyReplicas(of: moved).first?.id)
+        if isDead {
+            cluster.lose([standby[1]])
+            try cluster.run(for: .seconds(40))
+        }
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try remove(standby[1])
+        try cluster.wait("the node leaves") { state.standbyNodes == [standby[0]] }
+        #expect(state.standbyReplicas(of: moved).map(\.id) == [old])
+        try cluster.wait("the standby is consistent") { status(at: standby[0])?.isConsistent == true }
+    }
+
+    @Test func `a dropped replica is taken back if its successor dies`() throws {
         let moved = try dropReplicaAheadOfSuccessor()
         let old = try #require(state.standbyReplicas(of: moved).first?.id)
         cluster.lose([standby[1]])
         try repairStandby()
-        #expect(state.standbyReplicas(of: moved).first?.id == old)
+        #expect(state.standbyReplicas(of: moved).map(\.id) == [old])
         #expect(status(at: standby[0])?.lagMs ?? .max < 3_000)
-        try remove(standby[1])
-        try cluster.wait("the node leaves") { state.standbyNodes == [standby[0]] }
-        try cluster.wait("the standby is consistent") { status(at: standby[0])?.isConsistent == true }
     }
 
     @Test func `the removal of a dead node waits for no copy, whichever node leads the group`() throws {
