@@ -59,6 +59,11 @@ extension ControllerState {
     /// The group and epoch that a shard had right after the split that created it; nil if they are not recorded.
     package func firstOwner(of shard: ShardID) -> ShardMap.Owner? { firstOwners[shard] }
 
+    /// Whether a recovery of the group may have dropped entries that the replica has.
+    package func hasGivenUp(_ replica: ReplicaID, of group: GroupID) -> Bool {
+        replica.rawValue < recoveries[group] ?? 0
+    }
+
     mutating func recover(as layout: RecoveredLayout) -> Outcome {
         guard shardMap != nil, layout.survivors[layout.voter] != nil,
             layout.survivors.keys.allSatisfy({ nodes[$0] != nil }),

@@ -20,7 +20,7 @@ extension ControllerState {
         }
         // A dropped replica waits for its successor, so it is still there if that fails. It may be the only good copy.
         let dropped = standbyReplicas(of: group).last { $1.node == id && $1.incarnation == node.incarnation }
-        if let dropped, featureLevel >= FeatureLevel.commonCuts {
+        if let dropped, !hasGivenUp(dropped.id, of: group), featureLevel >= FeatureLevel.commonCuts {
             cancelRemoval(of: dropped.id, in: group)
             return .applied
         }

@@ -114,8 +114,3 @@ extension HistoryCheck.Fingerprint {
         }
     }
 }
-
-extension ControllerState {
-    /// Whether a recovery of the group may have dropped entries that the replica has.
-    func hasGivenUp(_ replica: ReplicaID, of group: GroupID) -> Bool { replica.rawValue < recoveries[group] ?? 0 }
-}
