@@ -32,7 +32,7 @@ struct MemberProgress: Equatable {
             return "learner \(member.id) is catching up" + (parts.isEmpty ? "" : " (\(parts.joined(separator: "; ")))")
         }
         let shown = open.isEmpty ? learners : open
-        line = shown.isEmpty ? "about to begin" : shown.joined(separator: ", ")
+        line = shown.isEmpty ? "about to begin" : shown.joined(separator: "; ")
     }
 
     private static func describe(_ member: ClusterMembers.Member, _ snapshots: [NodeStatus.Snapshot]) -> String {

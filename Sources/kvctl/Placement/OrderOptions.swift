@@ -54,6 +54,9 @@ struct OrderOptions: ParsableArguments {
             session.client,
             within: waiting.limit(global)
         )
+        if case .emptied(let node) = target, placement.nodes.contains(where: { $0.id == node && $0.isStandby }) {
+            try await StandbySettling(client: session.client).wait()
+        }
         plan.result = placement
         try report(plan, plan.isChanged || hasWaited ? "\(subject): done" : unchanged)
     }
