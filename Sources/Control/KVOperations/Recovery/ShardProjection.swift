@@ -9,7 +9,7 @@ import KVShard
 /// A log ends before an *adopt* whose frozen tablet will never be on the same node. It also ends before a *release*
 /// that would delete the last copy of a shard.
 struct ShardProjection {
-    private struct Frozen: Hashable {
+    private struct Copy: Hashable {
         let group: GroupID
         let shard: ShardID
         let epoch: Epoch
@@ -20,7 +20,9 @@ struct ShardProjection {
     /// The shards that a group has yet to adopt.
     private var adopted: Set<ShardID> = []
     /// Every frozen tablet so far; a release waits until the local replica of the new group has adopted the tablet.
-    private var frozen: [Frozen: ReplicaSurvey.Tablet] = [:]
+    private var frozen: [Copy: ReplicaSurvey.Tablet] = [:]
+    /// The upper halves that a group will cut from an old tablet, when it repeats a split.
+    private var repeated: Set<Copy> = []
     private let replicas: [GroupID: LocatedReplica]
     private let guardsLastCopies: Bool
 
@@ -30,7 +32,7 @@ struct ShardProjection {
         tablets = replicas.mapValues(\.survey.tablets)
         for (group, own) in tablets {
             for (shard, tablet) in own where tablet.isFrozen && !tablet.isReleased {
-                frozen[Frozen(group: group, shard: shard, epoch: tablet.epoch)] = tablet
+                frozen[Copy(group: group, shard: shard, epoch: tablet.epoch)] = tablet
             }
         }
         var pending = replicas.mapValues { $0.survey.orders[...] }
@@ -51,7 +53,7 @@ struct ShardProjection {
         let (shard, epoch) = (entry.shard, entry.epoch)
         if case .adopt(let source, _, _) = entry.order, tablets[group]?[shard]?.epoch ?? Epoch(0) < epoch {
             guard replicas[source]?.node == replicas[group]?.node,
-                let copy = frozen[Frozen(group: source, shard: shard, epoch: epoch)]
+                let copy = frozen[Copy(group: source, shard: shard, epoch: epoch)]
             else { return false }
             tablets[group]?[shard] = ReplicaSurvey.Tablet(epoch: epoch, slots: copy.slots)
             adopted.insert(shard)
@@ -60,7 +62,7 @@ struct ShardProjection {
         switch entry.order {
         case .freeze where !tablet.isFrozen && epoch > tablet.epoch:
             (tablet.epoch, tablet.isFrozen) = (epoch, true)
-            frozen[Frozen(group: group, shard: shard, epoch: epoch)] = tablet
+            frozen[Copy(group: group, shard: shard, epoch: epoch)] = tablet
         case .resume(let since) where epoch > tablet.epoch && tablet.epoch >= since:
             (tablet.epoch, tablet.isFrozen) = (epoch, false)
         case .release where tablet.isFrozen && epoch == tablet.epoch:
@@ -81,14 +83,18 @@ struct ShardProjection {
         tablets[group]?[split.upper] = ReplicaSurvey.Tablet(epoch: epoch, slots: split.upperSlots)
     }
 
-    /// The group with the newest data of a shard; at equal epochs, the adopted tablet is newer than the frozen one.
+    /// The group with the newest data of a shard.
+    ///
+    /// At equal epochs, the half of a repeated split is the oldest, and the adopted tablet is newer than the frozen one.
     private func holder(of shard: ShardID) -> (group: GroupID, tablet: ReplicaSurvey.Tablet)? {
-        tablets.compactMap { group, own in own[shard].flatMap { $0.isReleased ? nil : (group: group, tablet: $0) } }
-            .max {
-                ($0.tablet.epoch, $0.tablet.isFrozen ? 0 : 1, $0.group) < (
-                    $1.tablet.epoch, $1.tablet.isFrozen ? 0 : 1, $1.group
-                )
-            }
+        func rank(_ group: GroupID, _ tablet: ReplicaSurvey.Tablet) -> (Epoch, Int, GroupID) {
+            let isRepeated = repeated.contains(Copy(group: group, shard: shard, epoch: tablet.epoch))
+            return (tablet.epoch, isRepeated ? 0 : tablet.isFrozen ? 1 : 2, group)
+        }
+        return tablets.compactMap { group, own in
+            own[shard].flatMap { $0.isReleased ? nil : (group: group, tablet: $0) }
+        }
+        .max { rank($0.group, $0.tablet) < rank($1.group, $1.tablet) }
     }
 
     /// The slots of each tablet that a split has narrowed.
@@ -134,7 +140,9 @@ struct ShardProjection {
             let arrival = state.arrivals[shard]?.epoch ?? Epoch(0)
             let lacksArrival = arrival > heldEpoch ?? Epoch(0)
             // The shard has left and returned in moves that group 0 lacks; only an arrival lets the copy be released.
-            let hasStrayCopy = frozen.keys.contains { $0.shard == shard && $0.group != group && $0.epoch > arrival }
+            let hasStrayCopy = repaired.repeated.union(frozen.keys).contains {
+                $0.shard == shard && $0.group != group && $0.epoch > arrival
+            }
             // A new arrival also keeps the source from releasing a shard before the owner has adopted it.
             guard group != owner.group || isAhead || lacksArrival || hasStrayCopy || adopted.contains(shard) else {
                 continue
@@ -157,6 +165,7 @@ struct ShardProjection {
         if tablet.epoch < first.epoch {
             if group != first.group { layout.repeatedSplits[split.upper] = group }
             divide(split, in: group, under: first.epoch)
+            repeated.insert(Copy(group: group, shard: split.upper, epoch: first.epoch))
         } else if let old = tablets[first.group]?[split.shard], !old.isReleased, old.epoch < first.epoch {
             // The lower half has moved on, and its former group still has the whole shard.
             let arrival = state.arrivals[split.shard]?.epoch ?? Epoch(0)

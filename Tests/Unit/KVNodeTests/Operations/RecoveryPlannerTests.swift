@@ -238,6 +238,16 @@ extension ShardOrder {
         #expect(try scene.outcome().state.shardMap?.ranges.cuts == [12_288])
     }
 
+    @Test func `the upper half of a repeated split does not replace the real one`() throws {
+        var scene = try Scene()
+        try scene.apply(.splitPlanned(shard, cut: 12_288), .shardSplit(cut: 12_288))
+        let (upper, epoch) = (ShardID(2), Epoch(2))
+        scene.surveys[0].replicas[GroupID(1)]?.tablets[shard] = .init(epoch: Epoch(3), isFrozen: true, isReleased: true)
+        scene.surveys[0].replicas[GroupID(1)]?.tablets[upper] = .init(epoch: epoch, slots: 12_288..<Slot.count)
+        scene.surveys[0].replicas[GroupID(2)]?.tablets[shard] = .init(epoch: Epoch(1))
+        #expect(try scene.outcome().state.shardMap?.owner(of: upper).group == GroupID(1))
+    }
+
     @Test func `the source repeats a split that followed a lost move`() throws {
         var scene = try Scene()
         try scene.recordMove()
