@@ -18,6 +18,8 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         var prefix = SyncedPrefix()
         /// The entries through this index were applied before the node started, or before the replica lost its vote.
         let replayEnd: LogIndex
+        /// The replica may have announced the entries through this index before the node started.
+        let startCommitIndex: LogIndex
         /// The last entry whose causes were looked up.
         var examined: LogIndex = 0
         /// A prefix that ends before this index must be read anew from the replica's state.
@@ -30,7 +32,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         var storedIndex: LogIndex = 0
 
         init(_ group: GroupReplica) {
-            (replica, replayEnd) = (group.replica, group.heldIndex)
+            (replica, replayEnd, startCommitIndex) = (group.replica, group.heldIndex, group.syncedCommitIndex)
             changedAt = replayEnd
         }
     }
@@ -185,7 +187,16 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     }
 
     func mayDelete(_ group: GroupReplica) -> Bool {
-        trust.isContinued(group) && kept.hasKept(onlyCopies(of: group))
+        trust.isContinued(group) && !isReplaying(group) && kept.hasKept(onlyCopies(of: group))
+    }
+
+    /// Whether a restart has left writes only in the replica's log; a kept tablet would lack them.
+    private func isReplaying(_ group: GroupReplica) -> Bool {
+        guard group.hasSoundData, group.stopReason == nil, !group.isQuarantined,
+            !controller.state.hasGivenUp(group.replica, of: group.id)
+        else { return false }
+        let end = min(tracks[group.id]?.startCommitIndex ?? group.syncedCommitIndex, ends[group.id] ?? .max)
+        return group.appliedIndex < end
     }
 
     /// Whether this node may have the standby's only copy of a shard; `groups` are its data replicas.
