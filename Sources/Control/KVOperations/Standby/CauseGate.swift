@@ -192,11 +192,8 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
 
     /// Whether a restart has left writes only in the replica's log; a kept tablet would lack them.
     private func isReplaying(_ group: GroupReplica) -> Bool {
-        guard group.hasSoundData, group.stopReason == nil, !group.isQuarantined,
-            !controller.state.hasGivenUp(group.replica, of: group.id)
-        else { return false }
         let end = min(tracks[group.id]?.startCommitIndex ?? group.syncedCommitIndex, ends[group.id] ?? .max)
-        return group.appliedIndex < end
+        return group.isReplaying(through: end) && !controller.state.hasGivenUp(group.replica, of: group.id)
     }
 
     /// Whether this node may have the standby's only copy of a shard; `groups` are its data replicas.
@@ -219,7 +216,15 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         dropping dropped: [HostedTablet],
         completion: @escaping @Sendable (Bool) -> Void
     ) {
-        kept.keep(onlyCopies(among: dropped, of: group)) { [self, id = group.id] isKept in
+        let copies = onlyCopies(among: dropped, of: group)
+        guard copies.isEmpty || !isReplaying(group) else {
+            // The snapshot would skip the causes too, and they may depend on it.
+            doubt("group \(group.id) on node \(node) needs a snapshot") { [self, id = group.id] in
+                excuseBacklog(of: id)
+            }
+            return completion(false)
+        }
+        kept.keep(copies) { [self, id = group.id] isKept in
             guard isKept, !bugs.contains(.consistentAfterSnapshot) else { return completion(isKept) }
             store.doubt("group \(id) on node \(node) has installed a snapshot") { completion(true) }
         }
@@ -394,16 +399,29 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
     private func giveUp(_ index: LogIndex, of group: GroupID, awaiting source: GroupID, excusesSource: Bool) {
         let reason = "group \(group) on node \(node) has stopped waiting for entries of group \(source)"
         log.warning("the standby is not consistent until it has caught up", metadata: ["reason": "\(reason)"])
+        doubt(reason) { [self] in
+            if excusesSource {
+                excused.insert(source)
+            } else if tracks[group]?.wait?.index == index {
+                // The whole backlog may have lost its causes, and giving up entry by entry would never catch up.
+                excuseBacklog(of: group)
+            }
+        }
+    }
+
+    /// Lets a replica apply all its committed entries without their causes.
+    private func excuseBacklog(of group: GroupID) {
+        guard let track = tracks[group] else { return }
+        (track.wait, track.excusedEnd) = (nil, max(track.commitIndex, track.startCommitIndex))
+        store.ledger.renewDoubt(at: clock.monotonicNanoseconds)
+    }
+
+    /// Records a doubt, and ends some waits once it is durable, unless it has passed by then.
+    private func doubt(_ reason: String, thenExcuse excuse: @escaping @Sendable () -> Void) {
         store.ledger.doubt(reason, at: clock.monotonicNanoseconds)
         store.save { [self, doubtedSince = store.ledger.doubtedSince] in
             guard store.record.doubt != nil, store.ledger.doubtedSince == doubtedSince else { return }
-            if excusesSource {
-                excused.insert(source)
-            } else if let track = tracks[group], track.wait?.index == index {
-                // The whole backlog may have lost its causes, and giving up entry by entry would never catch up.
-                (track.wait, track.excusedEnd) = (nil, track.commitIndex)
-                store.ledger.renewDoubt(at: clock.monotonicNanoseconds)
-            }
+            excuse()
             turnEnd.ask()
         }
     }

@@ -16,6 +16,8 @@ final class SwitchGate: DiscardGate {
         dropping dropped: [HostedTablet],
         completion: @escaping @Sendable (Bool) -> Void
     ) {
-        kept.keep(group.usable(dropped), completion: completion)
+        let copies = group.usable(dropped)
+        guard copies.isEmpty || !group.isReplaying(through: group.syncedCommitIndex) else { return completion(false) }
+        kept.keep(copies, completion: completion)
     }
 }

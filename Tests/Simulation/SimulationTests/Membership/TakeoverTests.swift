@@ -69,8 +69,11 @@ struct TakeoverTests {
 
     /// Writes until a cut-off standby replica needs a snapshot.
     func outrunLog(of group: GroupID, on node: NodeID) throws {
+        try outrunLog(of: group, past: try #require(try cluster.node(node).hostedReplica(of: group)?.lastIndex))
+    }
+
+    func outrunLog(of group: GroupID, past end: LogIndex) throws {
         let filler = try key(in: group)
-        let end = try #require(try cluster.node(node).hostedReplica(of: group)?.lastIndex)
         for number in 0..<2_000 {
             try cluster.put("\(filler)\(number % 10)", String(repeating: "x", count: 500), at: main[0])
             try cluster.run(for: .milliseconds(20))

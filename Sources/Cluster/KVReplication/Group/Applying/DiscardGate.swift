@@ -1,3 +1,5 @@
+package import KVBase
+
 /// Decides when a replica may discard a tablet that could be its site's only copy of a shard.
 ///
 /// Home scheduler only.
@@ -21,6 +23,9 @@ extension GroupReplica {
             }
         }
     }
+
+    /// Whether the log has writes through `end` that the tablets lack and can still get, as after a restart.
+    package func isReplaying(through end: LogIndex) -> Bool { hasSoundData && !isQuarantined && appliedIndex < end }
 
     /// Those of the tablets whose data a recovery could use.
     package func usable(_ tablets: [HostedTablet]) -> [HostedTablet] {
