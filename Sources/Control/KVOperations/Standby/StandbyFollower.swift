@@ -286,7 +286,7 @@ final class StandbyFollower: @unchecked Sendable {
         report.isReplaced = store.record.conflicts.keys.contains { core.groups[$0].map(isReplaced) == true }
         report.isNeeded = gate.mayHaveOnlyCopy(among: core.groups.data) || holdsPointForSilentNode
         if passesPointOn {
-            report.releasedReplicas = store.ledger.releasedReplicas(gate.progress)
+            report.releasedReplicas = store.ledger.succession(gate.progress).releasedReplicas(for: store.record.point)
             if store.ledger.hasOnlyPoint(gate.progress) { report.isNeeded = true }
         }
         if lag ?? .max > StandbyBoard.usualLagMillisecondsMax { report.hindrance = silence ?? absence ?? delay }
@@ -321,8 +321,9 @@ final class StandbyFollower: @unchecked Sendable {
     }
 
     private var delay: String {
-        let behind = store.ledger.goals.first.map { store.ledger.groups(behind: $0.point, gate.progress) } ?? []
-        let replicas = behind.compactMap { store.ledger.successor(in: $0, gate.progress) ?? gate.progress.best(of: $0) }
+        let succession = store.ledger.succession(gate.progress)
+        let behind = store.ledger.goals.first.map { succession.groups(behind: $0.point) } ?? []
+        let replicas = behind.compactMap { succession.successor(in: $0) ?? gate.progress.best(of: $0) }
         // Prefer a replica that lacks entries or does not wait, because the others may be waiting for it.
         let lacking = replicas.first {
             $0.news.storedIndex < store.ledger.goals.first?.point.indexes[$0.news.group] ?? 0

@@ -150,7 +150,7 @@ struct StandbyLedger {
         judgeLoss(progress)
         let open = goals.prefix { !isSuspended || $0.askedAt <= storedAskedAt }
         // A snapshot can take a replica past a goal, although the standby never got the writes of a shard that has left.
-        guard let last = open.lastIndex(where: { groups(behind: $0.point, progress).count <= excused }),
+        guard let last = open.lastIndex(where: { succession(progress).groups(behind: $0.point).count <= excused }),
             progress.missingShard() == nil
         else { return }
         (pointAskedAt, record.point, withdrawnPoint, record.loss) = (goals[last].askedAt, goals[last].point, nil, nil)
@@ -158,23 +158,8 @@ struct StandbyLedger {
         goals.removeFirst(last + 1)
     }
 
-    /// The groups that keep the standby from reaching a goal, in ascending order.
-    ///
-    /// A leaving replica stops counting while it has a successor. The point then waits for the successor, which could
-    /// otherwise never be sure to have it.
-    func groups(behind goal: RecoveryPoint, _ progress: StandbyProgress) -> [GroupID] {
-        goal.indexes.filter { group, index in
-            !progress.has(index, of: group) || successor(in: group, progress)?.news.prefix.index ?? .max < index
-        }.keys.ordered()
-    }
-
-    /// The most advanced replica that takes the place of a leaving one; nil unless it has data, and its node answers.
-    func successor(in group: GroupID, _ progress: StandbyProgress) -> StandbyProgress.Replica? {
-        guard let outgoing = record.roster.groups[group]?.outgoing, !outgoing.isEmpty else { return nil }
-        let best = progress.best(of: group) { node in
-            !silentNodes.contains(node) && !outgoing.contains { $0.node == node }
-        }
-        return best?.news.prefix.index ?? 0 > 0 ? best : nil
+    func succession(_ progress: StandbyProgress) -> StandbySuccession {
+        StandbySuccession(roster: record.roster, progress: progress, silentNodes: silentNodes)
     }
 
     private var ownPoint: PolledPoint? { record.point.map { PolledPoint(point: $0, askedAt: pointAskedAt) } }
@@ -210,17 +195,5 @@ struct StandbyLedger {
     /// Whether the node has reported a point that would not outlast it, or may do so at any moment.
     func hasOnlyPoint(_ progress: StandbyProgress) -> Bool {
         reportedPoint.map { trailing == nil || !progress.isDurable($0, record.roster) } == true
-    }
-
-    /// The leaving replicas on which this node's point does not depend, now or later.
-    func releasedReplicas(_ progress: StandbyProgress) -> [GroupID: [ReplicaID]] {
-        var released: [GroupID: [ReplicaID]] = [:]
-        for (group, seats) in record.roster.groups {
-            guard let index = successor(in: group, progress)?.news.prefix.index,
-                index >= record.point?.indexes[group] ?? 0
-            else { continue }
-            released[group] = seats.outgoing.map(\.replica)
-        }
-        return released
     }
 }
