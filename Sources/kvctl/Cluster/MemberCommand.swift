@@ -51,8 +51,8 @@ enum MemberChanges {
             if successor != nil, printsTable {
                 formerZone = try? await session.client.placement().nodes.first { $0.id == member }?.zone
             }
-            let settling = StandbySettling(client: session.client)
-            let settles = options.wait && name != nil ? await settling.concerns(member) : false
+            let standby = StandbyWatch(client: session.client)
+            let settles = options.wait && name != nil ? await standby.includes(member) : false
             var isChanged = try await change(session.client, member)
             if isChanged, consequence == .emptying, printsTable {
                 for warning in await ZoneWarnings.ask(session.client) { write("note: \(warning)\n") }
@@ -73,7 +73,7 @@ enum MemberChanges {
                     await isDone($0, member, session.client)
                 }
                 isChanged = isChanged || hasWaited
-                if settles { try await settling.wait() }
+                if settles { try await standby.settle() }
             }
             guard printsTable else { return try writeJSON(try await session.client.members()) }
             guard isChanged else { return write("\(what): already done, nothing was changed\n") }

@@ -55,7 +55,7 @@ struct OrderOptions: ParsableArguments {
             within: waiting.limit(global)
         )
         if case .emptied(let node) = target, placement.nodes.contains(where: { $0.id == node && $0.isStandby }) {
-            try await StandbySettling(client: session.client).wait()
+            try await StandbyWatch(client: session.client).settle()
         }
         plan.result = placement
         try report(plan, plan.isChanged || hasWaited ? "\(subject): done" : unchanged)

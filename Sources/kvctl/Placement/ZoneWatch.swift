@@ -19,14 +19,6 @@ struct ZoneWatch {
         (try? await client.perform(AdminRequest(\.zones.list))).map(verdict) == .reached
     }
 
-    /// Why the standby could not take over yet, although it has all its replicas.
-    private func inconsistency(_ client: KVClient) async -> String? {
-        guard goals.contains("standby"), let standby = newestStandby(in: await client.status().compactMap(\.value)),
-            !standby.isConsistent
-        else { return nil }
-        return "the standby is not consistent yet: \(standby.inconsistencyReason)"
-    }
-
     /// Waits until no work remains, and shows the progress on standard error; returns false if none remained at first.
     /// - Throws: `CtlFailure` if the time is up or the work is blocked.
     func wait(_ subject: String, _ client: KVClient, within limit: Duration) async throws -> Bool {
@@ -37,7 +29,7 @@ struct ZoneWatch {
             var work = zones.remaining.first { goals.contains($0.goal) }?.text
             switch verdict(zones) {
             case .reached:
-                work = await inconsistency(client)
+                work = goals.contains("standby") ? await StandbyWatch(client: client).obstacle() : nil
                 if work == nil { return true }
             case .pending: lastUnblocked = .now
             case .blocked(let reason):

@@ -52,11 +52,14 @@ extension PlacementCycle {
         guard limitsTransfers, state.hasStayingStandby else { return }
         let needed = situation.neededStandbyReplicas
         for group in needed.keys.ordered() where group != .controller {
+            let staying = state.standbyReplicas(of: group).filter { !$0.placement.isLeaving }.map(\.placement.node)
+            guard let successor = staying.last else { continue }
             for node in needed[group] ?? [] {
                 wait(
                     .standby,
-                    "group \(group) keeps its standby replica on node \(node) until the new one has reached the"
-                        + " recovery point. If the new one cannot, stop and remove its node"
+                    "group \(group) keeps its standby replica on node \(node) until the one on node \(successor) has"
+                        + " reached the recovery point",
+                    keeping: node
                 )
             }
         }
@@ -64,9 +67,10 @@ extension PlacementCycle {
             guard !state.dataGroups.contains(where: { state.standbyReplicas(of: $0).contains { $1.node == node } })
             else { continue }
             if let reason = situation.neededStandbyNodes[node] {
-                wait(.standby, reason)
+                wait(.standby, reason, keeping: node)
             } else if needed[.controller]?.contains(node) == true {
-                wait(.standby, "node \(node) stays until another standby node answers, and has caught up with group 0")
+                let reason = "node \(node) stays until another standby node answers, and has caught up with group 0"
+                wait(.standby, reason, keeping: node)
             }
         }
     }
@@ -82,11 +86,12 @@ extension PlacementCycle {
             for host in group.standbys where !hosts[host].isUp && state.nodes[hosts[host].id]?.isLeaving == true {
                 let node = hosts[host].id
                 if limitsTransfers, let reason = situation.neededStandbyNodes[node] {
-                    wait(.standby, reason)
+                    wait(.standby, reason, keeping: node)
                 } else if let age = ownFailureAge(.controller, on: host), age >= patience {
                     dropStandby(index, from: host, "node \(node) is being removed")
                 } else {
-                    wait(.standby, "node \(node) loses its replicas once it has been down for \(Words.time(patience))")
+                    let reason = "node \(node) loses its replicas once it has been down for \(Words.time(patience))"
+                    wait(.standby, reason, keeping: node)
                 }
             }
         }
@@ -153,7 +158,8 @@ extension PlacementCycle {
         if layout.spareStandbyHosts(for: index).isEmpty {
             block(.standby, "\(text), and no other node of the standby is available. Start or add one")
         } else {
-            wait(.standby, "\(text); its standby replicas are rebuilt after \(limit) (placement.repair_after)")
+            let reason = "\(text); its standby replicas are rebuilt after \(limit) (placement.repair_after)"
+            wait(.standby, reason, keeping: hosts[kept].id)
         }
     }
 
