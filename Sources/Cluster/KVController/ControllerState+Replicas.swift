@@ -148,6 +148,7 @@ extension ControllerState {
         }
         guard voterNodes(of: group).contains(where: { $0 != new.node }) else { return false }
         markLeaving(id, of: group)
+        if group != .controller { takeBackStandbyReplicas(of: group, after: id) }
         return true
     }
 

@@ -3,7 +3,7 @@ import KVBase
 // Changes the standby replicas of a data group. See docs/design/standby.md.
 //
 //     standbyAdded ───▶ arriving ─▶ replicasConfirmed as ready, once it has caught up
-//     standbyDropped ─▶ leaving ──▶ replicasConfirmed as gone, unless standbyAdded takes it back first
+//     standbyDropped ─▶ leaving ──▶ replicasConfirmed as gone, unless it is taken back first
 //     replicaVoteChanged ─▶ the replica keeps its data, and gains or loses its vote
 //
 // Only a change of vote is a change of the group's voters. The other two commands wait for nothing and delay nothing.
@@ -19,8 +19,7 @@ extension ControllerState {
             return .refused("node \(id) has not joined yet, or is being drained or removed")
         }
         // A dropped replica waits for its successor, so it is still there if that fails. It may be the only good copy.
-        let dropped = standbyReplicas(of: group).last { $1.node == id && $1.incarnation == node.incarnation }
-        if let dropped, !hasGivenUp(dropped.id, of: group), featureLevel >= FeatureLevel.commonCuts {
+        if let dropped = returnableStandbyReplicas(of: group).last(where: { $1.node == id }) {
             cancelRemoval(of: dropped.id, in: group)
             return .applied
         }
@@ -41,7 +40,30 @@ extension ControllerState {
             return .refused("node \(id) is a learner, which holds every group")
         }
         markLeaving(own.id, of: group)
+        takeBackStandbyReplicas(of: group, after: own.id)
         return .applied
+    }
+
+    /// Takes back the dropped standby replicas if the last one that stayed is leaving too, so that the group keeps a copy.
+    ///
+    /// On a node that is being removed, only an older replica returns. Otherwise two such nodes would take turns forever.
+    mutating func takeBackStandbyReplicas(of group: GroupID, after last: ReplicaID) {
+        let all = standbyReplicas(of: group)
+        guard hasStayingStandby, all.allSatisfy(\.placement.isLeaving), all.contains(where: { $0.id == last }) else {
+            return
+        }
+        for (id, old) in returnableStandbyReplicas(of: group)
+        where id < last || (id > last && nodes[old.node]?.isLeaving == false) {
+            cancelRemoval(of: id, in: group)
+        }
+    }
+
+    /// The dropped standby replicas whose data is still good.
+    private func returnableStandbyReplicas(of group: GroupID) -> [(id: ReplicaID, placement: Placement)] {
+        guard featureLevel >= FeatureLevel.commonCuts else { return [] }
+        return standbyReplicas(of: group).filter { id, own in
+            own.isLeaving && own.incarnation == nodes[own.node]?.incarnation && !hasGivenUp(id, of: group)
+        }
     }
 
     mutating func promoteReplica(of group: GroupID, on id: NodeID) -> Outcome {

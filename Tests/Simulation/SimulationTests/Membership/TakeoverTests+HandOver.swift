@@ -63,6 +63,19 @@ extension TakeoverTests {
         try cluster.wait("the standby is consistent") { status(at: standby[0])?.isConsistent == true }
     }
 
+    @Test func `a drained node gets its replica back if the dead node of the successor is removed`() throws {
+        let moved = try dropReplicaAheadOfSuccessor()
+        let old = try #require(state.standbyReplicas(of: moved).first?.id)
+        cluster.propose(.drainSet(standby[0], true))
+        cluster.lose([standby[1]])
+        try cluster.run(for: .seconds(40))
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try remove(standby[1])
+        try cluster.wait("the node leaves") { state.standbyNodes == [standby[0]] }
+        try cluster.run(for: .seconds(5))
+        #expect(state.standbyReplicas(of: moved).map(\.id) == [old])
+    }
+
     @Test func `a dropped replica is taken back if its successor dies`() throws {
         let moved = try dropReplicaAheadOfSuccessor()
         let old = try #require(state.standbyReplicas(of: moved).first?.id)
