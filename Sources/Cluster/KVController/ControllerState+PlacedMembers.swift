@@ -39,7 +39,7 @@ extension ControllerState {
 
     /// Marks a node as leaving, and withdraws those of its data replicas that are learners or are still being added.
     ///
-    /// A complete standby replica stays until the placement driver has replaced it.
+    /// A standby replica that is complete, or the group's last one, stays until the placement driver has replaced it.
     mutating func beginLeaving(_ id: NodeID) -> Outcome {
         let before = self
         if let old = nodes[id]?.replaces, old != id, let own = replica(of: .controller, on: id),
@@ -58,7 +58,8 @@ extension ControllerState {
         }
         for group in dataGroups {
             guard let own = replica(of: group, on: id),
-                own.placement.isArriving || (!own.placement.isVoter && !isStandby(id))
+                own.placement.isArriving || (!own.placement.isVoter && !isStandby(id)),
+                own.placement.replaces != nil || !isLastStandbyReplica(own.id, of: group)
             else { continue }
             _ = withdraw(own.id, of: group)
         }

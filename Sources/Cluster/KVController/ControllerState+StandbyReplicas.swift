@@ -45,17 +45,20 @@ extension ControllerState {
     }
 
     /// Takes back the dropped standby replicas if the last one that stayed is leaving too, so that the group keeps a copy.
-    ///
-    /// On a node that is being removed, only an older replica returns. Otherwise two such nodes would take turns forever.
     mutating func takeBackStandbyReplicas(of group: GroupID, after last: ReplicaID) {
         let all = standbyReplicas(of: group)
         guard hasStayingStandby, all.allSatisfy(\.placement.isLeaving), all.contains(where: { $0.id == last }) else {
             return
         }
-        for (id, old) in returnableStandbyReplicas(of: group)
-        where id < last || (id > last && nodes[old.node]?.isLeaving == false) {
-            cancelRemoval(of: id, in: group)
-        }
+        for (id, _) in returnableStandbyReplicas(of: group) where id != last { cancelRemoval(of: id, in: group) }
+    }
+
+    /// Whether a replica is the group's only standby replica that stays, and another node could get the group.
+    ///
+    /// It may be complete although it is arriving, because a replica that is taken back arrives anew.
+    func isLastStandbyReplica(_ replica: ReplicaID, of group: GroupID) -> Bool {
+        featureLevel >= FeatureLevel.commonCuts && hasStayingStandby
+            && standbyReplicas(of: group).filter { !$0.placement.isLeaving }.map(\.id) == [replica]
     }
 
     /// The dropped standby replicas whose data is still good.

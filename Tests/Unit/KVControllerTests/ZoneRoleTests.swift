@@ -93,27 +93,29 @@ struct ZoneRoleTests {
         #expect(standby(of: 1, in: state) == [4])
     }
 
-    @Test(arguments: [ControllerCommand.standbyDropped(GroupID(1), from: NodeID(5)), .nodeRemoved(NodeID(5))])
-    func `a dropped standby replica returns if no successor is left`(cause: ControllerCommand) throws {
-        var state = try ControllerState.withStandby()
-        func staying() -> [NodeID] {
-            state.standbyReplicas(of: group).filter { !$0.placement.isLeaving }.map(\.placement.node)
-        }
-        try state.accept(.levelRaised(14), .standbyAdded(group, on: NodeID(5)), .drainSet(NodeID(4), true))
-        try state.accept(.standbyDropped(group, from: NodeID(4)))
-        #expect(staying() == [NodeID(5)])
-        try state.accept(cause)
-        #expect(staying() == [NodeID(4)])
+    private func stayingStandby(in state: ControllerState) -> [UInt64] {
+        state.standbyReplicas(of: group).filter { !$0.placement.isLeaving }.map(\.placement.node.rawValue)
     }
 
-    @Test func `the replicas of two removed nodes do not bring each other back`() throws {
+    @Test(arguments: [(4, 5), (5, 4)] as [(UInt64, UInt64)])
+    func `a dropped standby replica returns if no successor is left`(first: UInt64, last: UInt64) throws {
         var state = try ControllerState.withStandby()
         try state.join(6, in: "dr")
         try state.accept(.levelRaised(14), .standbyAdded(group, on: NodeID(5)))
         state.finishReplicaChanges()
-        try state.accept(.nodeRemoved(NodeID(4)), .nodeRemoved(NodeID(5)))
-        for node in [4, 5, 4] { try state.accept(.standbyDropped(group, from: NodeID(UInt64(node)))) }
-        #expect(state.standbyReplicas(of: group).allSatisfy { $0.placement.isLeaving })
+        try state.accept(.nodeRemoved(NodeID(first)), .standbyDropped(group, from: NodeID(first)))
+        #expect(stayingStandby(in: state) == [last])
+        try state.accept(.standbyDropped(group, from: NodeID(last)))
+        #expect(stayingStandby(in: state) == [first])
+    }
+
+    @Test func `a standby replica that is being taken back stays if its node is removed`() throws {
+        var state = try ControllerState.withStandby()
+        try state.join(6, in: "dr")
+        try state.accept(.levelRaised(14), .standbyAdded(group, on: NodeID(5)))
+        try state.accept(.standbyDropped(group, from: NodeID(4)), .standbyDropped(group, from: NodeID(5)))
+        try state.accept(.nodeRemoved(NodeID(4)))
+        #expect(stayingStandby(in: state) == [4])
     }
 
     @Test func `a removed node keeps its standby replicas only while another node can take them`() throws {

@@ -88,12 +88,28 @@ extension PlacementCycle {
                 if limitsTransfers, let reason = situation.neededStandbyNodes[node] {
                     wait(.standby, reason, keeping: node)
                 } else if let age = ownFailureAge(.controller, on: host), age >= patience {
-                    dropStandby(index, from: host, "node \(node) is being removed")
+                    if let other = deadPredecessor(of: group.id, on: node) {
+                        let reason = "node \(node) keeps group \(group.id) until its replica on node \(other) has left"
+                        wait(.standby, reason, keeping: node)
+                    } else {
+                        dropStandby(index, from: host, "node \(node) is being removed")
+                    }
                 } else {
                     let reason = "node \(node) loses its replicas once it has been down for \(Words.time(patience))"
                     wait(.standby, reason, keeping: node)
                 }
             }
+        }
+    }
+
+    /// A dead, removed node whose dropped replica would return if the one on `node` were dropped too.
+    ///
+    /// The two replicas would then take turns, and neither node would leave.
+    private func deadPredecessor(of group: GroupID, on node: NodeID) -> NodeID? {
+        let others = state.standbyReplicas(of: group).map(\.placement).filter { $0.node != node }
+        guard limitsTransfers, others.allSatisfy(\.isLeaving) else { return nil }
+        return others.map(\.node).first { other in
+            state.nodes[other]?.isLeaving == true && !hosts.contains { $0.id == other && $0.isUp }
         }
     }
 

@@ -76,6 +76,19 @@ extension TakeoverTests {
         #expect(state.standbyReplicas(of: moved).map(\.id) == [old])
     }
 
+    @Test func `two dead nodes with the same group both leave, although no node can take it`() throws {
+        let test = try Self(standby: standby + [NodeID(6)])
+        let (cluster, moved) = (test.cluster, try test.group(on: standby[0]))
+        cluster.propose(.standbyAdded(moved, on: standby[1]))
+        cluster.propose(.drainSet(NodeID(6), true))
+        try cluster.run(for: .seconds(5))
+        cluster.lose(standby)
+        try cluster.run(for: .seconds(5))
+        for node in standby { try test.remove(node) }
+        try cluster.order { $0.changePlacement(.resume, isDryRun: false, completion: $1) }
+        try cluster.wait("both leave", seconds: 60) { test.state.standbyNodes == [NodeID(6)] }
+    }
+
     @Test func `a dropped replica is taken back if its successor dies`() throws {
         let moved = try dropReplicaAheadOfSuccessor()
         let old = try #require(state.standbyReplicas(of: moved).first?.id)
