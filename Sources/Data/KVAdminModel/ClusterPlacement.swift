@@ -119,13 +119,11 @@ public struct ClusterPlacement: Sendable, Equatable, Codable {
         public var isBlocked: Bool
         /// The reason, and the remedy if there is one.
         public var text: String
-        /// The standby node that keeps its replicas, or stays a member, during this wait.
-        public var keptNode: String?
 
         private enum CodingKeys: String, CodingKey {
             case goal
             case isBlocked = "blocked"
-            case text, keptNode
+            case text
         }
 
         package init(goal: String, isBlocked: Bool, text: String) {

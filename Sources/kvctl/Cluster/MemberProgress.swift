@@ -18,7 +18,7 @@ struct MemberProgress: Equatable {
     /// Describes the pending changes, their snapshot transfers, and why the standby keeps a leaving node.
     init(_ members: ClusterMembers, _ snapshots: [NodeStatus.Snapshot], _ waits: [ClusterPlacement.Wait]) {
         let open = members.members.filter { !$0.isSteady }.map { member in
-            let delay = waits.first { $0.keptNode == member.id }
+            let delay = waits.first { $0.goal == "standby" && $0.text.firstRange(of: "node \(member.id) ") != nil }
             guard member.state == "leaving", let delay else { return Self.describe(member, snapshots) }
             return delay.text
         }

@@ -18,8 +18,8 @@ struct StandbyWatch {
         return "the standby has not caught up yet" + (standby.lagReason.isEmpty ? "" : ": \(standby.lagReason)")
     }
 
-    func obstacle(lagMax: Duration? = nil) async -> String? {
-        Self.obstacle(in: await client.status(within: .seconds(1)).compactMap(\.value), lagMax: lagMax)
+    func obstacle(lagMax: Duration? = nil, askingWithin limit: Duration? = nil) async -> String? {
+        Self.obstacle(in: await client.status(within: limit).compactMap(\.value), lagMax: lagMax)
     }
 
     /// Whether a node is in the standby; false if the cluster cannot tell.
@@ -30,7 +30,7 @@ struct StandbyWatch {
     /// Waits until the standby is consistent with a later recovery point, and otherwise warns; the change is done anyway.
     func settle() async throws {
         let begun = ContinuousClock.now
-        while let obstacle = await obstacle(lagMax: .now - begun) {
+        while let obstacle = await obstacle(lagMax: .now - begun, askingWithin: .seconds(2)) {
             guard .now < begun + Self.patience else {
                 return write("note: \(obstacle); see 'kvctl status'\n", to: .standardError)
             }

@@ -24,16 +24,8 @@ import Testing
     }
 
     @Test func `says why the standby keeps a leaving node`() throws {
-        let waits = ["41", "4"].map { node in
-            var wait = ClusterPlacement.Wait(
-                goal: "standby",
-                isBlocked: false,
-                text: "node \(node) waits for node 4 now"
-            )
-            wait.keptNode = node
-            return wait
-        }
-        #expect(try line(state: "leaving", waits: waits) == waits[1].text)
+        let waits = [41, 4].map { ClusterPlacement.Wait(goal: "standby", isBlocked: false, text: "node \($0) stays") }
+        #expect(try line(state: "leaving", waits: waits) == "node 4 stays")
         #expect(try line(state: "leaving", waits: [waits[0]]) == "node 4 is leaving")
     }
 

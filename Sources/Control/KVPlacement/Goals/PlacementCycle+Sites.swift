@@ -42,8 +42,7 @@ extension PlacementCycle {
                 } else if isSpare, !mainSiteNeeds(index, on: host) {
                     dropStandby(index, from: host, "zone \(hosts[host].zoneName) is no longer a standby")
                 } else {
-                    let reason = "group \(group.id) keeps its replica on node \(node) until its voters are complete"
-                    wait(.standby, reason, keeping: node)
+                    wait(.standby, "group \(group.id) keeps its replica on node \(node) until its voters are complete")
                 }
             }
         }

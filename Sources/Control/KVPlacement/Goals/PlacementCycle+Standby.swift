@@ -58,8 +58,7 @@ extension PlacementCycle {
                 wait(
                     .standby,
                     "group \(group) keeps its standby replica on node \(node) until the one on node \(successor) has"
-                        + " reached the recovery point",
-                    keeping: node
+                        + " reached the recovery point"
                 )
             }
         }
@@ -67,10 +66,9 @@ extension PlacementCycle {
             guard !state.dataGroups.contains(where: { state.standbyReplicas(of: $0).contains { $1.node == node } })
             else { continue }
             if let reason = situation.neededStandbyNodes[node] {
-                wait(.standby, reason, keeping: node)
+                wait(.standby, reason)
             } else if needed[.controller]?.contains(node) == true {
-                let reason = "node \(node) stays until another standby node answers, and has caught up with group 0"
-                wait(.standby, reason, keeping: node)
+                wait(.standby, "node \(node) stays until another standby node answers, and has caught up with group 0")
             }
         }
     }
@@ -86,17 +84,18 @@ extension PlacementCycle {
             for host in group.standbys where !hosts[host].isUp && state.nodes[hosts[host].id]?.isLeaving == true {
                 let node = hosts[host].id
                 if limitsTransfers, let reason = situation.neededStandbyNodes[node] {
-                    wait(.standby, reason, keeping: node)
+                    wait(.standby, reason)
                 } else if let age = ownFailureAge(.controller, on: host), age >= patience {
                     if let other = deadPredecessor(of: group.id, on: node) {
-                        let reason = "node \(node) keeps group \(group.id) until its replica on node \(other) has left"
-                        wait(.standby, reason, keeping: node)
+                        wait(
+                            .standby,
+                            "node \(node) keeps group \(group.id) until its replica on node \(other) has left"
+                        )
                     } else {
                         dropStandby(index, from: host, "node \(node) is being removed")
                     }
                 } else {
-                    let reason = "node \(node) loses its replicas once it has been down for \(Words.time(patience))"
-                    wait(.standby, reason, keeping: node)
+                    wait(.standby, "node \(node) loses its replicas once it has been down for \(Words.time(patience))")
                 }
             }
         }
@@ -174,8 +173,7 @@ extension PlacementCycle {
         if layout.spareStandbyHosts(for: index).isEmpty {
             block(.standby, "\(text), and no other node of the standby is available. Start or add one")
         } else {
-            let reason = "\(text); its standby replicas are rebuilt after \(limit) (placement.repair_after)"
-            wait(.standby, reason, keeping: hosts[kept].id)
+            wait(.standby, "\(text); its standby replicas are rebuilt after \(limit) (placement.repair_after)")
         }
     }
 

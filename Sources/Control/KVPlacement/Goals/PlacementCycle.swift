@@ -77,18 +77,17 @@ struct PlacementCycle {
 
     // MARK: Explaining
 
-    /// Notes a step that the driver will take by itself later; `node` cannot leave the cluster before it.
-    mutating func wait(_ goal: PlacementGoal, _ text: String, keeping node: NodeID? = nil) {
+    /// Notes a step that the driver will take by itself later.
+    mutating func wait(_ goal: PlacementGoal, _ text: String) {
         pendingGoals.insert(goal)
-        explain(goal, isBlocked: false, text, keeping: node)
+        explain(goal, isBlocked: false, text)
     }
 
     /// Records that a step is blocked until an operator intervenes or the cluster changes.
     mutating func block(_ goal: PlacementGoal, _ text: String) { explain(goal, isBlocked: true, text) }
 
-    mutating func explain(_ goal: PlacementGoal, isBlocked: Bool, _ text: String, keeping node: NodeID? = nil) {
-        var wait = ClusterPlacement.Wait(goal, isBlocked: isBlocked, text)
-        wait.keptNode = node?.description
+    mutating func explain(_ goal: PlacementGoal, isBlocked: Bool, _ text: String) {
+        let wait = ClusterPlacement.Wait(goal, isBlocked: isBlocked, text)
         guard !decision.status.waiting.contains(wait) else { return }
         waitCounts[goal, default: 0] += 1
         if waitCounts[goal, default: 0] <= Self.waitsPerGoalMax { decision.status.waiting.append(wait) }
