@@ -216,15 +216,16 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         dropping dropped: [HostedTablet],
         completion: @escaping @Sendable (Bool) -> Void
     ) {
-        let copies = onlyCopies(among: dropped, of: group)
-        guard copies.isEmpty || !isReplaying(group) else {
+        // Until the replay ends, the tablets' epochs are too old to tell whether another replica has newer copies.
+        guard group.usable(dropped).isEmpty || !isReplaying(group) else {
+            log.info("refusing a snapshot until the replica has replayed its log", metadata: ["group": "\(group.id)"])
             // The snapshot would skip the causes too, and they may depend on it.
             doubt("group \(group.id) on node \(node) needs a snapshot") { [self, id = group.id] in
                 excuseBacklog(of: id)
             }
             return completion(false)
         }
-        kept.keep(copies) { [self, id = group.id] isKept in
+        kept.keep(onlyCopies(among: dropped, of: group)) { [self, id = group.id] isKept in
             guard isKept, !bugs.contains(.consistentAfterSnapshot) else { return completion(isKept) }
             store.doubt("group \(id) on node \(node) has installed a snapshot") { completion(true) }
         }
