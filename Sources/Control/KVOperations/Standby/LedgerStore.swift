@@ -21,40 +21,29 @@ final class LedgerStore: @unchecked Sendable {
     private let clock: any Clock
     private let lifecycle: Lifecycle
     private let log: Logger
+    private let disk: StandbyFile
     private let file: DurableState<StandbyRecord>
     private var savedAt: UInt64 = 0
     private var writeCount = 0
     private var hasFailed = false
+    /// Whether the file lacks the record that was last given to it, as on a full disk.
+    private var isOutdated = false
     private var mayStoreFurtherGroups: Bool
 
     /// Reads the record; a file that is missing, damaged or from another cluster means "not consistent".
     init(_ core: NodeCore) {
-        let (fileSystem, directory) = (core.environment.fileSystem, core.settings.dataDirectory)
-        let path = directory + "/" + StandbyFormat.fileName
+        let disk = StandbyFile(in: core.settings.dataDirectory, core.environment.fileSystem)
         var record = StandbyRecord(cluster: core.identity.cluster)
-        if fileSystem.exists(path) {
-            do {
-                let stored = try StandbyRecord(decoding: fileSystem.readAll(path))
-                if stored.cluster == record.cluster { record = stored }
-            } catch {
-                core.log.warning(
-                    "the standby's record is unreadable, so the standby is not consistent until it has caught up",
-                    metadata: ["path": "\(path)", "error": "\(error)"]
-                )
-            }
+        do { record = try disk.read(of: record.cluster) ?? record } catch {
+            core.log.warning(
+                "the standby's record is unreadable, so the standby is not consistent until it has caught up",
+                metadata: ["path": "\(disk.path)", "error": "\(error)"]
+            )
         }
         (home, clock, lifecycle, log) = (core.home, core.clock, core.lifecycle, core.log)
-        (mayStoreFurtherGroups, durablePoint) = (record.roster.hasFurtherGroups, record.point)
+        (self.disk, mayStoreFurtherGroups, durablePoint) = (disk, record.roster.hasFurtherGroups, record.point)
         ledger = StandbyLedger(record, now: core.clock.monotonicNanoseconds)
-        file = DurableState(record, workers: core.environment.errands, home: core.home) { record in
-            do {
-                try fileSystem.replace(path, with: record.encoded)
-            } catch  where record.doubt != nil {
-                // A missing file records the doubt too, and needs no space. Replicas may be waiting to free some.
-                if fileSystem.exists(path) { try fileSystem.remove(path) }
-                try fileSystem.synchronizeDirectory(directory)
-            }
-        }
+        file = DurableState(record, workers: core.environment.errands, home: core.home) { try disk.write($0) }
     }
 
     var record: StandbyRecord { ledger.record }
@@ -88,12 +77,12 @@ final class LedgerStore: @unchecked Sendable {
         // A point that has stopped advancing may be the last one, because the main site is lost.
         let lag = ledger.lag(at: clock.monotonicNanoseconds, wallMilliseconds: clock.wallMilliseconds) ?? 0
         let isBusy =
-            hasFailed || saved.point?.indexes != record.point?.indexes || lag > StandbyBoard.usualLagMillisecondsMax
+            isOutdated || saved.point?.indexes != record.point?.indexes || lag > StandbyBoard.usualLagMillisecondsMax
         let isLate = clock.monotonicNanoseconds >= savedAt + (isBusy ? Self.busyNanoseconds : Self.idleNanoseconds)
         if !isLate {
             (saved.point, saved.roster.index, saved.horizon) = (record.point, record.roster.index, record.horizon)
         }
-        if saved != record || (hasFailed && isLate) { write {} }
+        if saved != record || (isOutdated && isLate) { write {} }
     }
 
     private func write(completion: @escaping @Sendable () -> Void) {
@@ -103,14 +92,14 @@ final class LedgerStore: @unchecked Sendable {
         mayStoreFurtherGroups = needsHorizon
         file.change { [record] in
             $0 = record
-        } completion: { [self, point = record.point] error in
+        } completion: { [self] error in
             writeCount -= 1
             if let error, !hasFailed {
                 log.error("the standby's record cannot be written; check the disk", metadata: ["error": "\(error)"])
             }
             hasFailed = error != nil
-            // A failed write may have removed the file.
-            durablePoint = hasFailed ? nil : point
+            let stored = disk.record
+            (durablePoint, isOutdated) = (stored?.point, stored != file.state)
             if !hasFailed, writeCount == 0 { mayStoreFurtherGroups = file.state.roster.hasFurtherGroups }
             completion()
         }

@@ -40,14 +40,14 @@ struct SiteSimulationTests {
     /// a shard that moves while an empty node leaves; a successor that waits long for its snapshot; a replica that
     /// leaves while the other one is down; a released tablet whose epoch is above the recovered shard map's; a
     /// replica that a recovery has given up, and that must not be taken back; a replica that is deleted
-    /// during its replay; a repeated split whose upper half survives elsewhere.
+    /// during its replay; a repeated split whose upper half survives elsewhere; a doubt on a full disk.
     @Test(.thorough) func `the seeds that have shown real bugs pass`() throws {
         _ = try Seeds.run(
             [
                 746, 796, 825, 960, 1145, 920_436, 920_536, 921_412, 930_171, 950_236, 950_245, 970_678, 980_018,
                 1_000_589, 1_001_162, 1_001_435, 1_100_125, 16, 1_502_716, 1_700_740, 1_900_572, 2_301_122, 2_900_466,
                 3_001_617, 3_200_174, 4_000_945, 4_001_296, 4_100_112, 4_100_250, 4_100_725, 4_101_113, 4_200_341,
-                4_300_696, 4_500_152, 4_600_322, 4_600_463,
+                4_300_696, 4_500_152, 4_600_322, 4_600_463, 4_900_420,
             ],
             Self.options
         )
