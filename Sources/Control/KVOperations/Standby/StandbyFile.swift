@@ -39,7 +39,9 @@ final class StandbyFile: Sendable {
             try fileSystem.replace(path, with: record.encoded)
         } catch {
             guard record.doubt != nil else { throw error }
-            return try markDoubtful()
+            // The old file must not bring back a point that the node has withdrawn.
+            if record.point == nil { try forget() } else { try markDoubtful() }
+            return try fileSystem.synchronizeDirectory(directory)
         }
         stored.withLock { $0 = record }
         // The file under the usual name is read first, so a failure here does no harm.
@@ -50,10 +52,13 @@ final class StandbyFile: Sendable {
         do {
             if fileSystem.exists(path) { try fileSystem.rename(path, to: doubtfulPath) }
         } catch  where error.reason == .noSpace {
-            // Even the folder has no room. A missing file records the doubt too.
-            stored.withLock { $0 = nil }
-            try fileSystem.remove(path)
+            try forget()
         }
-        try fileSystem.synchronizeDirectory(directory)
+    }
+
+    /// A missing file records a doubt too, but has no point.
+    private func forget() throws(FileError) {
+        stored.withLock { $0 = nil }
+        for name in [doubtfulPath, path] where fileSystem.exists(name) { try fileSystem.remove(name) }
     }
 }

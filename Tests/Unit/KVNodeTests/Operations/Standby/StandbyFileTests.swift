@@ -39,6 +39,13 @@ struct StandbyFileTests {
         #expect(try reread() == record(at: 400) && disk.list("data") == ["standby"])
     }
 
+    @Test func `a point that is withdrawn on a full disk does not return`() throws {
+        disk.faults.capacityBytes = 1
+        try file.write(record(at: 200, doubt: "a snapshot"))
+        try file.write(StandbyRecord(cluster: cluster, doubt: "a replica has left"))
+        #expect(try reread() == nil && file.record == nil)
+    }
+
     @Test func `another cluster's record is ignored`() throws {
         #expect(try StandbyFile(in: "data", disk).read(of: ClusterID(high: 3, low: 4)) == nil)
     }
