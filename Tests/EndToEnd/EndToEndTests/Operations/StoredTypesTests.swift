@@ -39,6 +39,12 @@ extension EndToEnd {
             try Self.expectEverything(in: file)
         }
 
+        /// These archives also have value files, some with garbage, and large hashes.
+        @Test(StoredArchive.needed(in: "stored-values"), arguments: StoredArchive.all(in: "stored-values"))
+        func `keep their value files and large hashes, and so do both kinds of backup`(_ file: URL) throws {
+            try Self.expectEverything(in: file)
+        }
+
         private static func expectEverything(in file: URL) throws {
             try StoredArchive.unpack(file, nodeCount: 4) { archive in
                 let answers = try Self.answers(in: archive)
