@@ -9,7 +9,9 @@ import Synchronization
 ///
 /// A look-up may outlast the connection attempt that began it, and then serves the later attempts. Thread-safe.
 package final class NameResolver: Sendable {
-    typealias LookUp = @Sendable (_ name: String) -> Result<[SocketAddress], NameError>
+    /// Finds a name's addresses of one family, or of both if `family` is nil.
+    typealias LookUp = @Sendable (_ name: String, _ family: Family?) -> Result<[SocketAddress], NameError>
+    typealias Family = NIOBSDSocket.ProtocolFamily
 
     private struct Name {
         var lastAddresses: [SocketAddress] = []
@@ -60,8 +62,30 @@ package final class NameResolver: Sendable {
         timer.futureResult.whenComplete { _ in self.stopWaiting(ticket, for: host) }
         promise.futureResult.whenComplete { _ in timer.cancel() }
         // A serial queue gets a new thread even if all processors have a blocked one.
-        if isFirst { DispatchQueue(label: "names").async { self.settle(host, self.lookUp(host)) } }
+        if isFirst { DispatchQueue(label: "names").async { self.settle(host, self.find(host)) } }
         return promise.futureResult
+    }
+
+    /// Looks a name up, and keeps its last addresses of a family for which the name server does not answer.
+    ///
+    /// If only one of its two queries fails, glibc reports just the other's answer. A family that seems to have lost
+    /// its addresses is therefore asked for again by itself.
+    private func find(_ host: String) -> Result<[SocketAddress], NameError> {
+        let answer = lookUp(host, nil)
+        if case .failure(.noAnswer) = answer { return answer }
+        let last = names.withLock { $0[host]?.lastAddresses ?? [] }
+        var (found, failure) = ((try? answer.get()) ?? [], NameError.unknownName)
+        for family in [Family.inet, .inet6] where !found.contains(where: { $0.protocol == family }) {
+            let former = last.filter { $0.protocol == family }
+            guard found.isEmpty || !former.isEmpty else { continue }
+            switch lookUp(host, family) {
+            case .success(let addresses): found += addresses
+            case .failure(.noAnswer): (found, failure) = (found + former, .noAnswer)
+            case .failure(.unknownName): break
+            }
+        }
+        // Do not fall back to the last addresses if the name server has denied all of them.
+        return found.isEmpty ? .failure(last.isEmpty ? failure : .unknownName) : .success(found)
     }
 
     private func stopWaiting(_ ticket: Int, for host: String) {

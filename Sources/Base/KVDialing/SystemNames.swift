@@ -4,9 +4,10 @@ import NIOCore
 /// The host names that the operating system knows.
 enum SystemNames {
     /// Blocks until the name servers have answered or timed out.
-    static func lookUp(_ name: String) -> Result<[SocketAddress], NameError> {
+    static func lookUp(_ name: String, _ family: NameResolver.Family?) -> Result<[SocketAddress], NameError> {
         var (hints, list) = (addrinfo(), UnsafeMutablePointer<addrinfo>?.none)
         hints.ai_socktype = CInt(SOCK_STREAM.rawValue)
+        hints.ai_family = family?.rawValue ?? AF_UNSPEC
         let code = getaddrinfo(name, nil, &hints, &list)
         guard code == 0, let list else {
             return .failure([EAI_AGAIN, EAI_FAIL, EAI_MEMORY, EAI_SYSTEM].contains(code) ? .noAnswer : .unknownName)

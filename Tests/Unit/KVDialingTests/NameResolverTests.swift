@@ -30,7 +30,7 @@ private final class NameServer: Sendable {
     private let loop = MultiThreadedEventLoopGroup.singleton.next()
 
     private func makeResolver(patience: TimeAmount = .hours(1)) -> NameResolver {
-        NameResolver(patience: patience) { [server] in server.lookUp($0) }
+        NameResolver(patience: patience) { [server] name, _ in server.lookUp(name) }
     }
 
     /// Returns the first address, or the error.
@@ -89,5 +89,29 @@ private final class NameServer: Sendable {
             .get()
         #expect(channel.remoteAddress?.ipAddress == "127.0.0.1")
         for open in [channel, listener] { try await open.close() }
+    }
+
+    /// glibc reports only the other query's answer if one of its two queries fails.
+    @Test(arguments: [nil, "2001:db8::1"])
+    func `a family keeps its addresses while only its queries fail`(_ six: String?) async throws {
+        let four = Mutex<Result<String, NameError>>(.success("192.0.2.1"))
+        let resolver = NameResolver(patience: .hours(1)) { _, family in
+            let answer = four.withLock { $0 }
+            if family == .inet, case .failure(let error) = answer { return .failure(error) }
+            let texts = [family == .inet6 ? nil : try? answer.get(), family == .inet ? nil : six].compactMap { $0 }
+            let found = texts.compactMap { try? SocketAddress(ipAddress: $0, port: 0) }
+            return found.isEmpty ? .failure(.unknownName) : .success(found)
+        }
+        func hasFour() async -> Bool {
+            let found = try? await resolver.addresses(of: "kv1", within: .hours(1), on: loop).get()
+            return found?.contains { $0.ipAddress == "192.0.2.1" } == true
+        }
+        #expect(await hasFour())
+        four.withLock { $0 = .failure(.noAnswer) }
+        for _ in 0..<2 { #expect(await hasFour()) }
+        four.withLock { $0 = .failure(.unknownName) }
+        #expect(await !hasFour())
+        four.withLock { $0 = .failure(.noAnswer) }
+        #expect(await ask(resolver, "kv1") == six ?? NameError.noAnswer.description)
     }
 }
