@@ -156,8 +156,8 @@ package final class Authenticator: Sendable {
         guard control.isRequired, !control.hasUsers else { return nil }
         return ServiceError(
             .unavailable,
-            "this node does not know any users yet: wait until a majority of the cluster is connected. A new cluster creates its first"
-                + " user from auth.bootstrap_file"
+            "this node does not know any users yet: a new cluster waits until all its founders have connected, and then"
+                + " creates its first user from auth.bootstrap_file. Any other cluster waits for a majority"
         )
     }
 

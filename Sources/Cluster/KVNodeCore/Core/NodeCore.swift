@@ -82,8 +82,8 @@ package final class NodeCore: @unchecked Sendable {
         peers = Peers(idleNanoseconds: settings.peerIdleNanoseconds)
         cluster = ClusterDirectory(context, controller, groups, peers, initialShardMap: parts.initialShardMap)
         calls = PeerCalls(context, outbox, lifecycle, cluster, firstID: firstID)
-        leaders = LeaderDirectory(context, controller, groups, cluster, calls)
-        controllerClient = ControllerClient(context, controller, groups, lifecycle, cluster, calls)
+        leaders = LeaderDirectory(context, controller, groups, lifecycle, cluster, calls)
+        controllerClient = ControllerClient(context, controller, groups, lifecycle, cluster, leaders, calls)
     }
 
     /// The deadline of a request that arrives now, in monotonic nanoseconds.

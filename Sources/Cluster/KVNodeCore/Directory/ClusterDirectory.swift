@@ -89,6 +89,17 @@ package final class ClusterDirectory: @unchecked Sendable {
         (identity.isNewlyRestored ? voterNodes : settings.members.map(\.id)).filter { !isReachable($0) }
     }
 
+    /// Why a node that has not yet connected to all founders cannot serve, and what to do.
+    package var unformedText: String {
+        let (missing, start) = (unmetFounders, "this node cannot serve until it has met every member")
+        // Show only the first refusal, because the members refuse for the same reason.
+        if let refusing = missing.first(where: { peers.refusals[$0] != nil }), let reason = peers.refusals[refusing] {
+            return "\(start): node \(refusing) refuses it: \(reason)"
+        }
+        guard !missing.isEmpty else { return "\(start), and has recorded that on its disk" }
+        return "\(start): start or connect node \(missing.map(\.description).joined(separator: ", "))"
+    }
+
     /// The members' peer addresses: from group 0, or from the configuration until group 0 has a state.
     package var members: [NodeID: String] {
         guard controller.state.cluster != nil else {

@@ -14,6 +14,7 @@ package final class ControllerClient: @unchecked Sendable {
     private let groups: HostedGroups
     let lifecycle: Lifecycle
     let cluster: ClusterDirectory
+    private let leaders: LeaderDirectory
     let calls: PeerCalls
 
     private var sentFacts = RepeatFilter()
@@ -25,6 +26,7 @@ package final class ControllerClient: @unchecked Sendable {
         _ groups: HostedGroups,
         _ lifecycle: Lifecycle,
         _ cluster: ClusterDirectory,
+        _ leaders: LeaderDirectory,
         _ calls: PeerCalls
     ) {
         settings = context.settings
@@ -33,6 +35,7 @@ package final class ControllerClient: @unchecked Sendable {
         self.groups = groups
         self.lifecycle = lifecycle
         self.cluster = cluster
+        self.leaders = leaders
         self.calls = calls
     }
 
@@ -105,6 +108,7 @@ package final class ControllerClient: @unchecked Sendable {
         guard leads ? reachable.count * 2 <= voters.count : !(leader.map(cluster.isReachable) ?? false) else {
             return nil
         }
+        if let error = leaders.foundingError { return error }
         return ServiceError(
             .noLeader,
             "group 0 has no leader that can accept this change: node \(settings.node) reaches \(reachable.count) of \(voters.count)"

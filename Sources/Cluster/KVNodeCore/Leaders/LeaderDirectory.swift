@@ -12,6 +12,7 @@ package final class LeaderDirectory: @unchecked Sendable {
     private let settings: NodeSettings
     private let controller: ControllerStateMachine
     private let groups: HostedGroups
+    private let lifecycle: Lifecycle
     private let cluster: ClusterDirectory
     private let calls: PeerCalls
 
@@ -24,12 +25,14 @@ package final class LeaderDirectory: @unchecked Sendable {
         _ context: NodeContext,
         _ controller: ControllerStateMachine,
         _ groups: HostedGroups,
+        _ lifecycle: Lifecycle,
         _ cluster: ClusterDirectory,
         _ calls: PeerCalls
     ) {
         settings = context.settings
         self.controller = controller
         self.groups = groups
+        self.lifecycle = lifecycle
         self.cluster = cluster
         self.calls = calls
     }
@@ -97,10 +100,24 @@ package final class LeaderDirectory: @unchecked Sendable {
     /// Selects the next replica as the target for stale reads, so that a retry asks a different node.
     package func rotateStaleSources() { staleRotation += 1 }
 
+    /// Why a new or restored cluster has no leader yet; nil once it has formed, when a majority is enough.
+    var foundingError: ServiceError? {
+        if !lifecycle.isFormed {
+            return ServiceError(.noLeader, "the cluster has not formed yet; \(cluster.unformedText)")
+        }
+        // This node has met all founders, but the others vote only once they have met each other too.
+        guard groups[.controller]?.term == 0, settings.join == nil, cluster.unmetFounders.isEmpty else {
+            return nil
+        }
+        let text = "the cluster has not formed yet; every founder must connect to every other: see 'kvctl status'"
+        return ServiceError(.noLeader, text)
+    }
+
     package var noLeaderError: ServiceError { noLeaderError(of: .controller) }
 
     package func noLeaderError(of group: GroupID) -> ServiceError {
         assert(calls.home.isCurrentOrIdle)
+        if let foundingError { return foundingError }
         let placed = cluster.isScattered ? controller.state.voterNodes(of: group) : []
         let (voters, name) = placed.isEmpty ? (cluster.voterNodes, "members") : (placed, "voters of group \(group)")
         let disk = groups[.controller]?.diskProblem.map { "; \($0)" } ?? ""

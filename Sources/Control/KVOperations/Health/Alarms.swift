@@ -54,25 +54,9 @@ package final class Alarms: @unchecked Sendable {
         core.home.perform { [self] in core.health.disks = disks }
     }
 
-    /// Explains why this node has not yet connected to all of the cluster's initial members; used in the alarm text.
-    private var unmet: String {
-        let missing = core.cluster.unmetFounders
-        // Show only the first refusal, because the members refuse for the same reason.
-        if let refusing = missing.first(where: { core.peers.refusals[$0] != nil }),
-            let reason = core.peers.refusals[refusing]
-        {
-            return "node \(refusing) refuses it: \(reason)"
-        }
-        return "start or connect node \(missing.map(\.description).joined(separator: ", "))"
-    }
-
     package var standingAlarms: [(alarm: NodeAlarm, text: String)] {
         var found = core.health.eventAlarms
-        if !core.lifecycle.isFormed {
-            found.append(
-                (.notFormed, "this node cannot serve until it has met every member: \(unmet)")
-            )
-        }
+        if !core.lifecycle.isFormed { found.append((.notFormed, core.cluster.unformedText)) }
         if let failure = core.host.disk.failure {
             let text =
                 "\(failure.rawValue), so this node leaves its work to healthy nodes, if there are any: check the disk"

@@ -1,11 +1,12 @@
 import KVBase
-import KVNode
+import KVNodeCore
 import KVReplication
 import KVSimulation
 import KVTransport
 import Testing
 
 @testable import KVClusterSimulation
+@testable import KVNode
 
 /// Hosts start or connect with an identity or a configuration that does not match the cluster's.
 struct IdentityTests {
@@ -64,6 +65,18 @@ struct IdentityTests {
         plain.configure(NodeID(1)) { $0.clusterName = "another" }
         plain.restart(NodeID(1))
         #expect(plain.refusal(of: NodeID(1))?.contains("cluster.name is not what the cluster was created with") == true)
+    }
+
+    @Test func `a cluster that waits for a founder names it, instead of counting a majority`() throws {
+        let plain = try ScriptedCluster.plain(seed: 5, isStarted: false)
+        for id: UInt64 in [1, 2] { plain.start(NodeID(id)) }
+        try plain.run(for: .seconds(5))
+        let (node, refusal) = (try plain.node(NodeID(1)), Captured(""))
+        node.change(.remove(NodeID(2))) { refusal.value = "\($0)" }
+        try plain.run(for: .seconds(10))
+        for text in [refusal.value, node.core.leaders.noLeaderError.message] {
+            #expect(text.contains("has not formed yet") && text.contains("start or connect node 3"), "\(text)")
+        }
     }
 
     @Test func `a host that was first started as another node is corrected until it takes part`() throws {

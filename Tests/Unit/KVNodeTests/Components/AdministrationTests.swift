@@ -30,10 +30,10 @@ struct AdministrationTests {
         #expect(list.value?.members.map(\.isReachable) == [true, false, true])
     }
 
-    @Test func `a change without a majority is refused with the numbers`() {
+    @Test func `a change before the cluster has formed is refused with the missing founders`() {
         let outcome = Captured<Bool, ServiceError>()
         administration.change(.remove(NodeID(2)), completion: outcome.take)
         bench.run()
-        #expect(outcome.error?.message.contains("reaches 1 of 3 voters (1), a majority is 2") == true)
+        #expect(outcome.error?.message.contains("start or connect node 2, 3") == true)
     }
 }
